@@ -31,7 +31,7 @@ const FILES: &[&str] = &[
 /// Packages whose generated servers are omitted, because they are slow to compile. The gRPC frontend serves their
 /// methods from the tables in `api`. Their generated clients require the `all-clients` feature; the `client` crate
 /// calls them through `Method` instead.
-const WITHOUT_SERVERS: &[&str] = &[
+const PACKAGES_WITHOUT_SERVERS: &[&str] = &[
     "conclave.keys.v1",
     "conclave.identity.v1",
     "conclave.rotations.v1",
@@ -45,7 +45,7 @@ const WITHOUT_SERVERS: &[&str] = &[
 /// Messages that carry a secret or its ciphertext, each with the fields to zeroize on drop. Their `Debug` output is
 /// only the message name. A message that implements `Drop` cannot be destructured, so those with no fields to zeroize
 /// do not implement it.
-const SECRET: &[(&str, &[&str])] = &[
+const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.secrets.v1.CreateSecretRequest", &["secret_string", "secret_binary"]),
     ("conclave.secrets.v1.GetSecretValueResponse", &["secret_string", "secret_binary"]),
     ("conclave.secrets.v1.PutSecretValueRequest", &["secret_string", "secret_binary", "rotation_token"]),
@@ -105,7 +105,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let builder = builder.server_mod_attribute(package, "#[cfg(false)]");
         builder.client_mod_attribute(package, r#"#[cfg(feature = "all-clients")]"#)
     };
-    WITHOUT_SERVERS
+    PACKAGES_WITHOUT_SERVERS
         .iter()
         .fold(tonic_prost_build::configure(), without_server)
         .codec_path("crate::codec::BoundedCodec")
@@ -113,7 +113,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".conclave.cluster.v1.CreateBackupResponse")
         .btree_map(".conclave.keys.v1")
         .btree_map(".conclave.identity.v1")
-        .skip_debug(SECRET.iter().map(|(message, _)| message))
+        .skip_debug(SECRET_MESSAGES.iter().map(|(message, _)| message))
         .compile_fds_with_config(descriptors, config)?;
     Ok(())
 }
@@ -195,7 +195,7 @@ fn methods(descriptors: &FileDescriptorSet) -> Result<String, std::fmt::Error> {
 /// Generates the `Debug` and `Drop` implementations of the messages that carry secrets.
 fn secrets() -> Result<String, std::fmt::Error> {
     let mut out = String::new();
-    for (message, fields) in SECRET {
+    for (message, fields) in SECRET_MESSAGES {
         let path = message.replacen("conclave", "crate", 1).replace('.', "::");
         let name = message.rsplit('.').next().unwrap_or_default();
         writeln!(out, "impl std::fmt::Debug for {path} {{")?;

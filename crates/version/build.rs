@@ -9,7 +9,7 @@ use std::{env, fs};
 /// Environment variable that supplies the commit when a release is built without a repository.
 const COMMIT: &str = "CONCLAVE_COMMIT";
 /// Length of the abbreviated commit hash.
-const SHOWN: usize = 12;
+const SHORT_COMMIT_LEN: usize = 12;
 
 fn main() {
     println!("cargo::rerun-if-env-changed={COMMIT}");
@@ -17,12 +17,12 @@ fn main() {
     let variable = |name: &str| env::var(name).unwrap_or_default();
     let sources = PathBuf::from(variable("CARGO_MANIFEST_DIR"));
     let given = Some(variable(COMMIT)).filter(|commit| !commit.is_empty());
-    let commit = given.or_else(|| fetched(&sources)).or_else(|| {
+    let commit = given.or_else(|| cargo_checkout_commit(&sources)).or_else(|| {
         let is_release = variable("PROFILE") == "release";
-        is_release.then(|| checked_out(&sources)).flatten()
+        is_release.then(|| head_commit(&sources)).flatten()
     });
     let version = variable("CARGO_PKG_VERSION");
-    match commit.map(|commit| commit.chars().take(SHOWN).collect::<String>()) {
+    match commit.map(|commit| commit.chars().take(SHORT_COMMIT_LEN).collect::<String>()) {
         Some(commit) => {
             assert!(commit.chars().all(|c| c.is_ascii_alphanumeric()), "{COMMIT} must contain only letters and digits");
             println!("cargo::rustc-env=CONCLAVE_VERSION={version}+{commit}");
@@ -32,14 +32,14 @@ fn main() {
 }
 
 /// Returns the commit that `cargo install --git` is building, from the path `git/checkouts/REPOSITORY/COMMIT`.
-fn fetched(sources: &Path) -> Option<String> {
+fn cargo_checkout_commit(sources: &Path) -> Option<String> {
     let parts: Vec<&str> = sources.iter().filter_map(|part| part.to_str()).collect();
     let place = parts.windows(4).find(|parts| parts[..2] == ["git", "checkouts"])?;
     Some(place[3].to_owned()).filter(|commit| is_commit(commit))
 }
 
 /// Returns the `HEAD` commit of the repository that contains `sources`.
-fn checked_out(sources: &Path) -> Option<String> {
+fn head_commit(sources: &Path) -> Option<String> {
     let entry = sources.ancestors().map(|folder| folder.join(".git")).find(|entry| entry.exists())?;
     // In a linked worktree, `.git` is a file that points to the worktree's Git directory, which points to the common
     // one.
@@ -49,20 +49,20 @@ fn checked_out(sources: &Path) -> Option<String> {
     };
     let common = fs::read_to_string(folder.join("commondir")).map_or(folder.clone(), |path| folder.join(path.trim()));
 
-    let head = watched(&folder.join("HEAD"))?;
+    let head = read_tracked(&folder.join("HEAD"))?;
     let Some(name) = head.strip_prefix("ref:").map(str::trim) else { return Some(head).filter(|head| is_commit(head)) };
-    let loose = watched(&common.join(name));
+    let loose = read_tracked(&common.join(name));
     let commit = loose.or_else(|| {
         // The next commit creates a loose ref and leaves `packed-refs` unchanged.
         println!("cargo::rerun-if-changed={}", common.join("refs/heads").display());
-        let packed = watched(&common.join("packed-refs"))?;
+        let packed = read_tracked(&common.join("packed-refs"))?;
         packed.lines().find_map(|line| Some(line.strip_suffix(name)?.trim().to_owned()))
     });
     commit.filter(|commit| is_commit(commit))
 }
 
 /// Reads a file and makes Cargo rerun this script when it changes.
-fn watched(path: &Path) -> Option<String> {
+fn read_tracked(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).ok()?;
     println!("cargo::rerun-if-changed={}", path.display());
     Some(text.trim().to_owned())

@@ -4,8 +4,8 @@ use std::error::Error;
 use std::fmt::Write;
 
 use crate::Generator;
-use crate::declarations::{SECRET, UNPRINTED};
-use crate::names::{in_aws_words, with_small_letter};
+use crate::declarations::{OMITTED_FROM_DEBUG, SECRET};
+use crate::names::{to_aws_case, to_lower_camel_case};
 
 /// The allowlist of request and response fields for audit records, by AWS name. An unlisted field is never recorded,
 /// and neither is anything nested in it.
@@ -277,11 +277,11 @@ pub(crate) const RECORDED: &[&str] = &[
 impl Generator {
     /// Generates the audit field allowlist.
     pub(crate) fn recorded(&mut self) -> Result<(), Box<dyn Error>> {
-        let hidden: Vec<String> = SECRET.iter().chain(UNPRINTED).map(|name| in_aws_words(name)).collect();
+        let hidden: Vec<String> = SECRET.iter().chain(OMITTED_FROM_DEBUG).map(|name| to_aws_case(name)).collect();
         if let Some(name) = RECORDED.iter().find(|name| hidden.iter().any(|hidden| hidden == *name)) {
             return Err(format!("{name} is sensitive and must not appear in audit records").into());
         }
-        let mut sorted: Vec<(&str, String)> = RECORDED.iter().map(|name| (*name, with_small_letter(name))).collect();
+        let mut sorted: Vec<(&str, String)> = RECORDED.iter().map(|name| (*name, to_lower_camel_case(name))).collect();
         sorted.sort_unstable();
         writeln!(
             self.out,

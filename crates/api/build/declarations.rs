@@ -37,7 +37,7 @@ pub(crate) const AWS_SERVICES: &[(&str, &str)] = &[
     ("conclave.logs.v1.Logs", "logs"),
 ];
 /// Operations of those services that have no AWS counterpart.
-pub(crate) const NOT_OF_AWS: &[&str] = &[
+pub(crate) const NON_AWS_OPERATIONS: &[&str] = &[
     "BindCertificate",
     "UnbindCertificate",
     "ListCertificateBindings",
@@ -88,7 +88,7 @@ pub(crate) const SECRET: &[&str] = &[
     "web_identity_token",
 ];
 /// Fields that are not secrets but are omitted from `Debug` output, as encryption contexts are.
-pub(crate) const UNPRINTED: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
+pub(crate) const OMITTED_FROM_DEBUG: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
 /// Fields without `optional` that count as present when empty, because AWS requires them but allows them to be empty.
 pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
     "conclave.secrets.v1.Tag.value",
@@ -108,4 +108,4 @@ pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
 /// send an empty string for an unspecified version.
 pub(crate) const ABSENT_WHEN_EMPTY: &[&str] = &["marker", "next_token", "version_id", "version_stage"];
 /// String lists whose entries AWS wraps in a single-field structure.
-pub(crate) const WITHIN: &[(&str, &str)] = &[("policy_arns", "arn")];
+pub(crate) const WRAPPED_LISTS: &[(&str, &str)] = &[("policy_arns", "arn")];

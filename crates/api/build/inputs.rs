@@ -7,13 +7,13 @@ use std::fmt::Write;
 use protox::prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
 use crate::Generator;
-use crate::declarations::{MODULES, SECRET, UNPRINTED};
+use crate::declarations::{MODULES, OMITTED_FROM_DEBUG, SECRET};
 use crate::names::{aws_name, operation_name, path};
 use crate::schema::{inner_message, is_timestamp, wrapped};
 
 /// A field of an input: its Rust type and the `Slot` variant that exposes it.
 #[derive(Clone, PartialEq)]
-pub(crate) struct Member {
+pub(crate) struct InputField {
     type_name: String,
     slot: &'static str,
 }
@@ -49,11 +49,11 @@ impl Generator {
         type_name: &str,
         doc: &str,
         message: &MessageDescriptor,
-        members: &[Member],
+        members: &[InputField],
     ) -> std::fmt::Result {
         let fields = self.fields(message);
         let is_printed = |field: &FieldDescriptor| {
-            !UNPRINTED.contains(&field.name()) && !wrapped(field).unwrap_or(field.clone()).is_map()
+            !OMITTED_FROM_DEBUG.contains(&field.name()) && !wrapped(field).unwrap_or(field.clone()).is_map()
         };
         let all_printed = fields.iter().all(is_printed);
         let derived = if all_printed { "Debug, Default" } else { "Default" };
@@ -86,7 +86,11 @@ impl Generator {
     }
 
     /// Returns the fields of an input, first generating the nested types that they need.
-    fn members(&mut self, module: &'static str, message: &MessageDescriptor) -> Result<Vec<Member>, Box<dyn Error>> {
+    fn members(
+        &mut self,
+        module: &'static str,
+        message: &MessageDescriptor,
+    ) -> Result<Vec<InputField>, Box<dyn Error>> {
         self.fields(message).iter().map(|field| self.member(module, field)).collect()
     }
 
@@ -113,11 +117,11 @@ impl Generator {
     }
 
     /// Maps a protobuf field to an input field.
-    fn member(&mut self, module: &'static str, field: &FieldDescriptor) -> Result<Member, Box<dyn Error>> {
+    fn member(&mut self, module: &'static str, field: &FieldDescriptor) -> Result<InputField, Box<dyn Error>> {
         let inner = wrapped(field).unwrap_or_else(|| field.clone());
-        let member = |type_name: &str, slot| Ok(Member { type_name: type_name.to_owned(), slot });
+        let member = |type_name: &str, slot| Ok(InputField { type_name: type_name.to_owned(), slot });
         match inner.kind() {
-            Kind::Message(message) if is_timestamp(&message) => member("types::Timestamp", "Moment"),
+            Kind::Message(message) if is_timestamp(&message) => member("types::Timestamp", "Timestamp"),
             Kind::Message(_) if inner.is_map() => member("BTreeMap<String, String>", "Map"),
             Kind::Message(message) => {
                 let type_name = format!("super::{}::{}Input", self.structure(module, &message)?, message.name());
@@ -131,10 +135,10 @@ impl Generator {
             Kind::String => member("String", "Text"),
             Kind::Enum(_) if !inner.is_list() => member("String", "Text"),
             Kind::Bytes => member("Vec<u8>", "Blob"),
-            Kind::Bool => member("bool", "Flag"),
+            Kind::Bool => member("bool", "Bool"),
             Kind::Double if inner.is_list() => member("Vec<f64>", "Numbers"),
             Kind::Double => member("f64", "Number"),
-            Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 => member("i64", "Whole"),
+            Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 => member("i64", "Integer"),
             _ => Err(format!("{}: this field type is not supported in requests yet", field.full_name()).into()),
         }
     }

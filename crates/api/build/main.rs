@@ -20,7 +20,7 @@ use protox::Compiler;
 use protox::prost_reflect::DescriptorPool;
 
 use crate::declarations::{MODULES, ONLY_AWS};
-use crate::inputs::Member;
+use crate::inputs::InputField;
 use crate::schema::comments;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -49,7 +49,7 @@ struct Generator {
     /// Proto comments, by file and source location path.
     comments: BTreeMap<(String, Vec<i32>), String>,
     /// The nested input types generated so far, with their modules and fields.
-    structures: BTreeMap<String, (&'static str, Vec<Member>)>,
+    structures: BTreeMap<String, (&'static str, Vec<InputField>)>,
     out: String,
 }
 

@@ -9,8 +9,8 @@ use protox::prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescri
 
 use crate::Generator;
 use crate::audit_fields::RECORDED;
-use crate::declarations::{ABSENT_WHEN_EMPTY, PRESENT_WHEN_EMPTY, WITHIN};
-use crate::names::{aws_name, table, with_small_letter};
+use crate::declarations::{ABSENT_WHEN_EMPTY, PRESENT_WHEN_EMPTY, WRAPPED_LISTS};
+use crate::names::{aws_name, table, to_lower_camel_case};
 use crate::schema::{inner_message, is_timestamp};
 
 impl Generator {
@@ -74,22 +74,22 @@ fn row(field: &FieldDescriptor) -> String {
         }
         Kind::String => "Text",
         Kind::Bytes => "Blob",
-        Kind::Bool => "Flag",
-        Kind::Int32 => "Whole32",
+        Kind::Bool => "Bool",
+        Kind::Int32 => "Integer32",
         Kind::Double => "Number",
-        Kind::Message(message) if is_timestamp(&message) => "Moment",
+        Kind::Message(message) if is_timestamp(&message) => "Timestamp",
         Kind::Message(_) => "Message",
-        _ => "Whole",
+        _ => "Integer",
     };
     let presence = match field.kind() {
-        _ if ABSENT_WHEN_EMPTY.contains(&field.name()) => "WhenFilled",
+        _ if ABSENT_WHEN_EMPTY.contains(&field.name()) => "WhenNonEmpty",
         _ if field.supports_presence() => "Explicit",
         _ if PRESENT_WHEN_EMPTY.contains(&field.full_name()) || field.is_map() => "Always",
         Kind::Bool => "Always",
-        _ => "WhenFilled",
+        _ => "WhenNonEmpty",
     };
-    let within = WITHIN.iter().find(|(name, _)| *name == field.name()).map(|(_, member)| *member);
-    let recorded = RECORDED.iter().find(|name| **name == aws_name(field)).map(|name| with_small_letter(name));
+    let within = WRAPPED_LISTS.iter().find(|(name, _)| *name == field.name()).map(|(_, member)| *member);
+    let recorded = RECORDED.iter().find(|name| **name == aws_name(field)).map(|name| to_lower_camel_case(name));
     format!(
         "Field {{ number: {number}, name: {:?}, kind: Kind::{kind}, is_list: {}, presence: Presence::{presence}, message: {message}, \
          within: {within:?}, recorded: {recorded:?} }},\n",

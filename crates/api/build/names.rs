@@ -2,7 +2,7 @@
 
 use protox::prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor};
 
-use crate::declarations::{AWS_SERVICES, CLOUDWATCH, LOGS, NOT_OF_AWS, SPELLINGS};
+use crate::declarations::{AWS_SERVICES, CLOUDWATCH, LOGS, NON_AWS_OPERATIONS, SPELLINGS};
 
 /// Returns the name of a message's static descriptor.
 pub(crate) fn table(message: &MessageDescriptor) -> String {
@@ -16,33 +16,33 @@ pub(crate) fn path(method: &MethodDescriptor) -> String {
 pub(crate) fn aws_service(method: &MethodDescriptor) -> Option<&'static str> {
     let service = method.parent_service();
     let (_, aws) = AWS_SERVICES.iter().find(|(ours, _)| *ours == service.full_name())?;
-    (!NOT_OF_AWS.contains(&operation_name(method).as_str())).then_some(aws)
+    (!NON_AWS_OPERATIONS.contains(&operation_name(method).as_str())).then_some(aws)
 }
 
 pub(crate) fn operation_name(method: &MethodDescriptor) -> String {
-    spelled(method.name().to_owned())
+    apply_aws_spellings(method.name().to_owned())
 }
 
 /// Returns a field's name in the AWS API.
 pub(crate) fn aws_name(field: &FieldDescriptor) -> String {
-    let name = in_aws_words(field.name());
+    let name = to_aws_case(field.name());
     match field.parent_message().package_name() {
         CLOUDWATCH if name == "ResourceArn" => "ResourceARN".to_owned(),
-        LOGS => with_small_letter(&name),
+        LOGS => to_lower_camel_case(&name),
         _ => name,
     }
 }
 
-pub(crate) fn in_aws_words(name: &str) -> String {
+pub(crate) fn to_aws_case(name: &str) -> String {
     let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
-    spelled(name.split('_').map(capital).collect())
+    apply_aws_spellings(name.split('_').map(capital).collect())
 }
 
 /// Converts an AWS field name to the form used in CloudTrail records.
-pub(crate) fn with_small_letter(name: &str) -> String {
+pub(crate) fn to_lower_camel_case(name: &str) -> String {
     name[..1].to_lowercase() + &name[1..]
 }
 
-fn spelled(name: String) -> String {
+fn apply_aws_spellings(name: String) -> String {
     SPELLINGS.iter().fold(name, |name, (ours, aws)| name.replace(ours, aws))
 }

@@ -13,9 +13,9 @@ mod table;
 mod unsupported;
 
 pub use input::{Input, RequestInput, Slot, Structure, Structures};
-pub use output::{Entries, List, Output, Pairs, TellEntry, Told, Value, Writer, filled};
-pub use size::{fitting, size};
+pub use output::{EncodeEntry, Entries, List, Output, Pairs, ToValue, Value, Writer, omit_if_empty};
+pub use size::{count_fitting, size};
 pub use table::{Field, Kind, Message, Operation, Presence, Stream, recorded};
-pub use unsupported::{ABSENT, Absent, AbsentInput, NoneThere, Subject};
+pub use unsupported::{ABSENT, Absent, AbsentInput, StubResponse, Subject};
 
 include!(concat!(env!("OUT_DIR"), "/api.rs"));

@@ -38,25 +38,25 @@ pub enum Value<'a> {
     Absent,
     Text(&'a str),
     /// A string that is formatted when it is written.
-    Shown(&'a dyn Display),
+    Formatted(&'a dyn Display),
     /// A policy document, which AWS percent-encodes in XML.
     Document(&'a str),
     SecretText(&'a Plaintext),
     SecretBlob(&'a Plaintext),
     Blob(&'a [u8]),
-    Flag(bool),
-    Whole(u64),
+    Bool(bool),
+    Integer(u64),
     /// A finite floating-point number.
     Number(f64),
-    Moment(Timestamp),
+    Timestamp(Timestamp),
     Object(&'a dyn Output),
     List(&'a dyn List),
     Map(&'a dyn Pairs),
 }
 
 /// Conversion to the value of a response field.
-pub trait Told {
-    fn told(&self) -> Value<'_>;
+pub trait ToValue {
+    fn to_value(&self) -> Value<'_>;
 }
 
 /// A type-erased list.
@@ -72,11 +72,11 @@ pub trait Pairs {
 }
 
 /// Encodes one list entry.
-pub type TellEntry<T> = fn(&T, &mut dyn FnMut(Value<'_>));
+pub type EncodeEntry<T> = fn(&T, &mut dyn FnMut(Value<'_>));
 
 /// A list whose entries are encoded by a custom function.
 #[expect(missing_debug_implementations, reason = "only used as a temporary")]
-pub struct Entries<'a, T>(pub &'a [T], pub TellEntry<T>);
+pub struct Entries<'a, T>(pub &'a [T], pub EncodeEntry<T>);
 
 impl<T> List for Entries<'_, T> {
     fn each(&self, to: &mut dyn FnMut(Value<'_>)) {
@@ -84,14 +84,14 @@ impl<T> List for Entries<'_, T> {
     }
 }
 
-impl<T> Told for Entries<'_, T> {
-    fn told(&self) -> Value<'_> {
+impl<T> ToValue for Entries<'_, T> {
+    fn to_value(&self) -> Value<'_> {
         Value::List(self)
     }
 }
 
 /// Returns the list as a value that is omitted if empty.
-pub fn filled<T: Told>(list: &Vec<T>) -> Value<'_> {
+pub fn omit_if_empty<T: ToValue>(list: &Vec<T>) -> Value<'_> {
     if list.is_empty() { Value::Absent } else { Value::List(list) }
 }
 
@@ -102,16 +102,16 @@ pub fn filled<T: Told>(list: &Vec<T>) -> Value<'_> {
 #[macro_export]
 macro_rules! answers {
     (@ $to:ident $name:literal, $value:expr) => {
-        $to.member($name, $crate::Told::told(&$value))
+        $to.member($name, $crate::ToValue::to_value(&$value))
     };
     (@ $to:ident aws $name:literal, $value:expr) => {
         if $to.is_aws() {
-            $to.member($name, $crate::Told::told(&$value));
+            $to.member($name, $crate::ToValue::to_value(&$value));
         }
     };
     (@ $to:ident ours $name:literal, $value:expr) => {
         if !$to.is_aws() {
-            $to.member($name, $crate::Told::told(&$value));
+            $to.member($name, $crate::ToValue::to_value(&$value));
         }
     };
     ($($type:ty: |$it:ident| { $($($only:ident)? $name:literal: $value:expr,)* })+) => {$(
@@ -159,46 +159,46 @@ impl Output for Infallible {
     }
 }
 
-impl<T: Output> Told for T {
-    fn told(&self) -> Value<'_> {
+impl<T: Output> ToValue for T {
+    fn to_value(&self) -> Value<'_> {
         Value::Object(self)
     }
 }
 
-impl Told for Value<'_> {
-    fn told(&self) -> Value<'_> {
+impl ToValue for Value<'_> {
+    fn to_value(&self) -> Value<'_> {
         *self
     }
 }
 
-impl<T: Told> Told for Option<T> {
-    fn told(&self) -> Value<'_> {
-        self.as_ref().map_or(Value::Absent, T::told)
+impl<T: ToValue> ToValue for Option<T> {
+    fn to_value(&self) -> Value<'_> {
+        self.as_ref().map_or(Value::Absent, T::to_value)
     }
 }
 
-impl<T: Told> List for Vec<T> {
+impl<T: ToValue> List for Vec<T> {
     fn each(&self, to: &mut dyn FnMut(Value<'_>)) {
-        self.iter().for_each(|entry| to(entry.told()));
+        self.iter().for_each(|entry| to(entry.to_value()));
     }
 }
 
-impl<T: Told> Told for Vec<T> {
-    fn told(&self) -> Value<'_> {
+impl<T: ToValue> ToValue for Vec<T> {
+    fn to_value(&self) -> Value<'_> {
         Value::List(self)
     }
 }
 
-impl Told for Vec<u8> {
-    fn told(&self) -> Value<'_> {
+impl ToValue for Vec<u8> {
+    fn to_value(&self) -> Value<'_> {
         Value::Blob(self)
     }
 }
 
 macro_rules! told {
     ($($type:ty: |$it:ident| $value:expr;)+) => {
-        $(impl Told for $type {
-            fn told(&self) -> Value<'_> {
+        $(impl ToValue for $type {
+            fn to_value(&self) -> Value<'_> {
                 let $it = self;
                 $value
             }
@@ -222,37 +222,37 @@ told! {
     UniqueId: |id| Value::Text(id.as_str());
     UserName: |name| Value::Text(name.as_str());
     VersionId: |id| Value::Text(id.as_str());
-    AccountId: |id| Value::Shown(id);
-    ClusterId: |id| Value::Shown(id);
-    KeyId: |id| Value::Shown(id);
-    NodeId: |id| Value::Whole(id.0);
-    bool: |flag| Value::Flag(*flag);
+    AccountId: |id| Value::Formatted(id);
+    ClusterId: |id| Value::Formatted(id);
+    KeyId: |id| Value::Formatted(id);
+    NodeId: |id| Value::Integer(id.0);
+    bool: |flag| Value::Bool(*flag);
     f64: |number| Value::Number(*number);
-    u16: |number| Value::Whole(u64::from(*number));
-    u32: |number| Value::Whole(u64::from(*number));
-    u64: |number| Value::Whole(*number);
-    usize: |number| Value::Whole(u64::try_from(*number).unwrap_or(u64::MAX));
-    Timestamp: |moment| Value::Moment(*moment);
+    u16: |number| Value::Integer(u64::from(*number));
+    u32: |number| Value::Integer(u64::from(*number));
+    u64: |number| Value::Integer(*number);
+    usize: |number| Value::Integer(u64::try_from(*number).unwrap_or(u64::MAX));
+    Timestamp: |moment| Value::Timestamp(*moment);
     BTreeMap<String, String>: |pairs| Value::Map(pairs);
     BTreeMap<&'static str, u64>: |pairs| Value::Map(pairs);
     BTreeMap<String, f64>: |pairs| Value::Map(pairs);
     Vec<(VersionId, Vec<StagingLabel>)>: |versions| Value::Map(versions);
 }
 
-impl<T: Told> Pairs for BTreeMap<String, T> {
+impl<T: ToValue> Pairs for BTreeMap<String, T> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
-        self.iter().for_each(|(name, value)| to(name, value.told()));
+        self.iter().for_each(|(name, value)| to(name, value.to_value()));
     }
 }
 
 impl Pairs for BTreeMap<&'static str, u64> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
-        self.iter().for_each(|(name, value)| to(name, value.told()));
+        self.iter().for_each(|(name, value)| to(name, value.to_value()));
     }
 }
 
 impl Pairs for Vec<(VersionId, Vec<StagingLabel>)> {
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>)) {
-        self.iter().for_each(|(version, labels)| to(version.as_str(), labels.told()));
+        self.iter().for_each(|(version, labels)| to(version.as_str(), labels.to_value()));
     }
 }

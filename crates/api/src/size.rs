@@ -7,7 +7,7 @@ const FRAME_BYTES: usize = 16;
 
 /// Returns how many leading entries fit in `bytes`. The first entry always fits. Sizes are a slight overestimate of the
 /// gRPC encoding.
-pub fn fitting<T: Output>(entries: &[T], bytes: usize) -> usize {
+pub fn count_fitting<T: Output>(entries: &[T], bytes: usize) -> usize {
     let mut left = bytes;
     let fits = |entry: &&T| left.checked_sub(size(*entry)).map(|rest| left = rest).is_some();
     entries.iter().take_while(fits).count().max(1).min(entries.len())
@@ -36,9 +36,9 @@ fn size_of_value(value: Value<'_>) -> usize {
     let mut sum = 0;
     match value {
         Value::Absent => return 0,
-        Value::Flag(_) | Value::Whole(_) | Value::Number(_) | Value::Moment(_) => {}
+        Value::Bool(_) | Value::Integer(_) | Value::Number(_) | Value::Timestamp(_) => {}
         Value::Text(text) | Value::Document(text) => sum = text.len(),
-        Value::Shown(shown) => sum = shown.to_string().len(),
+        Value::Formatted(shown) => sum = shown.to_string().len(),
         Value::SecretText(secret) | Value::SecretBlob(secret) => sum = secret.len(),
         Value::Blob(bytes) => sum = bytes.len(),
         Value::Object(output) => sum = size(output),
@@ -58,10 +58,10 @@ mod tests {
     fn page_respects_limit_but_is_never_empty() {
         let tags: Vec<Tag> = (0..5).map(|_| Tag { key: "k".repeat(60).into(), value: "v".repeat(8).into() }).collect();
         assert_eq!(size(&tags[0]), 60 + 8 + 2 * FRAME_BYTES);
-        assert_eq!(fitting(&tags, 300), 3);
-        assert_eq!(fitting(&tags, 299), 2);
-        assert_eq!(fitting(&tags, 1_000), 5);
-        assert_eq!(fitting(&tags, 0), 1);
-        assert_eq!(fitting::<Tag>(&[], 0), 0);
+        assert_eq!(count_fitting(&tags, 300), 3);
+        assert_eq!(count_fitting(&tags, 299), 2);
+        assert_eq!(count_fitting(&tags, 1_000), 5);
+        assert_eq!(count_fitting(&tags, 0), 1);
+        assert_eq!(count_fitting::<Tag>(&[], 0), 0);
     }
 }

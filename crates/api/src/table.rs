@@ -63,7 +63,7 @@ pub struct Message {
 
 impl Message {
     /// Returns the limit on the total number of list entries in the message, for the AWS API.
-    pub fn most_entries(&self) -> usize {
+    pub fn max_entries(&self) -> usize {
         match self.name {
             "conclave.monitoring.v1.PutMetricDataRequest" | "conclave.monitoring.v1.GetMetricDataRequest" => {
                 limits::METRIC_REQUEST_ENTRIES
@@ -100,17 +100,17 @@ pub enum Kind {
     /// `bytes`.
     Blob,
     /// `bool`.
-    Flag,
+    Bool,
     /// `int32`.
-    Whole32,
+    Integer32,
     /// `int64`, `uint32` or `uint64`.
-    Whole,
+    Integer,
     /// `double`.
     Number,
     /// An enum, with its value names indexed by number. Inputs and responses use the names.
     Enumeration(&'static [&'static str]),
     /// `google.protobuf.Timestamp`.
-    Moment,
+    Timestamp,
     Message,
 }
 
@@ -120,7 +120,7 @@ pub enum Presence {
     /// The encoding tracks presence.
     Explicit,
     /// An empty field counts as absent, even if it was set explicitly.
-    WhenFilled,
+    WhenNonEmpty,
     /// An absent field counts as present and empty.
     Always,
 }

@@ -5,7 +5,7 @@
 //! none: an empty list or NoSuchEntity. Each stub is declared in one line. The stubs are not available over gRPC, and
 //! operations that would create such entities are not served at all.
 
-use self::Subject::{Account, Role, Thing, User};
+use self::Subject::{Account, Entity, Role, User};
 use crate::{Field, Input, Kind, Message, Operation, Presence, Slot};
 
 /// A stub operation with a fixed response.
@@ -15,7 +15,7 @@ pub struct Absent {
     pub action: &'static str,
     /// The resource that the caller is authorized against. A user or role must exist.
     pub subject: Subject,
-    pub answer: NoneThere,
+    pub answer: StubResponse,
 }
 
 /// The resource that a stub operation is authorized against.
@@ -27,12 +27,12 @@ pub enum Subject {
     /// The role named by `RoleName`.
     Role,
     /// The nonexistent entity itself, with this resource type in its ARN.
-    Thing(&'static str),
+    Entity(&'static str),
 }
 
 /// The fixed response of a stub operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoneThere {
+pub enum StubResponse {
     /// An empty list with this field name. If the operation is paginated, this is the last page.
     List { name: &'static str, has_pages: bool },
     /// A NoSuchEntity error.
@@ -46,79 +46,81 @@ pub enum NoneThere {
     Unsupported(&'static str),
 }
 
-const PROFILE: Subject = Thing("instance-profile");
-const CERTIFICATE: Subject = Thing("server-certificate");
-const SAML: Subject = Thing("saml-provider");
+const PROFILE: Subject = Entity("instance-profile");
+const CERTIFICATE: Subject = Entity("server-certificate");
+const SAML: Subject = Entity("saml-provider");
 
-const NO_PROFILE: NoneThere = no("InstanceProfileName", "Instance Profile {} cannot be found.");
-const NO_CERTIFICATE: NoneThere = no("ServerCertificateName", "The Server Certificate with name {} cannot be found.");
-const NO_SAML: NoneThere = no("SAMLProviderArn", "Manifest not found for arn {}");
-const NO_SSH_KEY: NoneThere = no("SSHPublicKeyId", "The Public Key with id {} cannot be found.");
-const NO_SIGNING_CERTIFICATE: NoneThere = no("CertificateId", "The Certificate with id {} cannot be found.");
-const NO_CREDENTIAL: NoneThere = no("ServiceSpecificCredentialId", "No such credential {} exists");
-const NO_JOB: NoneThere = no("JobId", "The job with id {} cannot be found.");
-const NO_PASSWORD_POLICY: NoneThere =
-    NoneThere::NoSuchEntity { member: None, text: "The Password Policy with domain name {} cannot be found." };
+const NO_PROFILE: StubResponse = no_such_entity("InstanceProfileName", "Instance Profile {} cannot be found.");
+const NO_CERTIFICATE: StubResponse =
+    no_such_entity("ServerCertificateName", "The Server Certificate with name {} cannot be found.");
+const NO_SAML: StubResponse = no_such_entity("SAMLProviderArn", "Manifest not found for arn {}");
+const NO_SSH_KEY: StubResponse = no_such_entity("SSHPublicKeyId", "The Public Key with id {} cannot be found.");
+const NO_SIGNING_CERTIFICATE: StubResponse =
+    no_such_entity("CertificateId", "The Certificate with id {} cannot be found.");
+const NO_CREDENTIAL: StubResponse = no_such_entity("ServiceSpecificCredentialId", "No such credential {} exists");
+const NO_JOB: StubResponse = no_such_entity("JobId", "The job with id {} cannot be found.");
+const NO_PASSWORD_POLICY: StubResponse =
+    StubResponse::NoSuchEntity { member: None, text: "The Password Policy with domain name {} cannot be found." };
 
-const TRAIL_STAYS: NoneThere = NoneThere::Unsupported(
+const TRAIL_IS_IMMUTABLE: StubResponse = StubResponse::Unsupported(
     "The audit trail cannot be disabled or changed. Its destinations are set in the server configuration.",
 );
 
 /// All stub operations, grouped by entity type.
 pub static ABSENT: &[Operation] = &[
-    on("iam:ListAccountAliases", Account, pages("AccountAliases")),
-    on("iam:DeleteAccountAlias", Account, no("AccountAlias", "The account alias {} cannot be found.")),
-    on("iam:GetAccountPasswordPolicy", Account, NO_PASSWORD_POLICY),
-    on("iam:DeleteAccountPasswordPolicy", Account, NO_PASSWORD_POLICY),
-    on("iam:ListInstanceProfiles", Account, pages("InstanceProfiles")),
-    on("iam:ListInstanceProfilesForRole", Role, pages("InstanceProfiles")),
-    on("iam:GetInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:DeleteInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:AddRoleToInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:RemoveRoleFromInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:ListInstanceProfileTags", PROFILE, NO_PROFILE),
-    on("iam:TagInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:UntagInstanceProfile", PROFILE, NO_PROFILE),
-    on("iam:ListSSHPublicKeys", User, pages("SSHPublicKeys")),
-    on("iam:GetSSHPublicKey", User, NO_SSH_KEY),
-    on("iam:UpdateSSHPublicKey", User, NO_SSH_KEY),
-    on("iam:DeleteSSHPublicKey", User, NO_SSH_KEY),
-    on("iam:ListSigningCertificates", User, pages("Certificates")),
-    on("iam:UpdateSigningCertificate", User, NO_SIGNING_CERTIFICATE),
-    on("iam:DeleteSigningCertificate", User, NO_SIGNING_CERTIFICATE),
-    on("iam:ListServiceSpecificCredentials", User, pages("ServiceSpecificCredentials")),
-    on("iam:UpdateServiceSpecificCredential", User, NO_CREDENTIAL),
-    on("iam:ResetServiceSpecificCredential", User, NO_CREDENTIAL),
-    on("iam:DeleteServiceSpecificCredential", User, NO_CREDENTIAL),
-    on("iam:ListServerCertificates", Account, pages("ServerCertificateMetadataList")),
-    on("iam:GetServerCertificate", CERTIFICATE, NO_CERTIFICATE),
-    on("iam:UpdateServerCertificate", CERTIFICATE, NO_CERTIFICATE),
-    on("iam:DeleteServerCertificate", CERTIFICATE, NO_CERTIFICATE),
-    on("iam:ListServerCertificateTags", CERTIFICATE, NO_CERTIFICATE),
-    on("iam:TagServerCertificate", CERTIFICATE, NO_CERTIFICATE),
-    on("iam:UntagServerCertificate", CERTIFICATE, NO_CERTIFICATE),
-    on("iam:ListSAMLProviders", Account, NoneThere::List { name: "SAMLProviderList", has_pages: false }),
-    on("iam:GetSAMLProvider", SAML, NO_SAML),
-    on("iam:UpdateSAMLProvider", SAML, NO_SAML),
-    on("iam:DeleteSAMLProvider", SAML, NO_SAML),
-    on("iam:ListSAMLProviderTags", SAML, NO_SAML),
-    on("iam:TagSAMLProvider", SAML, NO_SAML),
-    on("iam:UntagSAMLProvider", SAML, NO_SAML),
-    on("iam:GetServiceLastAccessedDetails", Account, NO_JOB),
-    on("iam:GetServiceLastAccessedDetailsWithEntities", Account, NO_JOB),
-    on("iam:GetOrganizationsAccessReport", Account, NO_JOB),
-    on(
+    stub("iam:ListAccountAliases", Account, empty_page("AccountAliases")),
+    stub("iam:DeleteAccountAlias", Account, no_such_entity("AccountAlias", "The account alias {} cannot be found.")),
+    stub("iam:GetAccountPasswordPolicy", Account, NO_PASSWORD_POLICY),
+    stub("iam:DeleteAccountPasswordPolicy", Account, NO_PASSWORD_POLICY),
+    stub("iam:ListInstanceProfiles", Account, empty_page("InstanceProfiles")),
+    stub("iam:ListInstanceProfilesForRole", Role, empty_page("InstanceProfiles")),
+    stub("iam:GetInstanceProfile", PROFILE, NO_PROFILE),
+    stub("iam:DeleteInstanceProfile", PROFILE, NO_PROFILE),
+    stub("iam:AddRoleToInstanceProfile", PROFILE, NO_PROFILE),
+    stub("iam:RemoveRoleFromInstanceProfile", PROFILE, NO_PROFILE),
+    stub("iam:ListInstanceProfileTags", PROFILE, NO_PROFILE),
+    stub("iam:TagInstanceProfile", PROFILE, NO_PROFILE),
+    stub("iam:UntagInstanceProfile", PROFILE, NO_PROFILE),
+    stub("iam:ListSSHPublicKeys", User, empty_page("SSHPublicKeys")),
+    stub("iam:GetSSHPublicKey", User, NO_SSH_KEY),
+    stub("iam:UpdateSSHPublicKey", User, NO_SSH_KEY),
+    stub("iam:DeleteSSHPublicKey", User, NO_SSH_KEY),
+    stub("iam:ListSigningCertificates", User, empty_page("Certificates")),
+    stub("iam:UpdateSigningCertificate", User, NO_SIGNING_CERTIFICATE),
+    stub("iam:DeleteSigningCertificate", User, NO_SIGNING_CERTIFICATE),
+    stub("iam:ListServiceSpecificCredentials", User, empty_page("ServiceSpecificCredentials")),
+    stub("iam:UpdateServiceSpecificCredential", User, NO_CREDENTIAL),
+    stub("iam:ResetServiceSpecificCredential", User, NO_CREDENTIAL),
+    stub("iam:DeleteServiceSpecificCredential", User, NO_CREDENTIAL),
+    stub("iam:ListServerCertificates", Account, empty_page("ServerCertificateMetadataList")),
+    stub("iam:GetServerCertificate", CERTIFICATE, NO_CERTIFICATE),
+    stub("iam:UpdateServerCertificate", CERTIFICATE, NO_CERTIFICATE),
+    stub("iam:DeleteServerCertificate", CERTIFICATE, NO_CERTIFICATE),
+    stub("iam:ListServerCertificateTags", CERTIFICATE, NO_CERTIFICATE),
+    stub("iam:TagServerCertificate", CERTIFICATE, NO_CERTIFICATE),
+    stub("iam:UntagServerCertificate", CERTIFICATE, NO_CERTIFICATE),
+    stub("iam:ListSAMLProviders", Account, StubResponse::List { name: "SAMLProviderList", has_pages: false }),
+    stub("iam:GetSAMLProvider", SAML, NO_SAML),
+    stub("iam:UpdateSAMLProvider", SAML, NO_SAML),
+    stub("iam:DeleteSAMLProvider", SAML, NO_SAML),
+    stub("iam:ListSAMLProviderTags", SAML, NO_SAML),
+    stub("iam:TagSAMLProvider", SAML, NO_SAML),
+    stub("iam:UntagSAMLProvider", SAML, NO_SAML),
+    stub("iam:GetServiceLastAccessedDetails", Account, NO_JOB),
+    stub("iam:GetServiceLastAccessedDetailsWithEntities", Account, NO_JOB),
+    stub("iam:GetOrganizationsAccessReport", Account, NO_JOB),
+    stub(
         "iam:GetServiceLinkedRoleDeletionStatus",
         Account,
-        no("DeletionTaskId", "The deletion task {} cannot be found."),
+        no_such_entity("DeletionTaskId", "The deletion task {} cannot be found."),
     ),
-    on("cloudtrail:CreateTrail", Account, TRAIL_STAYS),
-    on("cloudtrail:UpdateTrail", Account, TRAIL_STAYS),
-    on("cloudtrail:DeleteTrail", Account, TRAIL_STAYS),
-    on("cloudtrail:StartLogging", Account, TRAIL_STAYS),
-    on("cloudtrail:StopLogging", Account, TRAIL_STAYS),
-    on("cloudtrail:PutEventSelectors", Account, TRAIL_STAYS),
-    on("cloudtrail:PutInsightSelectors", Account, TRAIL_STAYS),
+    stub("cloudtrail:CreateTrail", Account, TRAIL_IS_IMMUTABLE),
+    stub("cloudtrail:UpdateTrail", Account, TRAIL_IS_IMMUTABLE),
+    stub("cloudtrail:DeleteTrail", Account, TRAIL_IS_IMMUTABLE),
+    stub("cloudtrail:StartLogging", Account, TRAIL_IS_IMMUTABLE),
+    stub("cloudtrail:StopLogging", Account, TRAIL_IS_IMMUTABLE),
+    stub("cloudtrail:PutEventSelectors", Account, TRAIL_IS_IMMUTABLE),
+    stub("cloudtrail:PutInsightSelectors", Account, TRAIL_IS_IMMUTABLE),
 ];
 
 /// The request shared by all stub operations. It declares only the fields that name an entity; others are ignored.
@@ -140,7 +142,7 @@ static NAMES: [Field; 13] = [
     name("TrailName", "trailName"),
 ];
 
-const fn on(action: &'static str, subject: Subject, answer: NoneThere) -> Operation {
+const fn stub(action: &'static str, subject: Subject, answer: StubResponse) -> Operation {
     let mut length = 0;
     while action.as_bytes()[length] != b':' {
         length += 1;
@@ -157,12 +159,12 @@ const fn on(action: &'static str, subject: Subject, answer: NoneThere) -> Operat
     }
 }
 
-const fn pages(name: &'static str) -> NoneThere {
-    NoneThere::List { name, has_pages: true }
+const fn empty_page(name: &'static str) -> StubResponse {
+    StubResponse::List { name, has_pages: true }
 }
 
-const fn no(member: &'static str, text: &'static str) -> NoneThere {
-    NoneThere::NoSuchEntity { member: Some(member), text }
+const fn no_such_entity(member: &'static str, text: &'static str) -> StubResponse {
+    StubResponse::NoSuchEntity { member: Some(member), text }
 }
 
 const fn name(name: &'static str, recorded: &'static str) -> Field {
@@ -210,7 +212,7 @@ mod tests {
             assert_eq!(Operation::of_aws(service, operation.name).map(|found| found.name), Some(operation.name));
             let absent = operation.absent.unwrap();
             assert_eq!(absent.action, format!("{service}:{}", operation.name));
-            if let NoneThere::NoSuchEntity { member: Some(member), text } = absent.answer {
+            if let StubResponse::NoSuchEntity { member: Some(member), text } = absent.answer {
                 assert!(NAMES.iter().any(|field| field.name == member) && text.contains("{}"), "{member}");
             }
         }

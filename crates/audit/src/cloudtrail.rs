@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 use types::Timestamp;
 
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
-use crate::search::query::Located;
+use crate::search::query::LocatedRecord;
 
 /// CloudTrail's `eventVersion`.
 const VERSION: &str = "1.11";
@@ -20,7 +20,7 @@ const VERSION: &str = "1.11";
 const GLOBAL_REGION: &str = "us-east-1";
 
 /// Serializes a record as a single-line CloudTrail event.
-pub fn cloudtrail(located: &Located) -> String {
+pub fn cloudtrail(located: &LocatedRecord) -> String {
     // Serializing strings, numbers and string-keyed maps cannot fail.
     serde_json::to_string(&Event::of(located)).unwrap_or_default()
 }
@@ -41,16 +41,16 @@ struct Event<'a> {
     error_code: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error_message: Option<&'a str>,
-    request_parameters: Option<Members<'a>>,
-    response_elements: Option<Extended<'a>>,
-    additional_event_data: More<'a>,
+    request_parameters: Option<OrderedFields<'a>>,
+    response_elements: Option<MergedFields<'a>>,
+    additional_event_data: AdditionalEventData<'a>,
     #[serde(rename = "requestID")]
     request_id: &'a str,
     #[serde(rename = "eventID")]
     event_id: &'a str,
     read_only: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    resources: Vec<Object<'a>>,
+    resources: Vec<EventResource<'a>>,
     event_type: &'static str,
     management_event: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,7 @@ struct Event<'a> {
     shared_event_id: Option<&'a str>,
     event_category: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    service_event_details: Option<Members<'a>>,
+    service_event_details: Option<OrderedFields<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tls_details: Option<Tls<'a>>,
 }
@@ -74,8 +74,8 @@ struct Tls<'a> {
 }
 
 impl<'a> Event<'a> {
-    fn of(located: &'a Located) -> Self {
-        let Located { record, event_id, .. } = located;
+    fn of(located: &'a LocatedRecord) -> Self {
+        let LocatedRecord { record, event_id, .. } = located;
         let source = record.source();
         let is_call = record.kind == Kind::Call;
         // Unlike Secrets Manager, KMS puts the details of its service events in `serviceEventDetails`.
@@ -85,27 +85,27 @@ impl<'a> Event<'a> {
         Self {
             event_version: VERSION,
             user_identity: UserIdentity::of(&record.actor, itself),
-            event_time: dated(record.time),
+            event_time: format_event_time(record.time),
             event_name: record.name(),
             aws_region: if is_global(&source) { GLOBAL_REGION } else { &record.region },
             source_ip_address: record.address.map_or_else(|| itself.to_owned(), |address| address.to_string()),
             user_agent: record.user_agent.as_deref().or((!is_call).then_some(itself)),
             error_code: failure.map(|failure| failure.code.as_str()).filter(|code| !code.is_empty()),
             error_message: record.error_message(),
-            request_parameters: Members::of(&record.parameters),
-            response_elements: Some(Extended(record.sign_in_response(), &record.response))
-                .filter(|Extended(derived, stored)| !derived.is_empty() || !stored.is_empty()),
-            additional_event_data: More::of(located, !has_details),
+            request_parameters: OrderedFields::of(&record.parameters),
+            response_elements: Some(MergedFields(record.sign_in_response(), &record.response))
+                .filter(|MergedFields(derived, stored)| !derived.is_empty() || !stored.is_empty()),
+            additional_event_data: AdditionalEventData::of(located, !has_details),
             request_id: &record.request_id,
             event_id,
             read_only: record.read_only,
-            resources: record.resources.iter().map(Object::of).collect(),
+            resources: record.resources.iter().map(EventResource::of).collect(),
             event_type: record.event_type(),
             management_event: true,
             recipient_account_id: record.account.map(|account| account.to_string()),
             shared_event_id: record.shared_id.as_deref(),
             event_category: "Management",
-            service_event_details: Members::of(&record.details).filter(|_| has_details),
+            service_event_details: OrderedFields::of(&record.details).filter(|_| has_details),
             tls_details: record.tls.map(|tls| Tls {
                 tls_version: tls.version_name(),
                 cipher_suite: tls.cipher_suite_name(),
@@ -130,7 +130,7 @@ fn invoked_by(source: &str) -> &'static str {
 }
 
 /// Formats a timestamp with one-second precision, as CloudTrail does.
-fn dated(moment: Timestamp) -> Option<String> {
+fn format_event_time(moment: Timestamp) -> Option<String> {
     let seconds = i64::try_from(moment.as_millis() / 1_000).ok()?;
     Date::from_second(seconds).ok().map(|date| date.to_string())
 }
@@ -246,7 +246,7 @@ impl<'a> SessionContext<'a> {
                 attributes: Subject { sub: &federation.subject, aud: &federation.audience },
             }),
             attributes: Attributes {
-                creation_date: dated(session.began),
+                creation_date: format_event_time(session.began),
                 mfa_authenticated: if session.has_mfa { "true" } else { "false" },
             },
             source_identity: session.source_identity.as_deref(),
@@ -256,7 +256,7 @@ impl<'a> SessionContext<'a> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Object<'a> {
+struct EventResource<'a> {
     #[serde(rename = "ARN")]
     arn: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -265,7 +265,7 @@ struct Object<'a> {
     kind: &'a str,
 }
 
-impl<'a> Object<'a> {
+impl<'a> EventResource<'a> {
     fn of(resource: &'a Resource) -> Self {
         let account_id = resource.account.map(|account| account.to_string());
         Self { arn: &resource.arn, account_id, kind: &resource.kind }
@@ -275,9 +275,9 @@ impl<'a> Object<'a> {
 /// `additionalEventData`: AWS's fields, followed by Conclave's extensions.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct More<'a> {
+struct AdditionalEventData<'a> {
     #[serde(flatten)]
-    details: Extended<'a>,
+    details: MergedFields<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     version_id: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -305,11 +305,11 @@ struct Decision<'a> {
     statement: Option<&'a str>,
 }
 
-impl<'a> More<'a> {
-    fn of(located: &'a Located, has_details: bool) -> Self {
+impl<'a> AdditionalEventData<'a> {
+    fn of(located: &'a LocatedRecord, has_details: bool) -> Self {
         let Record { details, version_id, applied_index, decision, actor, count, .. } = &located.record;
         Self {
-            details: Extended(located.record.sign_in_data(), if has_details { details } else { &[] }),
+            details: MergedFields(located.record.sign_in_data(), if has_details { details } else { &[] }),
             version_id: version_id.as_deref(),
             applied_index: *applied_index,
             node: located.place.node,
@@ -334,25 +334,25 @@ impl<'a> Decision<'a> {
 }
 
 /// Named fields, serialized as a map in their original order.
-struct Members<'a>(&'a [(String, Value)]);
+struct OrderedFields<'a>(&'a [(String, Value)]);
 
-impl<'a> Members<'a> {
+impl<'a> OrderedFields<'a> {
     /// Returns `None` for an empty list, which AWS writes as `null`.
     fn of(members: &'a [(String, Value)]) -> Option<Self> {
         (!members.is_empty()).then_some(Self(members))
     }
 }
 
-impl Serialize for Members<'_> {
+impl Serialize for OrderedFields<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
     }
 }
 
 /// Derived fields, followed by stored ones.
-struct Extended<'a>(Vec<(&'a str, &'a str)>, &'a [(String, Value)]);
+struct MergedFields<'a>(Vec<(&'a str, &'a str)>, &'a [(String, Value)]);
 
-impl Serialize for Extended<'_> {
+impl Serialize for MergedFields<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         self.0.iter().try_for_each(|(name, text)| map.serialize_entry(name, text))?;
@@ -365,10 +365,10 @@ impl Serialize for Value {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Text(text) => serializer.serialize_str(text),
-            Self::Whole(number) => serializer.serialize_i64(*number),
-            Self::Flag(flag) => serializer.serialize_bool(*flag),
+            Self::Integer(number) => serializer.serialize_i64(*number),
+            Self::Bool(flag) => serializer.serialize_bool(*flag),
             Self::List(values) => serializer.collect_seq(values),
-            Self::Map(members) => Members(members).serialize(serializer),
+            Self::Map(members) => OrderedFields(members).serialize(serializer),
         }
     }
 }

@@ -72,7 +72,7 @@ pub(crate) fn full() -> Record {
         source_identity: Some("source".to_owned()),
         federation: Some(federation),
     };
-    let list = Value::List(vec![Value::Whole(-3), Value::Flag(true), Value::Map(vec![("a".to_owned(), text(""))])]);
+    let list = Value::List(vec![Value::Integer(-3), Value::Bool(true), Value::Map(vec![("a".to_owned(), text(""))])]);
     Record {
         kind: Kind::Service,
         actor: Actor { certificate: Some("sha256".to_owned()), session: Some(session), ..record.actor },
@@ -89,7 +89,7 @@ pub(crate) fn full() -> Record {
             policy: Some("policy".to_owned()),
             statement: Some("statement".to_owned()),
         }),
-        details: vec![("count".to_owned(), Value::Whole(3))],
+        details: vec![("count".to_owned(), Value::Integer(3))],
         version_id: Some("5bb2a2f3-4f0e-4d3a-9c39-0c2b7a1d6e8f".to_owned()),
         count: 12,
         ..record

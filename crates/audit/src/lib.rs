@@ -39,17 +39,17 @@ mod tests;
 
 pub use cloudtrail::cloudtrail;
 pub use record::caller::caller_name;
-pub use record::error_names::names_error;
+pub use record::error_names::matches_error_name;
 pub use record::{
     Actor, ActorKind, Decided, Failure, Federation, IN_BATCH, Kind, Record, Resource, Session, SessionIssuer, Value,
 };
-pub use replication::copies::{Contradiction, Parcel};
-pub use search::query::{Attribute, Located, Page, Place, Search};
+pub use replication::copies::{Parcel, ParcelError};
+pub use search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
 pub use store::run::Head;
 pub use trail::before_rejoin::FormerTrail;
 pub use trail::memory::MemoryTrail;
-pub use trail::node::{NodeTrail, TrailFigures, TrailOptions};
-pub use trail::{BEGINNING_TIME, Ticket, Trail, TrailFuture, Unavailable};
+pub use trail::node::{NodeTrail, TrailMetrics, TrailOptions};
+pub use trail::{MIN_INTENT_LIFETIME, Ticket, Trail, TrailFuture, Unavailable};
 pub use verify::chain::Anchor;
 pub use verify::gaps::{KNOWN_GAP, MissingRange};
 pub use write::witness::Receipt;

@@ -176,7 +176,7 @@ impl AwsService {
     }
 
     /// Returns the Query protocol's fault type for an error: `Sender` or `Receiver`.
-    pub(crate) const fn at_fault(self, code: ErrorCode) -> &'static str {
+    pub(crate) const fn fault_type(self, code: ErrorCode) -> &'static str {
         if self.http_status(code) >= 500 { "Receiver" } else { "Sender" }
     }
 
@@ -199,7 +199,7 @@ impl AwsService {
 
     /// Returns whether an error uses the key `Message` instead of `message`. Secrets Manager and CloudTrail do for
     /// their modelled errors, and KMS never does.
-    pub(crate) const fn spells_message_with_capital(self, code: ErrorCode) -> bool {
+    pub(crate) const fn capitalizes_message_key(self, code: ErrorCode) -> bool {
         match self {
             Self::SecretsManager | Self::CloudTrail => code.is_modelled(),
             Self::Kms | Self::Iam | Self::Sts | Self::CloudWatch | Self::Sns | Self::Logs => false,
@@ -263,7 +263,7 @@ mod tests {
         for code in ErrorCode::ALL.iter().copied() {
             let names = services.map(|(service, action)| (service.error_name(code), action));
             for (name, action) in names.into_iter().chain([(cloudwatch_shape(code), "cloudwatch:X")]) {
-                assert!(audit::names_error(name, code.aws_name(), action), "{name} of {action}");
+                assert!(audit::matches_error_name(name, code.aws_name(), action), "{name} of {action}");
             }
         }
     }

@@ -4,32 +4,32 @@
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use service::Held;
+use service::IntakePermit;
 use tokio::time::timeout;
 use types::{ApiError, ErrorCode, limits};
 use zeroize::Zeroizing;
 
 /// Maximum initial allocation, even if the client announces a greater length.
-const FIRST_BYTES: usize = 16 << 10;
+const MAX_INITIAL_CAPACITY: usize = 16 << 10;
 
 /// Reads the whole body and charges it to `held`.
 ///
 /// # Errors
 /// RequestTooLarge or RequestTimeout if a limit is exceeded, ServiceUnavailable if the node has no memory left for
 /// requests, and Serialization if the client aborts.
-pub(crate) async fn read(body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+pub(crate) async fn read(body: Body, held: &IntakePermit) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     match timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
         Ok(result) => result,
         Err(_) => Err(ApiError::new(ErrorCode::RequestTimeout, "Timed out waiting for the request body.")),
     }
 }
 
-async fn collect(mut body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+async fn collect(mut body: Body, held: &IntakePermit) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     if announced > limits::REQUEST_BODY_BYTES {
         return Err(too_large(body, announced).await);
     }
-    let mut whole = Zeroizing::new(Vec::with_capacity(announced.min(FIRST_BYTES)));
+    let mut whole = Zeroizing::new(Vec::with_capacity(announced.min(MAX_INITIAL_CAPACITY)));
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| ApiError::new(ErrorCode::Serialization, "The request body was interrupted."))?;
         let Ok(data) = frame.into_data() else { continue };

@@ -28,8 +28,8 @@ pub(crate) fn read(mut body: &[u8], message: &Message, input: &mut dyn Input) ->
         return Ok(());
     }
     // A one-byte item takes 32 bytes in the tree, so count the items first. A field counts as two: key and value.
-    if count_items(body) > 2 * message.most_entries() {
-        let text = format!("The request has more than {} entries in its lists.", message.most_entries());
+    if count_items(body) > 2 * message.max_entries() {
+        let text = format!("The request has more than {} entries in its lists.", message.max_entries());
         return Err(ApiError::new(ErrorCode::Validation, text));
     }
     let item = ciborium::de::from_reader_with_recursion_limit(&mut body, limits::JSON_DEPTH).ok();
@@ -77,11 +77,11 @@ fn structure(item: Item, message: &Message, input: &mut dyn Input) -> Option<()>
 fn member(item: Item, field: &Field, slot: Slot<'_>) -> Option<()> {
     match slot {
         Slot::Text(text) => *text = Some(item.into_text().ok()?),
-        Slot::Flag(flag) => *flag = Some(item.as_bool()?),
-        Slot::Whole(whole) => *whole = Some(item.as_integer()?.try_into().ok()?),
+        Slot::Bool(flag) => *flag = Some(item.as_bool()?),
+        Slot::Integer(whole) => *whole = Some(item.as_integer()?.try_into().ok()?),
         Slot::Number(place) => *place = Some(number(&item)?),
         Slot::Numbers(numbers) => *numbers = Some(item.as_array()?.iter().map(number).collect::<Option<_>>()?),
-        Slot::Moment(place) => *place = Some(moment(&item)?),
+        Slot::Timestamp(place) => *place = Some(read_timestamp(&item)?),
         Slot::Texts(texts) => {
             *texts =
                 Some(item.into_array().ok()?.into_iter().map(|text| text.into_text().ok()).collect::<Option<_>>()?);
@@ -104,7 +104,7 @@ fn number(item: &Item) -> Option<f64> {
     item.as_float().or_else(|| item.as_integer().map(|whole| i128::from(whole) as f64))
 }
 
-fn moment(item: &Item) -> Option<Timestamp> {
+fn read_timestamp(item: &Item) -> Option<Timestamp> {
     let (EPOCH, seconds) = item.as_tag()? else { return None };
     Seconds.visit_f64::<serde::de::value::Error>(number(seconds)?).ok()
 }
@@ -154,15 +154,15 @@ fn item(value: Value<'_>) -> Item {
     match value {
         Value::Absent | Value::SecretText(_) | Value::SecretBlob(_) => Item::Null,
         Value::Text(text) | Value::Document(text) => text.into(),
-        Value::Shown(shown) => shown.to_string().into(),
+        Value::Formatted(shown) => shown.to_string().into(),
         Value::Blob(bytes) => bytes.into(),
-        Value::Flag(flag) => flag.into(),
-        Value::Whole(whole) => whole.into(),
+        Value::Bool(flag) => flag.into(),
+        Value::Integer(whole) => whole.into(),
         Value::Number(number) => number.into(),
-        Value::Moment(moment) if moment.as_millis().is_multiple_of(1_000) => {
+        Value::Timestamp(moment) if moment.as_millis().is_multiple_of(1_000) => {
             Item::Tag(EPOCH, Box::new((moment.as_millis() / 1_000).into()))
         }
-        Value::Moment(moment) => Item::Tag(EPOCH, Box::new((moment.as_millis() as f64 / 1_000.0).into())),
+        Value::Timestamp(moment) => Item::Tag(EPOCH, Box::new((moment.as_millis() as f64 / 1_000.0).into())),
         Value::Object(output) => {
             let mut members = Members(Vec::new());
             output.members(&mut members);
@@ -227,7 +227,7 @@ mod tests {
             append(item, &mut bytes);
             bytes
         };
-        let moment = |millis| item(Value::Moment(Timestamp::from_millis(millis)));
+        let moment = |millis| item(Value::Timestamp(Timestamp::from_millis(millis)));
         assert_eq!(written(&item(Value::Number(1.0))), [0xfb, 0x3f, 0xf0, 0, 0, 0, 0, 0, 0]);
         assert_eq!(written(&moment(0x6b00_0000 * 1_000)), [0xc1, 0x1a, 0x6b, 0, 0, 0]);
         assert_eq!(written(&moment(1_500)), [0xc1, 0xfb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0]);

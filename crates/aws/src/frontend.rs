@@ -21,7 +21,7 @@ use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderMap, StatusCode};
 use net::{ConnectionInfo, Handler};
-use service::{Answer, Caller, Credential, Held, Service, TurnedAway, UseCases, new_request_id};
+use service::{Caller, Credential, IntakePermit, Rejected, Service, ServiceResponse, UseCases, new_request_id};
 use types::consistency::CONSISTENCY_HEADER;
 use types::{ApiError, ErrorCode, Region, TlsDetails, limits};
 use uuid::Uuid;
@@ -30,7 +30,7 @@ use zeroize::Zeroizing;
 use crate::aws_service::{AwsService, Format, Protocol, accepts_json};
 use crate::operation::{Form, Operation, target};
 use crate::response::respond;
-use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
+use crate::sigv4::{ExpectedScope, ReceivedRequest, SignedRequest, SigningKeys};
 use crate::{body, cbor, gzip, json, query};
 
 /// The region that SDKs sign for when a service is global.
@@ -48,25 +48,25 @@ pub fn handler(service: Service) -> Handler {
 fn handler_of<A: UseCases>(api: A) -> Handler {
     let mut global_regions = api.regions().to_vec();
     global_regions.extend(Region::parse(GLOBAL_REGION).ok().filter(|region| !global_regions.contains(region)));
-    let front = Arc::new(Front { api, keys: Arc::new(SigningKeys::new()), global_regions });
+    let front = Arc::new(AwsFrontend { api, keys: Arc::new(SigningKeys::new()), global_regions });
     Handler::new(move |request| Box::pin(handle(front.clone(), request)))
 }
 
-struct Front<A> {
+struct AwsFrontend<A> {
     api: A,
     keys: Arc<SigningKeys>,
     /// Regions that requests to global services may be signed for.
     global_regions: Vec<Region>,
 }
 
-async fn handle<A: UseCases>(front: Arc<Front<A>>, request: Request) -> Response {
+async fn handle<A: UseCases>(front: Arc<AwsFrontend<A>>, request: Request) -> Response {
     let mut hyphenated = Uuid::encode_buffer();
     let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
-    let asked = Asked::of(&request);
+    let asked = RequestedOperation::of(&request);
     let wants_json = accepts_json(request.headers());
     let (protocol, is_query_mode) = (asked.protocol(), request.headers().contains_key(QUERY_MODE));
     let mut service = asked.service(request.headers());
-    let result = front.answer(asked, request, request_id, &mut service).await;
+    let result = front.serve(asked, request, request_id, &mut service).await;
     if let Err(error) = &result {
         tracing::debug!(request_id, code = error.code.aws_name(), "request refused");
     }
@@ -80,24 +80,24 @@ async fn handle<A: UseCases>(front: Arc<Front<A>>, request: Request) -> Response
 }
 
 /// What the request head says about the operation.
-enum Asked {
+enum RequestedOperation {
     /// The operation of a JSON or CBOR request.
     Named(Protocol, Result<Operation, ApiError>),
     /// The location of the form that names the operation.
-    In(Form),
+    InForm(Form),
 }
 
-impl Asked {
+impl RequestedOperation {
     fn of(request: &Request) -> Self {
         let (method, uri, headers) = (request.method(), request.uri(), request.headers());
         let named = || Self::Named(Protocol::of(uri, headers), Operation::of(method, uri, headers));
-        Form::of(method, uri, headers).map_or_else(named, Self::In)
+        Form::of(method, uri, headers).map_or_else(named, Self::InForm)
     }
 
     const fn protocol(&self) -> Protocol {
         match self {
             Self::Named(protocol, _) => *protocol,
-            Self::In(_) => Protocol::Query,
+            Self::InForm(_) => Protocol::Query,
         }
     }
 
@@ -105,7 +105,7 @@ impl Asked {
     fn named(&self) -> Option<Operation> {
         match self {
             Self::Named(_, operation) => operation.as_ref().ok().copied(),
-            Self::In(_) => None,
+            Self::InForm(_) => None,
         }
     }
 
@@ -118,7 +118,7 @@ impl Asked {
                 AwsService::CloudWatch
             }
             Self::Named(_, Err(_)) => AwsService::SecretsManager,
-            Self::In(_) => AwsService::Iam,
+            Self::InForm(_) => AwsService::Iam,
         }
     }
 
@@ -127,9 +127,9 @@ impl Asked {
         let query = head.uri.query().unwrap_or_default();
         let form = match self {
             Self::Named(_, operation) => return Ok((operation?, body)),
-            Self::In(Form::Query) => query.as_bytes(),
-            Self::In(Form::Body) if query.is_empty() => body,
-            Self::In(Form::Body) => {
+            Self::InForm(Form::Query) => query.as_bytes(),
+            Self::InForm(Form::Body) if query.is_empty() => body,
+            Self::InForm(Form::Body) => {
                 let text = "A request with parameters in its body must not have a query string.";
                 return Err(ApiError::new(ErrorCode::Serialization, text));
             }
@@ -138,21 +138,21 @@ impl Asked {
     }
 }
 
-impl<A: UseCases> Front<A> {
+impl<A: UseCases> AwsFrontend<A> {
     /// Serves a request, and sets `spoken_for` to the service that is responding.
-    async fn answer(
+    async fn serve(
         &self,
-        asked: Asked,
+        asked: RequestedOperation,
         request: Request,
         request_id: &str,
         spoken_for: &mut AwsService,
-    ) -> Result<Answer<Bytes>, ApiError> {
+    ) -> Result<ServiceResponse<Bytes>, ApiError> {
         let (head, body) = request.into_parts();
         let (mut operation, protocol) = (asked.named(), asked.protocol());
         let received = self.receive(asked, &head, body, request_id, &mut operation).await;
         *spoken_for = operation.map_or(*spoken_for, Operation::service);
         let (held, caller, body) = received.inspect_err(|error| {
-            let turned_away = TurnedAway {
+            let turned_away = Rejected {
                 operation: operation.map(Operation::declared),
                 request_id,
                 peer: peer(&head),
@@ -162,7 +162,7 @@ impl<A: UseCases> Front<A> {
                 certificate: None,
                 access_key: None,
             };
-            self.api.turned_away(&turned_away, error);
+            self.api.record_rejected(&turned_away, error);
         })?;
         let operation = operation.ok_or(ErrorCode::UnknownOperation)?;
         let format = operation.service().format(protocol, accepts_json(&head.headers));
@@ -174,12 +174,12 @@ impl<A: UseCases> Front<A> {
     /// memory stays reserved until the response. Sets `known` once the request has named its operation.
     async fn receive(
         &self,
-        asked: Asked,
+        asked: RequestedOperation,
         head: &Parts,
         body: Body,
         request_id: &str,
         known: &mut Option<Operation>,
-    ) -> Result<(Held, Caller, Zeroizing<Vec<u8>>), ApiError> {
+    ) -> Result<(IntakePermit, Caller, Zeroizing<Vec<u8>>), ApiError> {
         let peer = peer(head);
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;
         let body = body::read(body, &held).await?;
@@ -190,13 +190,15 @@ impl<A: UseCases> Front<A> {
             false => asked.operation(head, &body)?,
         };
         *known = Some(operation);
-        if operation.is_unsigned() && input.len() > limits::UNPROVED_BODY_BYTES {
-            let text = format!("An unsigned request must not be larger than {} bytes.", limits::UNPROVED_BODY_BYTES);
+        if operation.is_unsigned() && input.len() > limits::UNSIGNED_BODY_BYTES {
+            let text = format!("An unsigned request must not be larger than {} bytes.", limits::UNSIGNED_BODY_BYTES);
             return Err(ApiError::new(ErrorCode::RequestTooLarge, text));
         }
         let (credential, region) = match operation.is_unsigned() {
             true => (Credential::Nothing, self.api.regions().first().cloned()),
-            false => self.signed(operation.service(), head, &body).map_err(|error| self.api.nameless(peer, error))?,
+            false => self
+                .parse_signature(operation.service(), head, &body)
+                .map_err(|error| self.api.reject_anonymous(peer, error))?,
         };
         let caller = Caller {
             region: region.ok_or(ErrorCode::ServiceUnavailable)?,
@@ -217,10 +219,15 @@ impl<A: UseCases> Front<A> {
     }
 
     /// Parses the signature, to be verified once the secret key is known, and returns it with the request's region.
-    fn signed(&self, service: AwsService, head: &Parts, body: &[u8]) -> Result<(Credential, Option<Region>), ApiError> {
+    fn parse_signature(
+        &self,
+        service: AwsService,
+        head: &Parts,
+        body: &[u8],
+    ) -> Result<(Credential, Option<Region>), ApiError> {
         let regions = if service.is_global() { &*self.global_regions } else { self.api.regions() };
-        let expected = Expected { service: service.signing_name(), regions, now: self.api.now() };
-        let signed = SignedRequest::parse(&Received::new(head, body), &expected, &self.keys)?;
+        let expected = ExpectedScope { service: service.signing_name(), regions, now: self.api.now() };
+        let signed = SignedRequest::parse(&ReceivedRequest::new(head, body), &expected, &self.keys)?;
         // A request to a global service may be signed for a region that is not served.
         let region = Some(signed.region()).filter(|region| self.api.regions().contains(region));
         let region = region.or(self.api.regions().first()).cloned();
@@ -233,12 +240,12 @@ impl<A: UseCases> Front<A> {
         operation: Operation,
         (protocol, format): (Protocol, Format),
         caller: &Caller,
-        (body, held): (Zeroizing<Vec<u8>>, &Held),
+        (body, held): (Zeroizing<Vec<u8>>, &IntakePermit),
         is_packed: bool,
-    ) -> Result<Answer<Bytes>, ApiError> {
+    ) -> Result<ServiceResponse<Bytes>, ApiError> {
         let mut asked = service::Request::new(operation.declared());
         if (is_packed || body.len() > limits::SMALL_BODY_BYTES) && !operation.is_unsigned() {
-            self.api.prove(Some(operation.declared()), caller).await?;
+            self.api.preauthenticate(Some(operation.declared()), caller).await?;
         }
         let message = operation.declared().request;
         let body = if is_packed { gzip::decompress(&body, held) } else { Ok(body) };
@@ -250,16 +257,16 @@ impl<A: UseCases> Front<A> {
         if let Err(error) = read {
             return self.api.refuse(operation.declared(), caller, error).await;
         }
-        let Answer { output, applied_index, age } = self.api.call(caller, asked).await?;
+        let ServiceResponse { output, applied_index, age } = self.api.call(caller, asked).await?;
         let output = match format {
             Format::AwsJson => json::write(&*output)?,
             Format::AwsJson10 if !output.has_members() => Bytes::from_static(b"{}"),
             Format::AwsJson10 => json::write(&*output)?,
             Format::Cbor => cbor::write(&*output),
-            Format::Xml => query::answered(operation, &*output, &caller.request_id),
+            Format::Xml => query::write_response(operation, &*output, &caller.request_id),
             Format::Json => json::write_enveloped(operation.declared().name, &*output, &caller.request_id)?,
         };
-        Ok(Answer { output, applied_index, age })
+        Ok(ServiceResponse { output, applied_index, age })
     }
 }
 

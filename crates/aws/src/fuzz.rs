@@ -13,7 +13,7 @@ use http::{HeaderName, HeaderValue, Method, Request};
 use service::SignatureCheck;
 use types::{ErrorCode, Region, Timestamp};
 
-use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys, canonical_lines};
+use crate::sigv4::{ExpectedScope, ReceivedRequest, SignedRequest, SigningKeys, canonical_lines};
 use crate::{cbor, query};
 
 /// The signing time of the requests in the corpus.
@@ -48,14 +48,14 @@ pub fn signature(text: &[u8]) {
 /// Checks that a request is either accepted or rejected with a reason, and that no header can pose as two in the
 /// canonical request.
 pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
-    let received = Received::new(head, body);
+    let received = ReceivedRequest::new(head, body);
     let names: Vec<&str> = head.headers.keys().map(HeaderName::as_str).collect();
     // The six other lines: method, path, query, the blank line after the headers, the signed header names and the body
     // hash.
     assert_eq!(canonical_lines(&received, &names), names.len() + 6, "{head:?}");
 
     let regions = [Region::parse("us-east-1").expect("the region is valid")];
-    let expected = Expected { service: "secretsmanager", regions: &regions, now: NOW };
+    let expected = ExpectedScope { service: "secretsmanager", regions: &regions, now: NOW };
     let refused = match SignedRequest::parse(&received, &expected, &Arc::new(SigningKeys::new())) {
         Ok(signed) => {
             let unknown = signed.verify(None).expect_err("an unknown key must be rejected");
@@ -73,19 +73,19 @@ pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
 /// # Panics
 /// If a property does not hold.
 pub fn form(form: &[u8]) {
-    is_input_or_refusal::<CreateUserInput>(form);
-    is_input_or_refusal::<CreateRoleInput>(form);
-    is_input_or_refusal::<UntagUserInput>(form);
-    is_input_or_refusal::<ListPoliciesInput>(form);
-    is_input_or_refusal::<SimulateCustomPolicyInput>(form);
-    is_input_or_refusal::<SimulatePrincipalPolicyInput>(form);
-    is_input_or_refusal::<GetAccountSummaryInput>(form);
-    if let Err(error) = query::named(form) {
+    assert_decoded_or_rejected::<CreateUserInput>(form);
+    assert_decoded_or_rejected::<CreateRoleInput>(form);
+    assert_decoded_or_rejected::<UntagUserInput>(form);
+    assert_decoded_or_rejected::<ListPoliciesInput>(form);
+    assert_decoded_or_rejected::<SimulateCustomPolicyInput>(form);
+    assert_decoded_or_rejected::<SimulatePrincipalPolicyInput>(form);
+    assert_decoded_or_rejected::<GetAccountSummaryInput>(form);
+    if let Err(error) = query::find_operation(form) {
         assert_eq!(error.code, ErrorCode::Serialization);
     }
 }
 
-fn is_input_or_refusal<I: RequestInput>(form: &[u8]) {
+fn assert_decoded_or_rejected<I: RequestInput>(form: &[u8]) {
     if let Err(error) = query::decode::<I>(form) {
         assert_eq!(error.code, ErrorCode::Serialization);
         assert!(!error.message.is_empty());

@@ -20,27 +20,27 @@ use zeroize::Zeroizing;
 
 use crate::body;
 use crate::frontend::GLOBAL_REGION;
-use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
+use crate::sigv4::{ExpectedScope, ReceivedRequest, SignedRequest, SigningKeys};
 
 /// The service name in the credential scope.
 const SIGNING_NAME: &str = "conclave";
 
 /// Wraps the gRPC handler so that it accepts a signature in place of a client certificate.
-pub fn take_signatures(grpc: Handler, service: Service) -> Handler {
+pub fn accept_signatures(grpc: Handler, service: Service) -> Handler {
     wrap(grpc, service)
 }
 
 pub(crate) fn wrap<A: UseCases>(grpc: Handler, api: A) -> Handler {
     // The call's actual region is in its metadata.
     let regions = Region::parse(GLOBAL_REGION).into_iter().collect();
-    let signatures = Arc::new(Signatures { grpc, api, keys: Arc::new(SigningKeys::new()), regions });
+    let signatures = Arc::new(SignatureLayer { grpc, api, keys: Arc::new(SigningKeys::new()), regions });
     Handler::new(move |request| match is_signed(&request) {
-        true => Box::pin(signatures.clone().pass_on(request)),
-        false => signatures.grpc.answer(request),
+        true => Box::pin(signatures.clone().forward(request)),
+        false => signatures.grpc.handle(request),
     })
 }
 
-struct Signatures<A> {
+struct SignatureLayer<A> {
     grpc: Handler,
     api: A,
     keys: Arc<SigningKeys>,
@@ -55,9 +55,9 @@ fn is_signed(request: &Request) -> bool {
     request.headers().contains_key(AUTHORIZATION) && !request.extensions().get().is_some_and(is_certified)
 }
 
-impl<A: UseCases> Signatures<A> {
+impl<A: UseCases> SignatureLayer<A> {
     /// Forwards a call to the gRPC handler, with the parsed signature or the parse error attached.
-    async fn pass_on(self: Arc<Self>, request: Request) -> Response {
+    async fn forward(self: Arc<Self>, request: Request) -> Response {
         let (mut head, body) = request.into_parts();
         let (signature, body) = match self.read(&head, body).await {
             Ok((signed, body)) => {
@@ -66,7 +66,7 @@ impl<A: UseCases> Signatures<A> {
             Err(error) => (Err(error), Body::empty()),
         };
         head.extensions.insert(CallSignature(signature));
-        self.grpc.answer(Request::from_parts(head, body)).await
+        self.grpc.handle(Request::from_parts(head, body)).await
     }
 
     /// Buffers the body and runs the signature checks that need no secret key. The gRPC frontend accounts for the
@@ -75,8 +75,8 @@ impl<A: UseCases> Signatures<A> {
         let peer = head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip());
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;
         let body = body::read(body, &held).await?;
-        let expected = Expected { service: SIGNING_NAME, regions: &self.regions, now: self.api.now() };
-        let signed = SignedRequest::parse(&Received::new(head, &body), &expected, &self.keys);
-        Ok((signed.map_err(|error| self.api.nameless(peer, error))?, body))
+        let expected = ExpectedScope { service: SIGNING_NAME, regions: &self.regions, now: self.api.now() };
+        let signed = SignedRequest::parse(&ReceivedRequest::new(head, &body), &expected, &self.keys);
+        Ok((signed.map_err(|error| self.api.reject_anonymous(peer, error))?, body))
     }
 }

@@ -6,7 +6,7 @@
 
 use http::HeaderMap;
 use http::header::CONTENT_ENCODING;
-use service::Held;
+use service::IntakePermit;
 use types::{ApiError, ErrorCode, limits};
 use zeroize::Zeroizing;
 use zlib_rs::{Inflate, InflateFlush, Status};
@@ -30,7 +30,7 @@ pub(crate) fn is_used(headers: &HeaderMap) -> bool {
 /// # Errors
 /// Serialization for invalid gzip; RequestTooLarge for too much output or too many blocks; ServiceUnavailable if the
 /// node has no memory left for requests.
-pub(crate) fn decompress(compressed: &[u8], held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiError> {
+pub(crate) fn decompress(compressed: &[u8], held: &IntakePermit) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     let invalid = || ApiError::new(ErrorCode::Serialization, "The request body is not valid gzip.");
     let mut inflate = Inflate::new(true, GZIP_WINDOW_BITS);
     let (mut body, mut chunk) = (Zeroizing::new(Vec::new()), Zeroizing::new(vec![0; CHUNK_BYTES]));

@@ -23,4 +23,4 @@ mod sigv4;
 mod unsupported;
 
 pub use frontend::handler;
-pub use grpc_signatures::take_signatures;
+pub use grpc_signatures::accept_signatures;

@@ -95,9 +95,9 @@ impl Operation {
     /// # Errors
     /// Serialization if the form names no operation, and UnknownOperation if the operation is not supported.
     pub(crate) fn of_form(form: &[u8]) -> Result<Self, ApiError> {
-        let query::Named { action, version } = query::named(form)?;
+        let query::FormOperation { action, version } = query::find_operation(form)?;
         let operation = AwsService::of_version(&version).and_then(|service| Self::named(service, &action));
-        operation.ok_or_else(|| unsupported::of_form(&action, &version))
+        operation.ok_or_else(|| unsupported::unknown_query_action(&action, &version))
     }
 
     /// Resolves the operation of a JSON or CBOR request.
@@ -112,7 +112,7 @@ impl Operation {
             return match Self::named(AwsService::CloudWatch, name) {
                 Some(operation) if is_cbor => Ok(operation),
                 Some(_) => unknown("A request to this path needs the header smithy-protocol: rpc-v2-cbor."),
-                None => Err(unsupported::of_target(Some((AwsService::CloudWatch, name)))),
+                None => Err(unsupported::unknown_target(Some((AwsService::CloudWatch, name)))),
             };
         }
         if method != Method::POST || !is_root(uri) {
@@ -121,7 +121,7 @@ impl Operation {
         let target = target(headers);
         // Other services have other media types, so this comes first.
         if target.is_none() && headers.contains_key("x-amz-target") {
-            return Err(unsupported::of_target(None));
+            return Err(unsupported::unknown_target(None));
         }
         if target.is_some_and(|(service, _)| service == AwsService::CloudWatch) {
             if !media_type_is(headers, MEDIA_TYPE_10) {
@@ -133,7 +133,7 @@ impl Operation {
         if headers.get_all("x-amz-target").iter().count() != 1 {
             return unknown("The request names no operation: it needs exactly one X-Amz-Target header.");
         }
-        target.and_then(|(service, name)| Self::named(service, name)).ok_or_else(|| unsupported::of_target(target))
+        target.and_then(|(service, name)| Self::named(service, name)).ok_or_else(|| unsupported::unknown_target(target))
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde::Serialize;
-use service::Answer;
+use service::ServiceResponse;
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER};
 use types::{ApiError, ErrorCode};
 
@@ -40,18 +40,18 @@ struct ErrorJson<'a> {
 pub(crate) fn respond(
     service: AwsService,
     format: Format,
-    result: Result<Answer<Bytes>, ApiError>,
+    result: Result<ServiceResponse<Bytes>, ApiError>,
     request_id: &str,
 ) -> Response {
     let mut response = match result {
-        Ok(answer) => answered(answer),
-        Err(error) => refusal(service, format, &error, request_id),
+        Ok(answer) => success_response(answer),
+        Err(error) => error_response(service, format, &error, request_id),
     };
     let media_type = match format {
         Format::AwsJson => MEDIA_TYPE,
         Format::AwsJson10 => MEDIA_TYPE_10,
         Format::Cbor => cbor::MEDIA_TYPE,
-        Format::Xml => query::ANSWER_MEDIA_TYPE,
+        Format::Xml => query::RESPONSE_MEDIA_TYPE,
         Format::Json => "application/json",
     };
     let headers = response.headers_mut();
@@ -66,7 +66,7 @@ pub(crate) fn respond(
 }
 
 /// Builds a success response, with headers for the applied index and age of the state that was read.
-fn answered(answer: Answer<Bytes>) -> Response {
+fn success_response(answer: ServiceResponse<Bytes>) -> Response {
     let mut response = Response::new(Body::from(answer.output));
     let headers = response.headers_mut();
     headers.insert(APPLIED_INDEX, answer.applied_index.into());
@@ -76,12 +76,12 @@ fn answered(answer: Answer<Bytes>) -> Response {
     response
 }
 
-fn refusal(service: AwsService, format: Format, error: &ApiError, request_id: &str) -> Response {
+fn error_response(service: AwsService, format: Format, error: &ApiError, request_id: &str) -> Response {
     let mut response = match format {
-        Format::AwsJson => refusal_in_json(service, error),
-        Format::AwsJson10 | Format::Cbor => refusal_of_cloudwatch(format, error),
-        Format::Xml => Response::new(Body::from(query::refused(service, error, request_id))),
-        Format::Json => Response::new(Body::from(json::refused(service, error, request_id))),
+        Format::AwsJson => json_error_response(service, error),
+        Format::AwsJson10 | Format::Cbor => cloudwatch_error_response(format, error),
+        Format::Xml => Response::new(Body::from(query::write_error(service, error, request_id))),
+        Format::Json => Response::new(Body::from(json::write_error(service, error, request_id))),
     };
     *response.status_mut() =
         StatusCode::from_u16(service.http_status(error.code)).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -91,7 +91,7 @@ fn refusal(service: AwsService, format: Format, error: &ApiError, request_id: &s
     response
 }
 
-fn refusal_of_cloudwatch(format: Format, error: &ApiError) -> Response {
+fn cloudwatch_error_response(format: Format, error: &ApiError) -> Response {
     let code = format!("com.amazonaws.cloudwatch.v2010_08_01#{}", cloudwatch_shape(error.code));
     let members =
         ErrorJson { code: &code, modelled: None, other: Some(&*error.message).filter(|text| !text.is_empty()) };
@@ -100,15 +100,15 @@ fn refusal_of_cloudwatch(format: Format, error: &ApiError) -> Response {
         _ => serde_json::to_vec(&members).unwrap_or_default(),
     };
     let service = AwsService::CloudWatch;
-    let name = HeaderValue::try_from(format!("{};{}", service.error_name(error.code), service.at_fault(error.code)));
+    let name = HeaderValue::try_from(format!("{};{}", service.error_name(error.code), service.fault_type(error.code)));
     let mut response = Response::new(Body::from(body));
     response.headers_mut().extend(name.map(|name| (QUERY_ERROR, name)));
     response
 }
 
-fn refusal_in_json(service: AwsService, error: &ApiError) -> Response {
+fn json_error_response(service: AwsService, error: &ApiError) -> Response {
     let message = Some(&*error.message).filter(|message| !message.is_empty());
-    let modelled = service.spells_message_with_capital(error.code);
+    let modelled = service.capitalizes_message_key(error.code);
     let code = service.error_name(error.code);
     let json = ErrorJson { code, modelled: message.filter(|_| modelled), other: message.filter(|_| !modelled) };
     let mut response = Response::new(Body::from(serde_json::to_vec(&json).unwrap_or_default()));

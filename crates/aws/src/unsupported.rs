@@ -8,14 +8,14 @@ use types::{ApiError, ErrorCode};
 use crate::aws_service::AwsService;
 
 /// Maximum length of a name that an error echoes.
-const QUOTED_BYTES: usize = 64;
+const MAX_QUOTED_BYTES: usize = 64;
 
 const OTHER_SERVICE: &str = "Conclave implements only Secrets Manager, KMS, IAM, STS, CloudTrail, CloudWatch, \
                              CloudWatch Logs and SNS. If the program needs another service, keep AWS_ENDPOINT_URL and \
                              give that service an endpoint of its own, such as AWS_ENDPOINT_URL_SSM.";
 
 /// Returns the error for a JSON or CBOR request. `target` is `None` for a service that Conclave does not implement.
-pub(crate) fn of_target(target: Option<(AwsService, &str)>) -> ApiError {
+pub(crate) fn unknown_target(target: Option<(AwsService, &str)>) -> ApiError {
     let message = match target {
         Some((service, name)) => {
             let name = if may_quote(name) { name } else { "with that name" };
@@ -27,7 +27,7 @@ pub(crate) fn of_target(target: Option<(AwsService, &str)>) -> ApiError {
 }
 
 /// Returns the error for a Query protocol request. The first sentence matches AWS's message.
-pub(crate) fn of_form(action: &str, version: &str) -> ApiError {
+pub(crate) fn unknown_query_action(action: &str, version: &str) -> ApiError {
     let mut message = match may_quote(action) && may_quote(version) {
         true => format!("Could not find operation {action} for version {version}"),
         false => "Could not find the operation for the version".to_owned(),
@@ -70,7 +70,7 @@ fn reason(service: AwsService, operation: &str) -> &'static str {
 
 /// Returns whether `text` from the request is safe to echo in an error.
 fn may_quote(text: &str) -> bool {
-    text.len() <= QUOTED_BYTES && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    text.len() <= MAX_QUOTED_BYTES && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 #[cfg(test)]
@@ -85,16 +85,16 @@ mod tests {
             (AwsService::Logs, "StartQuery", "FilterLogEvents"),
             (AwsService::CloudWatch, "PutDashboard", "monitoring"),
         ] {
-            let message = of_target(Some((service, name))).message;
+            let message = unknown_target(Some((service, name))).message;
             assert!(message.contains(name) && message.contains(reason) && !message.contains("AWS_"), "{message}");
         }
-        assert!(!of_form("AssumeRoleWithSAML", "2011-06-15").message.contains("AWS_"));
-        assert!(!of_target(Some((AwsService::Kms, "<script>"))).message.contains("script"));
+        assert!(!unknown_query_action("AssumeRoleWithSAML", "2011-06-15").message.contains("AWS_"));
+        assert!(!unknown_target(Some((AwsService::Kms, "<script>"))).message.contains("script"));
     }
 
     #[test]
     fn other_service_advice_keeps_default_endpoint() {
-        for error in [of_target(None), of_form("DescribeInstances", "2016-11-15")] {
+        for error in [unknown_target(None), unknown_query_action("DescribeInstances", "2016-11-15")] {
             assert!(error.message.contains("keep AWS_ENDPOINT_URL and"), "{error}");
         }
     }

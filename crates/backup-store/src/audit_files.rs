@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::destination::{Place, blocking};
+use crate::destination::{BackupDestination, blocking};
 use crate::directory::{self, sync_directory};
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 use crate::progress::Meter;
 
 const DIRECTORY: &str = "audit";
@@ -22,23 +22,23 @@ const PART: &str = ".part";
 /// Age at which a partial file is considered abandoned.
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 
-impl Place {
+impl BackupDestination {
     /// Returns the size of each audit file by name.
     ///
     /// # Errors
     /// Fails if the destination cannot be listed. A destination without audit files is not an error.
-    pub async fn audit_files(&self) -> Result<BTreeMap<String, u64>, PlaceError> {
+    pub async fn audit_files(&self) -> Result<BTreeMap<String, u64>, DestinationError> {
         match self {
             Self::Directory(root) => {
                 let root = root.clone();
-                blocking(move || list(&root).map_err(PlaceError::file("read", &root.join(DIRECTORY)))).await
+                blocking(move || list(&root).map_err(DestinationError::file("read", &root.join(DIRECTORY)))).await
             }
             Self::Bucket(bucket) => bucket.list_files(&format!("{DIRECTORY}/")).await,
         }
     }
 
     /// Reads an audit file. Fails if it is larger than `limit` bytes.
-    pub async fn read_audit_file(&self, name: &str, limit: u64) -> Result<Vec<u8>, PlaceError> {
+    pub async fn read_audit_file(&self, name: &str, limit: u64) -> Result<Vec<u8>, DestinationError> {
         let path = Path::new(DIRECTORY).join(name);
         let file = match self {
             Self::Directory(root) => directory::open(&root.join(&path), &Meter::default()).await?,
@@ -49,17 +49,17 @@ impl Place {
             let read = file.take(limit.saturating_add(1)).read_to_end(&mut bytes);
             let too_large = || io::Error::other(format!("it has more than {limit} bytes"));
             let read = read.and_then(|length| if length as u64 > limit { Err(too_large()) } else { Ok(bytes) });
-            read.map_err(PlaceError::file("read", &path))
+            read.map_err(DestinationError::file("read", &path))
         })
         .await
     }
 
     /// Stores an audit file durably and verifies it by reading it back.
-    pub async fn put_audit_file(&self, name: &str, bytes: Bytes) -> Result<(), PlaceError> {
+    pub async fn put_audit_file(&self, name: &str, bytes: Bytes) -> Result<(), DestinationError> {
         match self {
             Self::Directory(root) => {
                 let (root, name, bytes) = (root.clone(), name.to_owned(), bytes.clone());
-                let failed = PlaceError::file("write to", &root.join(DIRECTORY));
+                let failed = DestinationError::file("write to", &root.join(DIRECTORY));
                 blocking(move || write(&root, &name, &bytes).map_err(failed)).await?;
             }
             Self::Bucket(bucket) => bucket.put_file(&format!("{DIRECTORY}/{name}"), bytes.clone()).await?,
@@ -68,14 +68,14 @@ impl Place {
             return Ok(());
         }
         self.delete_audit_file(name).await?;
-        Err(PlaceError::Differs)
+        Err(DestinationError::ReadBackMismatch)
     }
 
     /// Deletes an audit file.
     ///
     /// # Errors
-    /// Use [`PlaceError::is_locked`] to detect a file that is protected from deletion.
-    pub async fn delete_audit_file(&self, name: &str) -> Result<(), PlaceError> {
+    /// Use [`DestinationError::is_locked`] to detect a file that is protected from deletion.
+    pub async fn delete_audit_file(&self, name: &str) -> Result<(), DestinationError> {
         match self {
             Self::Directory(root) => directory::delete(&root.join(DIRECTORY).join(name)).await,
             Self::Bucket(bucket) => bucket.delete_file(&format!("{DIRECTORY}/{name}")).await,
@@ -150,8 +150,8 @@ mod tests {
     #[tokio::test]
     async fn missing_destination_fails_and_is_not_created() {
         let root = tempfile::tempdir().unwrap();
-        assert!(Place::Directory(root.path().to_owned()).audit_files().await.unwrap().is_empty());
-        let unmounted = Place::Directory(root.path().join("share"));
+        assert!(BackupDestination::Directory(root.path().to_owned()).audit_files().await.unwrap().is_empty());
+        let unmounted = BackupDestination::Directory(root.path().join("share"));
         assert!(unmounted.audit_files().await.is_err());
         assert!(unmounted.put_audit_file("a", Bytes::from_static(b"abc")).await.is_err());
         assert!(!root.path().join("share").exists());
@@ -160,7 +160,7 @@ mod tests {
     #[tokio::test]
     async fn oversized_file_is_rejected() {
         let root = tempfile::tempdir().unwrap();
-        let place = Place::Directory(root.path().to_owned());
+        let place = BackupDestination::Directory(root.path().to_owned());
         place.put_audit_file("a", Bytes::from_static(b"abc")).await.unwrap();
         assert_eq!(place.audit_files().await.unwrap(), BTreeMap::from([("a".to_owned(), 3)]));
         assert!(place.read_audit_file("a", 2).await.unwrap_err().with_causes().contains("more than 2 bytes"));

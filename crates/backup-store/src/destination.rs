@@ -8,10 +8,10 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use key_service::Barrier;
-use storage::backup::{BackupError, BackupHeader, BackupReader, BackupSum};
+use storage::backup::{BackupChecksum, BackupError, BackupHeader, BackupReader};
 
 use crate::directory;
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 use crate::file_name::BackupName;
 use crate::s3::{Bucket, SCHEME};
 
@@ -19,11 +19,11 @@ use crate::s3::{Bucket, SCHEME};
 pub(crate) const READ_BYTES: usize = 256 << 10;
 
 /// A stream of backup chunks that may end with an error. The first chunk contains the complete header.
-pub type Pieces = BoxStream<'static, Result<Bytes, String>>;
+pub type BackupChunks = BoxStream<'static, Result<Bytes, String>>;
 
 /// A location where backups are stored.
 #[derive(Clone, Debug)]
-pub enum Place {
+pub enum BackupDestination {
     Directory(PathBuf),
     /// A prefix in an S3-compatible bucket.
     Bucket(Arc<Bucket>),
@@ -31,15 +31,15 @@ pub enum Place {
 
 /// A backup that has been written and verified.
 #[derive(Clone, Debug)]
-pub struct Stored {
+pub struct StoredBackup {
     pub name: BackupName,
     /// The unencrypted header.
     pub header: BackupHeader,
     /// The length and hash of the data that was read back.
-    pub sum: BackupSum,
+    pub sum: BackupChecksum,
 }
 
-impl Place {
+impl BackupDestination {
     /// Returns whether an address refers to a bucket rather than a directory.
     pub fn is_bucket(text: &str) -> bool {
         text.starts_with(SCHEME)
@@ -49,9 +49,13 @@ impl Place {
     /// decrypts the content and checks the digest of its state records.
     ///
     /// # Errors
-    /// On failure, the partial backup is removed. In a bucket that may not be possible; see [`PlaceError::Unverified`].
-    pub async fn put(&self, mut pieces: Pieces, barrier: Option<Arc<Barrier>>) -> Result<Stored, PlaceError> {
-        let front = pieces.next().await.ok_or(BackupError::Cut(0))?.map_err(PlaceError::Pieces)?;
+    /// On failure, the partial backup is removed. In a bucket that may not be possible; see [`DestinationError::Unverified`].
+    pub async fn put(
+        &self,
+        mut pieces: BackupChunks,
+        barrier: Option<Arc<Barrier>>,
+    ) -> Result<StoredBackup, DestinationError> {
+        let front = pieces.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
         let header = BackupReader::begin(&front[..])?.header().clone();
         let name = BackupName::of(&header);
         let pieces = stream::iter([Ok(front)]).chain(pieces).boxed();
@@ -59,14 +63,14 @@ impl Place {
             Self::Directory(directory) => directory::put(directory, &name.to_string(), pieces, barrier).await?,
             Self::Bucket(bucket) => bucket.put(&name, pieces, barrier).await?,
         };
-        Ok(Stored { name, header, sum })
+        Ok(StoredBackup { name, header, sum })
     }
 
     /// Deletes a backup.
     ///
     /// # Errors
-    /// Use [`PlaceError::is_locked`] to detect a backup that is protected from deletion.
-    pub async fn delete(&self, name: &BackupName) -> Result<(), PlaceError> {
+    /// Use [`DestinationError::is_locked`] to detect a backup that is protected from deletion.
+    pub async fn delete(&self, name: &BackupName) -> Result<(), DestinationError> {
         match self {
             Self::Directory(directory) => directory::delete(&directory.join(name.to_string())).await,
             Self::Bucket(bucket) => bucket.delete(name).await,
@@ -76,12 +80,12 @@ impl Place {
 
 /// The length and trailing hash of the data written to a destination.
 #[derive(Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct WrittenDigest {
     bytes: u64,
     end: [u8; 32],
 }
 
-impl Written {
+impl WrittenDigest {
     pub(crate) fn add(&mut self, piece: &[u8]) {
         self.bytes += piece.len() as u64;
         // The last chunk is the file's trailer, which always contains the complete hash.
@@ -93,14 +97,18 @@ impl Written {
         self,
         file: Box<dyn Read + Send>,
         barrier: Option<Arc<Barrier>>,
-    ) -> Result<BackupSum, PlaceError> {
+    ) -> Result<BackupChecksum, DestinationError> {
         let sum = blocking(move || read_back(file, barrier)).await?;
-        if sum.bytes == self.bytes && sum.sha256 == self.end { Ok(sum) } else { Err(PlaceError::Differs) }
+        if sum.bytes == self.bytes && sum.sha256 == self.end {
+            Ok(sum)
+        } else {
+            Err(DestinationError::ReadBackMismatch)
+        }
     }
 }
 
 /// Reads a backup to its end.
-fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Result<BackupSum, PlaceError> {
+fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Result<BackupChecksum, DestinationError> {
     let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?;
     Ok(match barrier {
         Some(barrier) => backup.check(&barrier)?.sum,
@@ -110,9 +118,9 @@ fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Resul
 
 /// Runs blocking disk or store I/O outside the async runtime's worker threads.
 pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, PlaceError> + Send + 'static,
-) -> Result<T, PlaceError> {
+    work: impl FnOnce() -> Result<T, DestinationError> + Send + 'static,
+) -> Result<T, DestinationError> {
     // The runtime is shutting down, or the closure panicked.
-    let ended = |error: tasks::Unfinished| PlaceError::Pieces(error.to_string());
+    let ended = |error: tasks::Unfinished| DestinationError::SourceFailed(error.to_string());
     tasks::blocking(work).await.map_err(ended)?
 }

@@ -18,20 +18,20 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use key_service::Barrier;
 use rustix::fs::{Advice, fadvise};
-use storage::backup::{BACKUP_END_BYTES, BackupError, BackupReader, BackupSum, ends_like_a_backup};
+use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupError, BackupReader, has_backup_trailer};
 use tokio::io::AsyncWriteExt;
 
-use crate::destination::{Pieces, Written, blocking};
-use crate::error::PlaceError;
+use crate::destination::{BackupChunks, WrittenDigest, blocking};
+use crate::error::DestinationError;
 use crate::file_name::BackupName;
-use crate::listing::{Found, Listing};
+use crate::listing::{BackupInfo, Listing};
 use crate::progress::Meter;
 
 const PART: &str = ".part";
 /// Hexadecimal digits in the name of a partial file.
 const PART_DIGITS: usize = 8;
 /// Age at which an unmodified partial file counts as abandoned, on file systems without locks.
-const LEFT_AFTER: Duration = Duration::from_hours(24);
+const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 /// Maximum attempts to create a partial file, which another writer may remove before it is locked.
 const CREATE_ATTEMPTS: usize = 8;
 
@@ -50,9 +50,9 @@ impl Drop for Part {
 ///
 /// # Errors
 /// On failure, the existing file is unchanged.
-pub async fn replace(file: &Path, pieces: Pieces) -> Result<BackupSum, PlaceError> {
+pub async fn replace(file: &Path, pieces: BackupChunks) -> Result<BackupChecksum, DestinationError> {
     let name = file.file_name().and_then(|name| name.to_str());
-    let name = name.ok_or_else(|| PlaceError::Address(file.display().to_string()))?;
+    let name = name.ok_or_else(|| DestinationError::Address(file.display().to_string()))?;
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     put(directory, name, pieces, None).await
 }
@@ -60,36 +60,36 @@ pub async fn replace(file: &Path, pieces: Pieces) -> Result<BackupSum, PlaceErro
 pub(crate) async fn put(
     directory: &Path,
     name: &str,
-    mut pieces: Pieces,
+    mut pieces: BackupChunks,
     barrier: Option<Arc<Barrier>>,
-) -> Result<BackupSum, PlaceError> {
+) -> Result<BackupChecksum, DestinationError> {
     let (directory, name) = (directory.to_owned(), name.to_owned());
     let (part, file) = blocking({
         let (directory, name) = (directory.clone(), name.clone());
         move || {
             remove_leftovers(&directory);
-            create(&directory, &name).map_err(PlaceError::file("write to", &directory))
+            create(&directory, &name).map_err(DestinationError::file("write to", &directory))
         }
     })
     .await?;
-    let (mut file, mut written) = (tokio::fs::File::from_std(file), Written::default());
+    let (mut file, mut written) = (tokio::fs::File::from_std(file), WrittenDigest::default());
     while let Some(piece) = pieces.next().await {
-        let piece = piece.map_err(PlaceError::Pieces)?;
-        file.write_all(&piece).await.map_err(PlaceError::file("write", &part.0))?;
+        let piece = piece.map_err(DestinationError::SourceFailed)?;
+        file.write_all(&piece).await.map_err(DestinationError::file("write", &part.0))?;
         written.add(&piece);
     }
-    file.flush().await.map_err(PlaceError::file("write", &part.0))?;
-    file.sync_all().await.map_err(PlaceError::file("sync", &part.0))?;
+    file.flush().await.map_err(DestinationError::file("write", &part.0))?;
+    file.sync_all().await.map_err(DestinationError::file("sync", &part.0))?;
     let (file, path) = (file.into_std().await, part.0.clone());
     let (reader, file) = blocking(move || {
-        let reader = reread(&file).map_err(PlaceError::file("read back", &path))?;
+        let reader = reread(&file).map_err(DestinationError::file("read back", &path))?;
         Ok((reader, file))
     })
     .await?;
     let sum = written.compare(Box::new(reader), barrier).await?;
     blocking(move || {
-        rename(file, &part.0, &directory.join(name)).map_err(PlaceError::file("rename", &part.0))?;
-        sync_directory(&directory).map_err(PlaceError::file("sync", &directory))
+        rename(file, &part.0, &directory.join(name)).map_err(DestinationError::file("rename", &part.0))?;
+        sync_directory(&directory).map_err(DestinationError::file("sync", &directory))
     })
     .await?;
     Ok(sum)
@@ -181,7 +181,7 @@ fn remove_if_abandoned(path: &Path) -> io::Result<()> {
         Ok(()) => true,
         Err(TryLockError::WouldBlock) => false,
         // The file system has no locks.
-        Err(TryLockError::Error(_)) => file.metadata()?.modified()?.elapsed().is_ok_and(|age| age > LEFT_AFTER),
+        Err(TryLockError::Error(_)) => file.metadata()?.modified()?.elapsed().is_ok_and(|age| age > ABANDONED_AFTER),
     };
     if is_abandoned {
         remove(path)?;
@@ -191,11 +191,11 @@ fn remove_if_abandoned(path: &Path) -> io::Result<()> {
 }
 
 /// Opens a file so that it is read from the disk instead of the page cache.
-pub(crate) async fn open(path: &Path, meter: &Meter) -> Result<Box<dyn Read + Send>, PlaceError> {
+pub(crate) async fn open(path: &Path, meter: &Meter) -> Result<Box<dyn Read + Send>, DestinationError> {
     let (path, meter) = (path.to_owned(), meter.clone());
     blocking(move || {
-        let file = File::open(&path).map_err(PlaceError::file("read", &path))?;
-        let size = file.metadata().map_err(PlaceError::file("read", &path))?.len();
+        let file = File::open(&path).map_err(DestinationError::file("read", &path))?;
+        let size = file.metadata().map_err(DestinationError::file("read", &path))?.len();
         drop_page_cache(&file);
         Ok(meter.reader(file, size))
     })
@@ -206,14 +206,14 @@ fn drop_page_cache(file: &File) {
     let _only_advice = fadvise(file, 0, None, Advice::DontNeed);
 }
 
-pub(crate) async fn list(directory: &Path) -> Result<Listing, PlaceError> {
+pub(crate) async fn list(directory: &Path) -> Result<Listing, DestinationError> {
     let directory = directory.to_owned();
     blocking(move || {
         let mut listing = Listing::default();
-        for file in file_names(&directory).map_err(PlaceError::file("read", &directory))? {
+        for file in file_names(&directory).map_err(DestinationError::file("read", &directory))? {
             if final_name(&file).is_none() {
                 let inspected = inspect_existing(&directory.join(&file), &file);
-                listing.add(file, inspected.map_err(PlaceError::from));
+                listing.add(file, inspected.map_err(DestinationError::from));
             }
         }
         Ok(listing)
@@ -226,7 +226,7 @@ fn file_names(directory: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Like [`inspect`], but returns `None` for a file that was deleted since the listing.
-fn inspect_existing(path: &Path, name: &Path) -> Result<Option<Found>, BackupError> {
+fn inspect_existing(path: &Path, name: &Path) -> Result<Option<BackupInfo>, BackupError> {
     let inspected = match inspect(path, name) {
         Err(BackupError::Read(error)) if error.kind() == ErrorKind::StaleNetworkFileHandle => inspect(path, name),
         inspected => inspected,
@@ -237,28 +237,28 @@ fn inspect_existing(path: &Path, name: &Path) -> Result<Option<Found>, BackupErr
 }
 
 /// Reads the header and the trailer of a regular file. Returns `None` for anything else: opening a FIFO would block.
-fn inspect(path: &Path, name: &Path) -> Result<Option<Found>, BackupError> {
+fn inspect(path: &Path, name: &Path) -> Result<Option<BackupInfo>, BackupError> {
     if !fs::metadata(path).map_err(BackupError::Read)?.is_file() {
         return Ok(None);
     }
     let file = File::open(path).map_err(BackupError::Read)?;
     let backup = BackupReader::begin(BufReader::new(&file))?;
     let (bytes, is_whole) = read_trailer(&file).map_err(BackupError::Read)?;
-    Ok(Some(Found::new(name, backup.header(), bytes, is_whole)))
+    Ok(Some(BackupInfo::new(name, backup.header(), bytes, is_whole)))
 }
 
 /// Returns the size of a file, and whether its trailer matches that size.
 fn read_trailer(mut file: &File) -> io::Result<(u64, bool)> {
-    let (bytes, mut trailer) = (file.metadata()?.len(), [0; BACKUP_END_BYTES]);
-    let Some(offset) = bytes.checked_sub(BACKUP_END_BYTES as u64) else { return Ok((bytes, false)) };
+    let (bytes, mut trailer) = (file.metadata()?.len(), [0; BACKUP_TRAILER_BYTES]);
+    let Some(offset) = bytes.checked_sub(BACKUP_TRAILER_BYTES as u64) else { return Ok((bytes, false)) };
     file.seek(SeekFrom::Start(offset))?;
     file.read_exact(&mut trailer)?;
-    Ok((bytes, ends_like_a_backup(bytes, &trailer)))
+    Ok((bytes, has_backup_trailer(bytes, &trailer)))
 }
 
-pub(crate) async fn delete(path: &Path) -> Result<(), PlaceError> {
+pub(crate) async fn delete(path: &Path) -> Result<(), DestinationError> {
     let path = path.to_owned();
-    blocking(move || remove(&path).map_err(PlaceError::file("delete", &path))).await
+    blocking(move || remove(&path).map_err(DestinationError::file("delete", &path))).await
 }
 
 /// Removes a file. Another node, or a retransmitted NFS request, may have removed it already.

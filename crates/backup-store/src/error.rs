@@ -12,7 +12,7 @@ use crate::file_name::BackupName;
 
 /// A failed operation on a backup destination.
 #[derive(Debug, thiserror::Error)]
-pub enum PlaceError {
+pub enum DestinationError {
     /// The address is neither a directory nor a valid bucket URL.
     #[error("{0:?} is not a valid backup destination: expected a directory or s3://bucket/prefix")]
     Address(String),
@@ -36,13 +36,13 @@ pub enum PlaceError {
     },
     /// The store at this URL neither accepted nor sent data in time.
     #[error("the store at {0} stopped responding")]
-    Silent(String),
+    Stalled(String),
     /// The store at this URL accepts data more slowly than a node must send it.
     #[error("the store at {0} is too slow: a backup needs a link of about 250 kbit/s")]
     TooSlow(String),
     /// The store returned an error.
     #[error("the store returned {status}{why}")]
-    Refused {
+    ErrorResponse {
         status: StatusCode,
         /// The S3 error code; empty if the response has none.
         code: String,
@@ -51,7 +51,7 @@ pub enum PlaceError {
     },
     /// A response that does not follow the S3 protocol.
     #[error("the store's response is not valid S3: check that the endpoint is the store's S3 API")]
-    Answer,
+    InvalidResponse,
     /// The object with this key was overwritten during its download.
     #[error("{0} was replaced while it was being read")]
     Replaced(String),
@@ -70,19 +70,19 @@ pub enum PlaceError {
     ListingTooLong { limit: usize, unit: &'static str },
     /// The backup stream ended prematurely.
     #[error("{0}")]
-    Pieces(String),
+    SourceFailed(String),
     /// The backup is incomplete or invalid.
     #[error(transparent)]
     Backup(#[from] BackupError),
     /// The full backup that an incremental backup depends on cannot be opened.
     #[error("the backup is incremental and requires {0} in the same destination")]
-    WithoutFull(BackupName, #[source] Box<Self>),
+    MissingFullBackup(BackupName, #[source] Box<Self>),
     /// The data read back differs from the data written.
     #[error("the file read back from the destination differs from what was written")]
-    Differs,
+    ReadBackMismatch,
 }
 
-impl PlaceError {
+impl DestinationError {
     pub(crate) fn file(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::File { what, path, source }
@@ -106,20 +106,20 @@ impl PlaceError {
     /// Returns whether the store protects the object from deletion.
     pub fn is_locked(&self) -> bool {
         match self {
-            Self::Refused { status: StatusCode::FORBIDDEN | StatusCode::CONFLICT, .. } => true,
+            Self::ErrorResponse { status: StatusCode::FORBIDDEN | StatusCode::CONFLICT, .. } => true,
             // MinIO reports Object Lock with status 400.
-            Self::Refused { code, why, .. } => code == "ObjectLocked" || why.contains("WORM protected"),
+            Self::ErrorResponse { code, why, .. } => code == "ObjectLocked" || why.contains("WORM protected"),
             _ => false,
         }
     }
 
     /// Returns the status of a store's error response.
     pub(crate) const fn status(&self) -> Option<StatusCode> {
-        if let Self::Refused { status, .. } = self { Some(*status) } else { None }
+        if let Self::ErrorResponse { status, .. } = self { Some(*status) } else { None }
     }
 
     /// Returns whether the store responded with this S3 error code.
     pub(crate) fn has_code(&self, expected: &str) -> bool {
-        matches!(self, Self::Refused { code, .. } if code == expected)
+        matches!(self, Self::ErrorResponse { code, .. } if code == expected)
     }
 }

@@ -6,9 +6,9 @@ use std::path::Path;
 use storage::backup::BackupHeader;
 use types::ClusterId;
 
-const BEFORE: &str = "conclave-";
+const NAME_PREFIX: &str = "conclave-";
 const SINCE: &str = "-since-i";
-const BEHIND: &str = ".backup";
+const NAME_SUFFIX: &str = ".backup";
 
 /// The name of a backup, such as `conclave-7f0c1c9e-e1-i48211907.backup`. An incremental backup based on that one is
 /// named `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Within a cluster, names sort chronologically.
@@ -43,7 +43,7 @@ impl BackupName {
 
     /// Parses a backup name. Returns `None` for any other file name.
     pub fn parse(text: &str) -> Option<Self> {
-        let middle = text.strip_prefix(BEFORE)?.strip_suffix(BEHIND)?;
+        let middle = text.strip_prefix(NAME_PREFIX)?.strip_suffix(NAME_SUFFIX)?;
         let since = middle.split_once(SINCE).and_then(|(_, since)| since.parse().ok());
         let mut parts = middle.split('-');
         let cluster = parts.next()?.to_owned();
@@ -58,13 +58,13 @@ impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cluster, epoch, index, since } = self;
         let since = since.map(|since| format!("{SINCE}{since}")).unwrap_or_default();
-        write!(f, "{BEFORE}{cluster}-e{epoch}-i{index}{since}{BEHIND}")
+        write!(f, "{NAME_PREFIX}{cluster}-e{epoch}-i{index}{since}{NAME_SUFFIX}")
     }
 }
 
 /// Returns whether a file is named like a backup.
 pub(crate) fn has_backup_extension(file: &Path) -> bool {
-    file.to_string_lossy().ends_with(BEHIND)
+    file.to_string_lossy().ends_with(NAME_SUFFIX)
 }
 
 #[cfg(test)]

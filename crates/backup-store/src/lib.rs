@@ -1,9 +1,9 @@
 //! Backup destinations: directories and S3-compatible buckets.
 //!
-//! * [`Place::put`] writes a backup and verifies it by reading it back.
-//! * [`Place::list`] identifies backups by their headers, and reports unreadable files.
-//! * [`Place::open`] opens a backup for reading. An incremental backup is combined with its full backup.
-//! * [`Place::forget`] deletes outdated backups.
+//! * [`BackupDestination::put`] writes a backup and verifies it by reading it back.
+//! * [`BackupDestination::list`] identifies backups by their headers, and reports unreadable files.
+//! * [`BackupDestination::open`] opens a backup for reading. An incremental backup is combined with its full backup.
+//! * [`BackupDestination::prune`] deletes outdated backups.
 //!
 //! A backup appears under its final name only once it is completely written, so a reader never sees a partial file. The
 //! `storage` crate defines the file format.
@@ -24,15 +24,15 @@ mod s3;
 #[cfg(test)]
 mod tests;
 
-pub use destination::{Pieces, Place, Stored};
+pub use destination::{BackupChunks, BackupDestination, StoredBackup};
 pub use directory::replace;
-pub use error::PlaceError;
+pub use error::DestinationError;
 pub use file_name::BackupName;
-pub use listing::{Found, Listing, Problem};
+pub use listing::{BackupInfo, Listing, Problem};
 pub use progress::Meter;
-pub use provider_names::{date, does_not_open, opens_with, provider_id, short};
+pub use provider_names::{describe_providers, format_date, provider_id, short_provider_name, wrong_provider_message};
 pub use reader::OpenBackup;
-pub use retention::SPARED;
+pub use retention::MIN_FULL_BACKUPS;
 #[cfg(any(test, fuzzing))]
 pub use s3::fuzz;
-pub use s3::{AddressingStyle, Bucket, Credentials, MayReach, Store};
+pub use s3::{AddressingStyle, Bucket, Credentials, EgressFilter, S3ClientOptions};

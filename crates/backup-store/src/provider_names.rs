@@ -9,7 +9,7 @@ use types::Timestamp;
 const DIGITS: usize = 4;
 
 /// Formats a timestamp as a UTC date.
-pub fn date(at: Timestamp) -> String {
+pub fn format_date(at: Timestamp) -> String {
     let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| Moment::from_millisecond(ms).ok());
     moment.map_or_else(|| "an unknown day".to_owned(), |moment| moment.strftime("%Y-%m-%d").to_string())
 }
@@ -20,21 +20,21 @@ pub fn provider_id(name: &ProviderName) -> String {
 }
 
 /// Returns a provider's kind and the first digits of its fingerprint.
-pub fn short(name: &ProviderName) -> String {
+pub fn short_provider_name(name: &ProviderName) -> String {
     let kind = name.kind.as_str();
     let id = name.id.strip_prefix(kind).and_then(|id| id.strip_prefix('-')).unwrap_or(&name.id);
     format!("{kind} {}", id.get(..DIGITS).unwrap_or(id))
 }
 
 /// Describes the providers that can unwrap a keyring: `keyfile 9f3a, or 3 of the 5 shares of 2026-11-02`.
-pub fn opens_with(keyring: &Keyring) -> String {
+pub fn describe_providers(keyring: &Keyring) -> String {
     let words = |name: &ProviderName| {
-        let of_day = keyring.provider_added(name).map_or_else(String::new, |at| format!(" of {}", date(at)));
-        match (name.kind, keyring.share_numbers(name)) {
+        let of_day = keyring.provider_added(name).map_or_else(String::new, |at| format!(" of {}", format_date(at)));
+        match (name.kind, keyring.threshold_and_count(name)) {
             (ProviderKind::Shamir, Some((needed, dealt))) => format!("{needed} of the {dealt} shares{of_day}"),
             (ProviderKind::Shamir, None) => format!("the shares{of_day}"),
             (ProviderKind::Passphrase, _) => format!("the passphrase{of_day}"),
-            (ProviderKind::Keyfile, _) => short(name),
+            (ProviderKind::Keyfile, _) => short_provider_name(name),
             (ProviderKind::Pkcs11, _) => format!("the token {}", name.id),
         }
     };
@@ -42,8 +42,9 @@ pub fn opens_with(keyring: &Keyring) -> String {
 }
 
 /// Returns the error message for a provider that is not in a backup's keyring.
-pub fn does_not_open(provider: &ProviderName, backup: &BackupHeader) -> String {
-    let (provider, day, right) = (short(provider), date(backup.at), opens_with(&backup.keyring));
+pub fn wrong_provider_message(provider: &ProviderName, backup: &BackupHeader) -> String {
+    let (provider, day, right) =
+        (short_provider_name(provider), format_date(backup.at), describe_providers(&backup.keyring));
     format!("{provider} cannot decrypt this backup from {day}. It requires {right}")
 }
 
@@ -61,8 +62,8 @@ mod tests {
         let day = Timestamp::from_millis(1_798_070_400_000);
         let (keyring, _) = Keyring::create(ClusterId([1; 16]), &[&right], day).unwrap();
         let digits = |keyfile: &Keyfile| ProviderName::of(keyfile).id["keyfile-".len()..][..DIGITS].to_owned();
-        assert_eq!(opens_with(&keyring), format!("keyfile {}", digits(&right)));
-        assert_eq!(short(&ProviderName::of(&wrong)), format!("keyfile {}", digits(&wrong)));
-        assert_eq!(date(day), "2026-12-24");
+        assert_eq!(describe_providers(&keyring), format!("keyfile {}", digits(&right)));
+        assert_eq!(short_provider_name(&ProviderName::of(&wrong)), format!("keyfile {}", digits(&wrong)));
+        assert_eq!(format_date(day), "2026-12-24");
     }
 }

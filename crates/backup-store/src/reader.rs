@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 
 use storage::backup::{BackupError, BackupHeader, BackupReader};
 
-use crate::destination::{Place, READ_BYTES, blocking};
+use crate::destination::{BackupDestination, READ_BYTES, blocking};
 use crate::directory;
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 use crate::file_name::BackupName;
-use crate::listing::Found;
+use crate::listing::BackupInfo;
 use crate::progress::Meter;
 
 /// A backup whose header has been read. Further reads block.
 pub type OpenBackup = BackupReader<BufReader<Box<dyn Read + Send>>>;
 
-impl Place {
+impl BackupDestination {
     /// Splits a path into its directory and its file name.
-    pub fn of_file(path: &Path) -> (Self, PathBuf) {
+    pub fn split_path(path: &Path) -> (Self, PathBuf) {
         let mut components = path.components();
         let file = components.next_back().map(|name| PathBuf::from(name.as_os_str())).unwrap_or_default();
         let directory = Some(components.as_path()).filter(|directory| !directory.as_os_str().is_empty());
@@ -25,17 +25,17 @@ impl Place {
     }
 
     /// Opens the backup in a file or object, regardless of its name. `meter` counts the bytes read.
-    pub async fn open(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
+    pub async fn open(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, DestinationError> {
         let backup = self.open_single(file, meter).await?;
         let Some(name) = BackupName::of(backup.header()).full() else { return Ok(backup) };
         let increment = backup.header().clone();
         let full = async { self.open_single(&self.find_full(&name, &increment).await?, meter).await };
-        let full = full.await.map_err(|error| PlaceError::WithoutFull(name, Box::new(error)))?;
+        let full = full.await.map_err(|error| DestinationError::MissingFullBackup(name, Box::new(error)))?;
         Ok(backup.with_full(full)?)
     }
 
-    async fn open_single(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
-        begin(match self {
+    async fn open_single(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, DestinationError> {
+        read_header(match self {
             Self::Directory(directory) => directory::open(&directory.join(file), meter).await?,
             Self::Bucket(bucket) => meter.reader(bucket.open_entry(&file.to_string_lossy()).await?, 0),
         })
@@ -43,14 +43,14 @@ impl Place {
     }
 
     /// Finds the file with the full backup that an incremental backup depends on.
-    async fn find_full(&self, name: &BackupName, increment: &BackupHeader) -> Result<PathBuf, PlaceError> {
-        let is_wanted = |found: &Found| {
+    async fn find_full(&self, name: &BackupName, increment: &BackupHeader) -> Result<PathBuf, DestinationError> {
+        let is_wanted = |found: &BackupInfo| {
             found.name == *name && (found.cluster, found.founding) == (increment.cluster, increment.founding)
         };
         // The generated name is only a shortcut, which also works without permission to list the destination.
         let generated = PathBuf::from(name.to_string());
         let shortcut = match self.open_single(&generated, &Meter::default()).await {
-            Ok(full) if is_wanted(&Found::new(&generated, full.header(), 0, true)) => return Ok(generated),
+            Ok(full) if is_wanted(&BackupInfo::new(&generated, full.header(), 0, true)) => return Ok(generated),
             Ok(_) => BackupError::NeedsFull(name.index).into(),
             Err(error) => error,
         };
@@ -60,6 +60,6 @@ impl Place {
 }
 
 /// Reads the backup header on a blocking thread.
-pub(crate) async fn begin(file: Box<dyn Read + Send>) -> Result<OpenBackup, PlaceError> {
+pub(crate) async fn read_header(file: Box<dyn Read + Send>) -> Result<OpenBackup, DestinationError> {
     blocking(move || Ok(BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?)).await
 }

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use types::{ClusterId, Timestamp};
 
-use crate::destination::Place;
-use crate::error::PlaceError;
+use crate::destination::BackupDestination;
+use crate::error::DestinationError;
 use crate::file_name::BackupName;
-use crate::listing::{Found, Listing, Problem};
+use crate::listing::{BackupInfo, Listing, Problem};
 
 /// Number of most recent complete full backups that are never deleted.
-pub const SPARED: usize = 3;
+pub const MIN_FULL_BACKUPS: usize = 3;
 /// All backups are kept up to this age, and one per day after that.
-const EACH_FOR: Duration = Duration::from_hours(24);
+const KEEP_ALL_FOR: Duration = Duration::from_hours(24);
 /// Number of denied deletions after which a run assumes that all newer backups are locked too. A bucket with a long
 /// lock period holds many thousands of them.
 pub(crate) const MAX_REFUSALS: usize = 50;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-impl Place {
+impl BackupDestination {
     /// Deletes the outdated backups of a cluster. Returns the remaining ones, and the files that could not be read or
     /// deleted.
     ///
@@ -28,13 +28,13 @@ impl Place {
     ///
     /// # Errors
     /// Fails if the destination cannot be listed.
-    pub async fn forget(
+    pub async fn prune(
         &self,
         cluster: ClusterId,
         keep: Duration,
         verified: &[u64],
         now: Timestamp,
-    ) -> Result<Listing, PlaceError> {
+    ) -> Result<Listing, DestinationError> {
         let mut listing = self.list_of(cluster).await?;
         // Delete the oldest first, because their locks expire first. A remaining incremental backup needs its full
         // backup.
@@ -86,8 +86,8 @@ fn has_increment(listing: &Listing, full: &BackupName) -> bool {
 /// Retention keeps all backups of the last 24 hours, then the last full backup of each UTC day, and nothing older than
 /// `keep`. Regardless of age, it also keeps the newest complete backup, the most recent complete full backups, those at
 /// the log indexes in `verified`, and the full backup of every incremental backup that is kept.
-fn outdated(found: &[Found], keep: Duration, verified: &[u64], now: Timestamp) -> Vec<BackupName> {
-    let mut own: Vec<&Found> = found.iter().filter(|found| found.has_generated_name()).collect();
+fn outdated(found: &[BackupInfo], keep: Duration, verified: &[u64], now: Timestamp) -> Vec<BackupName> {
+    let mut own: Vec<&BackupInfo> = found.iter().filter(|found| found.has_generated_name()).collect();
     own.sort_by(|one, other| other.name.cmp(&one.name));
     let newest = own.iter().find(|found| found.is_whole).map(|found| &found.name);
     let (mut days, mut needed) = (BTreeSet::new(), BTreeSet::new());
@@ -95,12 +95,12 @@ fn outdated(found: &[Found], keep: Duration, verified: &[u64], now: Timestamp) -
     for found in &own {
         let is_full = found.is_whole && found.name.since.is_none();
         let is_first_of_day = is_full && days.insert(found.at.as_millis() / DAY_MS);
-        if is_full && spared < SPARED {
+        if is_full && spared < MIN_FULL_BACKUPS {
             spared += 1;
             continue;
         }
         let age = now.since(found.at);
-        let is_wanted = age <= keep && (age <= EACH_FOR || is_first_of_day);
+        let is_wanted = age <= keep && (age <= KEEP_ALL_FOR || is_first_of_day);
         let must_stay = newest == Some(&found.name) || needed.contains(&found.name);
         if is_wanted || must_stay || verified.contains(&found.name.index) {
             needed.extend(found.name.full());
@@ -113,7 +113,7 @@ fn outdated(found: &[Found], keep: Duration, verified: &[u64], now: Timestamp) -
 
 #[cfg(test)]
 mod tests {
-    use storage::backup::Founding;
+    use storage::backup::ClusterEpoch;
 
     use super::*;
 
@@ -121,13 +121,13 @@ mod tests {
     const MONTH: Duration = Duration::from_hours(30 * 24);
 
     /// Returns one backup per hour, the newest taken now.
-    fn hourly(hours: u64) -> Vec<Found> {
+    fn hourly(hours: u64) -> Vec<BackupInfo> {
         let name = |age: u64| BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 10_000 - age, since: None };
-        let found = |age: u64| Found {
+        let found = |age: u64| BackupInfo {
             file: name(age).to_string().into(),
             name: name(age),
             cluster: ClusterId([0; 16]),
-            founding: Founding { epoch: 1, lineage: [0; 16] },
+            founding: ClusterEpoch { epoch: 1, lineage: [0; 16] },
             bytes: 1,
             at: Timestamp::from_millis(NOW.as_millis() - age * 60 * 60 * 1_000),
             is_whole: true,
@@ -136,7 +136,7 @@ mod tests {
     }
 
     /// Returns the ages in hours of the backups that are kept.
-    fn kept(found: &[Found], keep: Duration, verified: &[u64]) -> Vec<u64> {
+    fn kept(found: &[BackupInfo], keep: Duration, verified: &[u64]) -> Vec<u64> {
         let outdated = outdated(found, keep, verified, NOW);
         let kept = found.iter().filter(|found| !outdated.contains(&found.name));
         kept.map(|found| 10_000 - found.name.index).collect()
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn newest_and_verified_backups_never_expire() {
-        let old: Vec<Found> = hourly(2_000).split_off(1_900);
+        let old: Vec<BackupInfo> = hourly(2_000).split_off(1_900);
         assert_eq!(kept(&old, MONTH, &[]), [1_900, 1_901, 1_902]);
         assert_eq!(kept(&old, MONTH, &[10_000 - 1_950]), [1_900, 1_901, 1_902, 1_950]);
         let mut cut = old;

@@ -16,12 +16,12 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use types::{ClusterId, NodeId, Timestamp};
 
-use crate::{BackupName, Bucket, Meter, Pieces, Place, PlaceError, Store};
+use crate::{BackupChunks, BackupDestination, BackupName, Bucket, DestinationError, Meter, S3ClientOptions};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
 
 /// Time of the backup at index 0. Each log entry adds one millisecond.
-const BEGINNING: u64 = 1_700_000_000_000;
+const START_TIME_MS: u64 = 1_700_000_000_000;
 
 /// Returns the chunks of a backup at a log index, and the barrier that encrypted it.
 fn backup(index: u64) -> (Vec<Bytes>, Arc<Barrier>) {
@@ -34,13 +34,13 @@ fn backup_since(index: u64, since: Option<u64>) -> (Vec<Bytes>, Arc<Barrier>) {
     let barrier = Arc::new(Barrier::ephemeral(CLUSTER));
     let last = LogId { term: 1, leader: NodeId(1), index };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
-    let at = Timestamp::from_millis(BEGINNING + index);
+    let at = Timestamp::from_millis(START_TIME_MS + index);
     let writer =
         BackupWriter::begin(&barrier, scratch::keyring(CLUSTER), head, &State::default(), full.as_ref(), at).unwrap();
     (writer.map(Bytes::from).collect(), barrier)
 }
 
-fn pieces(pieces: &[Bytes]) -> Pieces {
+fn pieces(pieces: &[Bytes]) -> BackupChunks {
     stream::iter(pieces.to_vec()).map(Ok).boxed()
 }
 
@@ -54,7 +54,7 @@ fn names(directory: &Path) -> Vec<String> {
 #[tokio::test]
 async fn backup_is_named_after_read_back() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
+    let place = BackupDestination::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
     for barrier in [None, Some(barrier)] {
         let stored = place.put(pieces(&whole), barrier).await.unwrap();
@@ -79,7 +79,7 @@ async fn backup_is_named_after_read_back() {
 #[tokio::test]
 async fn backups_are_identified_by_their_headers() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
+    let place = BackupDestination::Directory(directory.path().to_owned());
     let write = |name: &str, content: &[u8]| fs::write(directory.path().join(name), content).unwrap();
     write("conclave-7f7f7f7f-e1-i99.backup", &backup(3).0.concat());
     write("monday", &backup(5).0.concat());
@@ -96,13 +96,16 @@ async fn backups_are_identified_by_their_headers() {
     let open = async || place.open(Path::new("increment"), &Meter::default()).await;
     open().await.unwrap().finish().unwrap();
     fs::remove_file(directory.path().join("monday")).unwrap();
-    assert!(matches!(open().await, Err(PlaceError::WithoutFull(..))));
+    assert!(matches!(open().await, Err(DestinationError::MissingFullBackup(..))));
 }
 
 /// Serves a read-only bucket with these objects under `prod/`. Reading an object without content is denied.
-async fn bucket(objects: Vec<(&'static str, Option<Vec<u8>>)>) -> Place {
+async fn bucket(objects: Vec<(&'static str, Option<Vec<u8>>)>) -> BackupDestination {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let store = Store { endpoint: Some(format!("http://{}", listener.local_addr().unwrap())), ..Store::default() };
+    let store = S3ClientOptions {
+        endpoint: Some(format!("http://{}", listener.local_addr().unwrap())),
+        ..S3ClientOptions::default()
+    };
     let entry = |(name, content): &(&str, Option<Vec<u8>>)| {
         let (size, time) = (content.as_ref().map_or(1, Vec::len), "<LastModified>2026-01-01T00:00:00Z</LastModified>");
         format!("<Contents><Key>prod/{name}</Key>{time}<Size>{size}</Size></Contents>")
@@ -122,7 +125,7 @@ async fn bucket(objects: Vec<(&'static str, Option<Vec<u8>>)>) -> Place {
             stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
         }
     });
-    Place::Bucket(Arc::new(Bucket::new("s3://bucket/prod", &store, None, Arc::new(|_, _| true)).unwrap()))
+    BackupDestination::Bucket(Arc::new(Bucket::new("s3://bucket/prod", &store, None, Arc::new(|_, _| true)).unwrap()))
 }
 
 #[tokio::test]
@@ -154,7 +157,7 @@ async fn unreadable_files_are_reported() {
     symlink(path("not-mounted/newest"), path("dangling")).unwrap();
     fs::write(path("emptied.backup"), "").unwrap();
     fs::write(path("half-a-header"), &backup(3).0[0][..20]).unwrap();
-    let listing = Place::Directory(directory.path().to_owned()).list_of(CLUSTER).await.unwrap();
+    let listing = BackupDestination::Directory(directory.path().to_owned()).list_of(CLUSTER).await.unwrap();
     let problems: Vec<String> = listing.problems.iter().map(ToString::to_string).collect();
     let expected = [("dangling", "No such file"), ("emptied.backup", "no backup"), ("half-a-header", "cut short")];
     assert_eq!(problems.len(), expected.len(), "{problems:?}");
@@ -166,7 +169,7 @@ async fn unreadable_files_are_reported() {
 #[tokio::test]
 async fn retention_keeps_renamed_files_and_dependencies() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
+    let place = BackupDestination::Directory(directory.path().to_owned());
     for index in [1, 2, 4, 7, 8, 9] {
         place.put(pieces(&backup(index).0), None).await.unwrap();
     }
@@ -174,7 +177,7 @@ async fn retention_keeps_renamed_files_and_dependencies() {
     for (name, index, since) in renamed {
         fs::write(directory.path().join(name), backup_since(index, since).0.concat()).unwrap();
     }
-    let left = place.forget(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
+    let left = place.prune(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
     assert_eq!(left, place.list().await.unwrap());
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [1, 2, 3, 6, 7, 8, 9]);
     assert_eq!(left.backups[0].file, Path::new("copy.backup"));
@@ -184,8 +187,8 @@ async fn retention_keeps_renamed_files_and_dependencies() {
 async fn retention_uses_backup_time_not_mtime() {
     const DAY: Duration = Duration::from_hours(24);
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
-    let day = |days: u32| Duration::from_millis(BEGINNING) + DAY * days;
+    let place = BackupDestination::Directory(directory.path().to_owned());
+    let day = |days: u32| Duration::from_millis(START_TIME_MS) + DAY * days;
     for days in 0..7 {
         let index = u64::try_from((DAY * days).as_millis()).unwrap();
         let stored = place.put(pieces(&backup(index).0), None).await.unwrap();
@@ -194,7 +197,7 @@ async fn retention_uses_backup_time_not_mtime() {
         file.set_modified(UNIX_EPOCH + day(6)).unwrap();
     }
     let now = Timestamp::from_millis(day(8).as_millis().try_into().unwrap());
-    let left = async |cluster, keep| place.forget(cluster, keep, &[], now).await.unwrap().backups.len();
+    let left = async |cluster, keep| place.prune(cluster, keep, &[], now).await.unwrap().backups.len();
     assert_eq!(left(CLUSTER, DAY * 30).await, 7);
     // Another cluster whose ID starts with the same digits.
     let mut other = CLUSTER;
@@ -207,13 +210,13 @@ async fn retention_uses_backup_time_not_mtime() {
 #[tokio::test]
 async fn undeleted_incremental_backup_pins_full() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
+    let place = BackupDestination::Directory(directory.path().to_owned());
     for index in [1, 3, 5, 6, 7] {
         place.put(pieces(&backup(index).0), None).await.unwrap();
     }
     // A file whose header cannot be read is never deleted.
     fs::write(directory.path().join("conclave-7f7f7f7f-e1-i4-since-i3.backup"), "unreadable").unwrap();
-    let left = place.forget(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
+    let left = place.prune(CLUSTER, Duration::ZERO, &[], Timestamp::from_millis(u64::MAX / 2)).await.unwrap();
     assert_eq!(left.backups.iter().map(|found| found.name.index).collect::<Vec<_>>(), [3, 5, 6, 7]);
     assert_eq!((left.problems.len(), names(directory.path()).len()), (1, 5));
 }
@@ -221,19 +224,19 @@ async fn undeleted_incremental_backup_pins_full() {
 #[tokio::test]
 async fn failed_backup_leaves_no_files() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
+    let place = BackupDestination::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
     place.put(pieces(&whole), None).await.unwrap();
     let before = fs::read(directory.path().join(&names(directory.path())[0])).unwrap();
 
     let broken = stream::iter([Ok(whole[0].clone()), Err("the node has stopped".to_owned())]).boxed();
     let refused = place.put(broken, None).await.unwrap_err();
-    assert!(matches!(refused, PlaceError::Pieces(why) if why == "the node has stopped"));
-    assert!(matches!(place.put(pieces(&whole[..whole.len() - 1]), None).await, Err(PlaceError::Backup(_))));
-    assert!(matches!(place.put(pieces(&[]), None).await, Err(PlaceError::Backup(_))));
+    assert!(matches!(refused, DestinationError::SourceFailed(why) if why == "the node has stopped"));
+    assert!(matches!(place.put(pieces(&whole[..whole.len() - 1]), None).await, Err(DestinationError::Backup(_))));
+    assert!(matches!(place.put(pieces(&[]), None).await, Err(DestinationError::Backup(_))));
     // Complete, but encrypted with a different barrier key.
     let (other, _) = backup(7);
-    assert!(matches!(place.put(pieces(&other), Some(barrier)).await, Err(PlaceError::Backup(_))));
+    assert!(matches!(place.put(pieces(&other), Some(barrier)).await, Err(DestinationError::Backup(_))));
     assert_eq!(names(directory.path()).len(), 1);
     assert_eq!(fs::read(directory.path().join(&names(directory.path())[0])).unwrap(), before);
 }
@@ -241,7 +244,7 @@ async fn failed_backup_leaves_no_files() {
 #[tokio::test]
 async fn next_backup_removes_abandoned_partial_files() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().to_owned());
+    let place = BackupDestination::Directory(directory.path().to_owned());
     let name = BackupName { cluster: "7f7f7f7f".to_owned(), epoch: 1, index: 6, since: None };
     let [left, busy, other] =
         [format!("{name}.00000001.part"), format!("{name}.00000002.part"), "of-a-person.part".to_owned()];
@@ -254,7 +257,7 @@ async fn next_backup_removes_abandoned_partial_files() {
 #[tokio::test]
 async fn missing_directory_is_not_created() {
     let directory = tempfile::tempdir().unwrap();
-    let place = Place::Directory(directory.path().join("not-mounted"));
-    assert!(matches!(place.put(pieces(&backup(7).0), None).await, Err(PlaceError::File { .. })));
+    let place = BackupDestination::Directory(directory.path().join("not-mounted"));
+    assert!(matches!(place.put(pieces(&backup(7).0), None).await, Err(DestinationError::File { .. })));
     assert!(names(directory.path()).is_empty());
 }

@@ -145,7 +145,7 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
 pub(crate) struct Different;
 
 /// An error prepared for display.
-struct Told {
+struct ErrorReport {
     text: String,
     hint: Option<String>,
     code: Option<ErrorCode>,
@@ -155,7 +155,7 @@ struct Told {
     is_usage: bool,
 }
 
-impl Told {
+impl ErrorReport {
     fn of(error: &anyhow::Error) -> Self {
         let own = error.downcast_ref::<Hint>().map(ToString::to_string);
         let causes = error.chain().map(ToString::to_string).filter(|cause| own.as_ref() != Some(cause));
@@ -212,7 +212,7 @@ pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
     if error.is::<Different>() {
         return ExitCode::from(3);
     }
-    let told = Told::of(error);
+    let told = ErrorReport::of(error);
     // Server messages can quote text from other users, so escape them. Local messages may span several lines.
     let message = if told.refusal.is_some() { stdio::escape(&told.text) } else { told.text.clone() };
     let text = match (output, &told.hint) {
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn exit_code_identifies_failure() {
-        let status = |error: anyhow::Error| Told::of(&error).status();
+        let status = |error: anyhow::Error| ErrorReport::of(&error).status();
         assert_eq!(status(Usage("no".to_owned()).into()), USAGE);
         assert_eq!(status(anyhow::anyhow!("no")), REFUSED);
         assert_eq!(status(refused(ErrorCode::AccessDenied)), REFUSED);
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn json_error_includes_all_fields() {
         let error = with_hint(refused(ErrorCode::ResourceNotFound), "look elsewhere".to_owned());
-        let told = Told::of(&error);
+        let told = ErrorReport::of(&error);
         assert_eq!(told.text, "ResourceNotFoundException: No. (request r-1)");
         let expected = json!({ "Error": {
             "Code": "ResourceNotFoundException",

@@ -23,7 +23,7 @@ use crate::parser::{Command, aliases};
 pub use crate::commands::backup::{keyring, store};
 pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand};
 pub use crate::commands::operator;
-pub use crate::commands::restore::{RestoreArgs, Typed};
+pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::server::ServerArgs;
 
 /// Unseals the barrier key terms of the node with the given configuration file, using only providers that need no
@@ -47,9 +47,9 @@ pub struct Binary {
 
 /// Parses the process's arguments, runs the command and returns its exit code.
 pub fn run(binary: &Binary) -> ExitCode {
-    commands::completions::answer();
+    commands::completions::handle_completion_request();
     let cli = aliases::parse();
-    let output = match Output::chosen(cli.output, matches!(cli.command, Command::Usage(_))) {
+    let output = match Output::resolve(cli.output, matches!(cli.command, Command::Usage(_))) {
         Ok(output) => output,
         // An invalid output format must not prevent a node from starting.
         Err(_) if matches!(cli.command, Command::Server(_)) => Output::default(),
@@ -82,7 +82,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Pkcs11Helper => return key_service::pkcs11::helper_main(),
         Command::RotatorHelper => return (binary.rotator_helper)(),
     };
-    prompt::end();
+    prompt::restore_terminal();
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => error::report(&error, output),

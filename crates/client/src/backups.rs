@@ -18,13 +18,13 @@ pub use proto::cluster::v1::{
 
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
-use crate::fate::{BestFailure, Fate, Repeat, ended};
-use crate::link::{Link, Messages, streaming};
+use crate::fate::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
+use crate::link::{MessageStream, Transport, streaming};
 use crate::messages::services;
 
 const PATH: &str = "/conclave.cluster.v1.Backups/CreateBackup";
 /// Timeout for a node to start a backup. A leader first tries its followers, one at a time.
-const OPENING: Duration = Duration::from_secs(40);
+const START_TIMEOUT: Duration = Duration::from_secs(40);
 
 services! {
     /// Client for scheduled backup operations.
@@ -36,9 +36,9 @@ services! {
         /// Returns an up-to-date keyring for an older backup, so that the current unseal providers can decrypt it.
         Read rewrap_backup(RewrapBackupRequest) -> RewrapBackupResponse;
         /// Sets the schedule for automatic backups.
-        Harmless set_backup_schedule(SetBackupScheduleRequest) -> SetBackupScheduleResponse;
+        Idempotent set_backup_schedule(SetBackupScheduleRequest) -> SetBackupScheduleResponse;
         /// Removes the backup schedule.
-        Harmless remove_backup_schedule(RemoveBackupScheduleRequest) -> RemoveBackupScheduleResponse;
+        Idempotent remove_backup_schedule(RemoveBackupScheduleRequest) -> RemoveBackupScheduleResponse;
     }
 }
 
@@ -47,7 +47,7 @@ services! {
 pub struct Backup {
     secrets: u64,
     next: Option<Bytes>,
-    messages: Messages,
+    messages: MessageStream,
     /// Address of the node that is sending the backup.
     endpoint: String,
 }
@@ -74,11 +74,11 @@ impl Backup {
             return Ok(Some(piece));
         }
         let Some(message) = self.messages.next().await else { return Ok(None) };
-        match message.and_then(decoded) {
+        match message.and_then(decode_chunk) {
             Ok(message) => Ok(Some(message.piece)),
             Err(status) => {
-                let error = AttemptError { endpoint: self.endpoint.clone(), why: Why::of(&status) };
-                Err(ended(error, false, Fate::of(&status)))
+                let error = AttemptError { endpoint: self.endpoint.clone(), why: Why::from_status(&status) };
+                Err(final_error(error, false, AttemptOutcome::from_status(&status)))
             }
         }
     }
@@ -91,26 +91,29 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn create_backup(&self) -> Result<Backup, Error> {
         let cluster = &self.cluster;
-        let held = cluster.prove(None, Instant::now() + OPENING).await?;
+        let held = cluster.credential(None, Instant::now() + START_TIMEOUT).await?;
         let first = cluster.endpoints.preferred();
         let mut failed = Error::Incomplete("available endpoint");
         let mut best = BestFailure::default();
         for position in first..first + cluster.endpoints.count() {
             let endpoint = cluster.endpoints.at(position);
             let message = Bytes::from(pb::CreateBackupRequest {}.encode_to_vec());
-            let request = cluster.request(endpoint, PATH, message, Repeat::Read, &held);
-            failed = match timeout(OPENING, begin(endpoint.link.clone(), request, &endpoint.address)).await {
-                Ok(Ok(backup)) => return Ok(backup),
-                Ok(Err(status)) => {
-                    let (error, fate) = (endpoint.failed(&status), Fate::of(&status));
-                    if fate == Fate::Refused {
-                        return Err(ended(error, false, fate));
+            let request = cluster.request(endpoint, PATH, message, RetryPolicy::Read, &held);
+            failed =
+                match timeout(START_TIMEOUT, start_download(endpoint.link.clone(), request, &endpoint.address)).await {
+                    Ok(Ok(backup)) => return Ok(backup),
+                    Ok(Err(status)) => {
+                        let (error, fate) = (endpoint.status_error(&status), AttemptOutcome::from_status(&status));
+                        if fate == AttemptOutcome::Refused {
+                            return Err(final_error(error, false, fate));
+                        }
+                        let (error, fate) = best.record(error, fate);
+                        final_error(error, false, fate)
                     }
-                    let (error, fate) = best.record(error, fate);
-                    ended(error, false, fate)
-                }
-                Err(_) => Error::DeadlineExceeded(best.record(endpoint.error(Why::NoAnswer), Fate::NotDone).0),
-            };
+                    Err(_) => Error::DeadlineExceeded(
+                        best.record(endpoint.error(Why::NoAnswer), AttemptOutcome::NotApplied).0,
+                    ),
+                };
             cluster.endpoints.avoid(position);
         }
         Err(failed)
@@ -118,14 +121,14 @@ impl Client {
 }
 
 /// Starts the download and waits for the first chunk, so that the caller can fail over if it does not arrive.
-async fn begin(link: Link, request: Request<Bytes>, endpoint: &str) -> Result<Backup, Status> {
+async fn start_download(link: Transport, request: Request<Bytes>, endpoint: &str) -> Result<Backup, Status> {
     let mut messages = streaming(link, PATH, request).await?;
     let first = messages.next().await.ok_or_else(|| Status::unavailable("the backup is empty"))?;
-    let pb::CreateBackupResponse { secrets, piece } = first.and_then(decoded)?;
+    let pb::CreateBackupResponse { secrets, piece } = first.and_then(decode_chunk)?;
     Ok(Backup { secrets, next: Some(piece), messages, endpoint: endpoint.to_owned() })
 }
 
-fn decoded(message: Bytes) -> Result<pb::CreateBackupResponse, Status> {
+fn decode_chunk(message: Bytes) -> Result<pb::CreateBackupResponse, Status> {
     let message = pb::CreateBackupResponse::decode(message);
     message.map_err(|error| Status::data_loss(format!("Cannot decode the message: {error}")))
 }

@@ -7,7 +7,7 @@ use types::ErrorCode;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::secrets::{Secret, filter, secret};
 
 /// A request for the current values of 1 to 20 named secrets, or of all secrets that match a set of filters.
@@ -74,7 +74,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn batch_get_secret_value(&self, request: BatchGetSecretValue) -> Result<SecretBatch, Error> {
-        batch(self.cluster.call(Repeat::Read, request.0).await?)
+        batch(self.cluster.call(RetryPolicy::Read, request.0).await?)
     }
 }
 
@@ -82,11 +82,11 @@ pub(crate) fn batch(answer: pb::BatchGetSecretValueResponse) -> Result<SecretBat
     let pb::BatchGetSecretValueResponse { secret_values, errors, next_token, applied_index } = answer;
     let value = |answer| secret(answer).map(|secret| Secret { applied_index, ..secret });
     let secrets = secret_values.into_iter().map(value).collect::<Result<_, _>>()?;
-    let errors = errors.into_iter().map(unread).collect();
+    let errors = errors.into_iter().map(unread_secret).collect();
     Ok(SecretBatch { secrets, errors, next_token, applied_index })
 }
 
-fn unread(error: pb::BatchError) -> UnreadSecret {
+fn unread_secret(error: pb::BatchError) -> UnreadSecret {
     let pb::BatchError { secret_id, error_code: reason, message } = error;
     let code = ErrorCode::ALL.iter().copied().find(|code| code.aws_name() == reason);
     UnreadSecret { secret_id, code, reason, message }

@@ -11,13 +11,13 @@ use types::{Consistency, Region};
 use zeroize::Zeroizing;
 
 use crate::cache::Cache;
-use crate::caller::{Caller, Proof};
+use crate::caller::{Caller, Credential};
 use crate::client::Client;
 use crate::connect::channel;
-use crate::failover::{Cluster, Endpoint, START_DEADLINE};
-use crate::link::Link;
+use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
+use crate::link::Transport;
 use crate::signer::Signer;
-use crate::tls::{Pem, Pems, Tls};
+use crate::tls::{Pem, Tls, TlsMaterial};
 
 const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
 const CA: &str = "CONCLAVE_CA";
@@ -29,7 +29,7 @@ const REGION: &str = "AWS_REGION";
 const CA_TEXT: &str = "CA";
 const CERTIFICATE_TEXT: &str = "client certificate";
 const KEY_TEXT: &str = "private key";
-const MOST_ENDPOINTS: usize = 64;
+const MAX_ENDPOINTS: usize = 64;
 
 /// An error in the client's configuration.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ pub enum ConfigError {
         source: io::Error,
     },
     /// There are no endpoints, or too many.
-    #[error("a client needs 1 to {MOST_ENDPOINTS} endpoints, but {0} were given")]
+    #[error("a client needs 1 to {MAX_ENDPOINTS} endpoints, but {0} were given")]
     Endpoints(usize),
     /// An endpoint is not of the form `host:port`.
     #[error("the endpoint {0:?} is not host:port")]
@@ -196,7 +196,7 @@ impl Builder {
         let text = |name, value: OsString| value.into_string().map_err(|_| ConfigError::NotUtf8(name));
         let file = |variable, content| {
             let path = PathBuf::from(needed(variable)?);
-            Pem::of_file(content, path.clone()).map_err(|source| ConfigError::File { variable, path, source })
+            Pem::from_file(content, path.clone()).map_err(|source| ConfigError::File { variable, path, source })
         };
 
         let endpoints = text(ENDPOINTS, needed(ENDPOINTS)?)?;
@@ -226,7 +226,7 @@ impl Builder {
 
     /// Sets the PEM-encoded CA certificates that are used to verify the nodes.
     pub fn ca_pem(mut self, ca: impl AsRef<[u8]>) -> Self {
-        self.ca = Some(Pem::of_text(CA_TEXT, ca.as_ref()));
+        self.ca = Some(Pem::from_bytes(CA_TEXT, ca.as_ref()));
         self
     }
 
@@ -241,8 +241,8 @@ impl Builder {
 
     /// Sets the PEM-encoded client certificate, followed by any intermediates, and its private key.
     pub fn identity_pem(mut self, certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
-        let certificate = Pem::of_text(CERTIFICATE_TEXT, certificate.as_ref());
-        self.identity = Some(Identity::Certificate { certificate, key: Pem::of_text(KEY_TEXT, key.as_ref()) });
+        let certificate = Pem::from_bytes(CERTIFICATE_TEXT, certificate.as_ref());
+        self.identity = Some(Identity::Certificate { certificate, key: Pem::from_bytes(KEY_TEXT, key.as_ref()) });
         self
     }
 
@@ -308,21 +308,21 @@ impl Builder {
     /// # Errors
     /// Returns a [`ConfigError`] if a setting is missing or invalid.
     pub fn connect(self) -> Result<Client, ConfigError> {
-        if !(1..=MOST_ENDPOINTS).contains(&self.endpoints.len()) {
+        if !(1..=MAX_ENDPOINTS).contains(&self.endpoints.len()) {
             return Err(ConfigError::Endpoints(self.endpoints.len()));
         }
         let ca = self.ca.ok_or(ConfigError::Missing("a CA"))?;
         let identity = self.identity.ok_or(ConfigError::Missing("a client certificate and its private key"))?;
         let (identity, proof) = match identity {
-            Identity::Certificate { certificate, key } => (Some((certificate, key)), Proof::Certificate),
+            Identity::Certificate { certificate, key } => (Some((certificate, key)), Credential::Certificate),
             Identity::AccessKey { id, secret, session_token } => {
                 let signer = Signer::new(&id, secret, session_token.as_ref().map(|token| token.as_str()));
-                (None, Proof::Signature(Arc::new(signer.ok_or(ConfigError::AccessKey)?)))
+                (None, Credential::Signature(Arc::new(signer.ok_or(ConfigError::AccessKey)?)))
             }
         };
-        let tls = Tls::new(Pems { ca, identity })?;
+        let tls = Tls::new(TlsMaterial { ca, identity })?;
         let endpoint = |address: String| {
-            let link = Link::Channel(channel(&address, &tls)?);
+            let link = Transport::Channel(channel(&address, &tls)?);
             Ok(Endpoint { address: address.into(), link })
         };
         let endpoints = self.endpoints.into_iter().map(endpoint).collect::<Result<Vec<_>, ConfigError>>()?;
@@ -330,9 +330,9 @@ impl Builder {
             Some(region) => Some(Region::parse(&region).map_err(|_| ConfigError::Region(region))?),
             None => None,
         };
-        let deadline = self.deadline.unwrap_or(START_DEADLINE);
+        let deadline = self.deadline.unwrap_or(DEFAULT_DEADLINE);
         let cluster = Cluster::new(endpoints, self.in_order, region.as_ref(), self.consistency, deadline);
-        Ok(Client::new(cluster.called_by(Caller::Same(proof)), self.cache))
+        Ok(Client::new(cluster.with_caller(Caller::Fixed(proof)), self.cache))
     }
 }
 
@@ -343,7 +343,7 @@ impl fmt::Debug for Builder {
 }
 
 fn file(content: &'static str, path: PathBuf) -> Result<Pem, ConfigError> {
-    Pem::of_file(content, path.clone()).map_err(|source| ConfigError::Unreadable { path, source })
+    Pem::from_file(content, path.clone()).map_err(|source| ConfigError::Unreadable { path, source })
 }
 
 #[cfg(test)]

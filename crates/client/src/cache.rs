@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::keeper::Keeper;
-use crate::kept::Kept;
+use crate::keeper::SecretCache;
+use crate::kept::CacheEntry;
 use crate::secrets::{GetSecretValue, Secret};
 
 /// Minimum interval between requests made by [`Cached::refresh`].
-const REFRESH_PAUSE: Duration = Duration::from_secs(1);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options for a client's secret cache.
 #[derive(Clone, Copy, Debug)]
@@ -51,8 +51,8 @@ impl Cache {
 /// Each clone receives change notifications independently.
 pub struct Cached {
     /// Keeps the refresh task alive while a handle exists.
-    keeper: Arc<Keeper>,
-    kept: Arc<Kept>,
+    keeper: Arc<SecretCache>,
+    kept: Arc<CacheEntry>,
     /// The last change that [`Self::changed`] reported.
     seen: AtomicU64,
 }
@@ -81,7 +81,7 @@ impl Cached {
     /// Waits until the value has changed since the previous call, or since this handle was created. This method is
     /// cancel safe.
     pub async fn changed(&self) {
-        let told = self.kept.change_after(self.seen.load(Ordering::Relaxed)).await;
+        let told = self.kept.wait_for_change(self.seen.load(Ordering::Relaxed)).await;
         self.seen.store(told, Ordering::Relaxed);
     }
 
@@ -92,7 +92,7 @@ impl Cached {
     /// Returns an [`Error`] if the request fails. If the cause is an outage, [`Self::current`] still returns the last
     /// good value.
     pub async fn refresh(&self) -> Result<Arc<Secret>, Error> {
-        self.kept.fetch(self.keeper.cluster(), REFRESH_PAUSE).await?;
+        self.kept.fetch(self.keeper.cluster(), MIN_REFRESH_INTERVAL).await?;
         self.current()
     }
 }
@@ -106,7 +106,7 @@ impl Clone for Cached {
 
 impl Drop for Cached {
     fn drop(&mut self) {
-        self.kept.leave();
+        self.kept.on_handle_dropped();
     }
 }
 
@@ -124,12 +124,12 @@ impl Client {
     /// Returns an [`Error`] if the value is not cached and cannot be fetched.
     pub async fn cached(&self, request: impl Into<GetSecretValue>) -> Result<Cached, Error> {
         let keeper = self.keeper.clone();
-        let kept = keeper.keep(request.into().0);
+        let kept = keeper.get_or_insert(request.into().0);
         if kept.current(keeper.options().max_stale).is_err() {
             kept.fetch_missing(keeper.cluster(), keeper.options().max_stale).await?;
-            keeper.watch_anew();
+            keeper.restart_watch();
         }
-        keeper.attend();
+        keeper.ensure_task_running();
         let seen = AtomicU64::new(kept.changes());
         Ok(Cached { keeper, kept, seen })
     }

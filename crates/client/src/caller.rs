@@ -11,15 +11,15 @@ use zeroize::Zeroizing;
 
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::Cluster;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::signer::Signer;
 
 /// Session duration if the request specifies none.
-const DEFAULT_SESSION: Duration = Duration::from_hours(1);
+const DEFAULT_SESSION_DURATION: Duration = Duration::from_hours(1);
 
 /// The credential that a request carries in addition to the connection's client certificate.
 #[derive(Clone)]
-pub(crate) enum Proof {
+pub(crate) enum Credential {
     /// The client certificate alone.
     Certificate,
     /// The token of a session that was created with the client certificate.
@@ -28,7 +28,7 @@ pub(crate) enum Proof {
     Signature(Arc<Signer>),
 }
 
-impl Proof {
+impl Credential {
     /// Creates a session token credential, or returns `None` if the token is malformed.
     pub(crate) fn token(token: &str) -> Option<Self> {
         let mut token: MetadataValue<Ascii> = token.parse().ok()?;
@@ -41,23 +41,23 @@ impl Proof {
 #[derive(Clone)]
 pub(crate) enum Caller {
     /// The same credential for every request.
-    Same(Proof),
+    Fixed(Credential),
     /// A role session that is renewed before it expires.
-    InSession(Arc<Renewal>),
+    InSession(Arc<SessionRenewer>),
 }
 
 /// The credential used by the attempts of one call.
-pub(crate) struct Held {
-    pub(crate) proof: Proof,
+pub(crate) struct CallCredential {
+    pub(crate) proof: Credential,
     /// When the session was created, if it is renewable.
     begun: Option<Instant>,
     /// True if another credential was already rejected during this call.
     is_second: bool,
 }
 
-impl Held {
+impl CallCredential {
     /// Returns true if the error means that the session expired or was revoked, and a new session may help.
-    pub(crate) fn has_ended(&self, error: &AttemptError) -> bool {
+    pub(crate) fn needs_renewal(&self, error: &AttemptError) -> bool {
         let code = match &error.why {
             Why::Answer(refusal) => refusal.code,
             _ => None,
@@ -71,23 +71,23 @@ impl Caller {
     /// Returns true if requests are signed with an access key.
     pub(crate) fn signs(&self) -> bool {
         match self {
-            Self::Same(proof) => matches!(proof, Proof::Signature(_)),
+            Self::Fixed(proof) => matches!(proof, Credential::Signature(_)),
             Self::InSession(renewal) => renewal.base.signs(),
         }
     }
 
     /// Returns the credential for a call, or a replacement if `refused` was rejected. Fails if a new session is needed
     /// and cannot be created.
-    pub(crate) async fn prove(&self, refused: Option<&Held>) -> Result<Held, Error> {
+    pub(crate) async fn credential(&self, refused: Option<&CallCredential>) -> Result<CallCredential, Error> {
         let is_second = refused.is_some();
         match self {
-            Self::Same(proof) => Ok(Held { proof: proof.clone(), begun: None, is_second }),
+            Self::Fixed(proof) => Ok(CallCredential { proof: proof.clone(), begun: None, is_second }),
             Self::InSession(renewal) => {
                 let Session { proof, begun } = match refused {
-                    Some(refused) => renewal.after(refused.begun).await?,
+                    Some(refused) => renewal.session_newer_than(refused.begun).await?,
                     None => renewal.session().await?,
                 };
-                Ok(Held { proof, begun: Some(begun), is_second })
+                Ok(CallCredential { proof, begun: Some(begun), is_second })
             }
         }
     }
@@ -95,12 +95,12 @@ impl Caller {
 
 #[derive(Clone)]
 struct Session {
-    proof: Proof,
+    proof: Credential,
     begun: Instant,
 }
 
 /// Renews a role session before it expires.
-pub(crate) struct Renewal {
+pub(crate) struct SessionRenewer {
     /// The identity that assumes the role.
     base: Cluster,
     request: AssumeRoleRequest,
@@ -110,28 +110,28 @@ pub(crate) struct Renewal {
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
-impl Renewal {
+impl SessionRenewer {
     pub(crate) fn new(base: &Cluster, request: AssumeRoleRequest) -> Arc<Self> {
         // Use the duration instead of the expiry time, because the client's and the cluster's clocks may differ.
         let seconds = request.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-        let length = seconds.map_or(DEFAULT_SESSION, Duration::from_secs);
+        let length = seconds.map_or(DEFAULT_SESSION_DURATION, Duration::from_secs);
         Arc::new(Self { base: base.linearizable(), request, length, session: Mutex::default(), turn: Arc::default() })
     }
 
     /// Returns the current session. In the last quarter of its lifetime, also starts a renewal in the background.
     async fn session(self: &Arc<Self>) -> Result<Session, Error> {
         let present = self.lock().clone();
-        let Some(session) = present else { return self.after(None).await };
+        let Some(session) = present else { return self.session_newer_than(None).await };
         let age = session.begun.elapsed();
         if age >= self.length {
-            return self.after(Some(session.begun)).await;
+            return self.session_newer_than(Some(session.begun)).await;
         }
         if age >= self.length * 3 / 4
             && let Ok(turn) = self.turn.clone().try_lock_owned()
         {
             let renewal = self.clone();
             tokio::spawn(async move {
-                if let Err(error) = renewal.begin().await {
+                if let Err(error) = renewal.create_session().await {
                     tracing::warn!(%error, "cannot renew the session; continuing with the current one");
                 }
                 drop(turn);
@@ -141,32 +141,32 @@ impl Renewal {
     }
 
     /// Returns a session newer than `begun`, creating one unless a concurrent call already has.
-    async fn after(&self, begun: Option<Instant>) -> Result<Session, Error> {
+    async fn session_newer_than(&self, begun: Option<Instant>) -> Result<Session, Error> {
         let _turn = self.turn.lock().await;
         let present = self.lock().clone().filter(|session| Some(session.begun) > begun);
         match present {
             Some(session) => Ok(session),
-            None => self.begin().await,
+            None => self.create_session().await,
         }
     }
 
-    async fn begin(&self) -> Result<Session, Error> {
+    async fn create_session(&self) -> Result<Session, Error> {
         let begun = Instant::now();
-        let answer = self.base.call(Repeat::Read, self.request.clone()).await?;
-        let proof = answer.credentials.and_then(|credentials| self.proof(&credentials));
+        let answer = self.base.call(RetryPolicy::Read, self.request.clone()).await?;
+        let proof = answer.credentials.and_then(|credentials| self.to_credential(&credentials));
         let session = Session { proof: proof.ok_or(Error::Incomplete("credentials"))?, begun };
         *self.lock() = Some(session.clone());
         Ok(session)
     }
 
-    fn proof(&self, credentials: &Credentials) -> Option<Proof> {
+    fn to_credential(&self, credentials: &Credentials) -> Option<Credential> {
         let token = credentials.session_token.as_str();
         if !self.base.signs() {
-            return Proof::token(token);
+            return Credential::token(token);
         }
         let secret = Zeroizing::new(credentials.secret_access_key.clone());
         let signer = Signer::new(&credentials.access_key_id, secret, Some(token))?;
-        Some(Proof::Signature(Arc::new(signer)))
+        Some(Credential::Signature(Arc::new(signer)))
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Session>> {

@@ -13,7 +13,7 @@ use x509_parser::prelude::{ASN1Time, FromDer, GeneralName, X509Certificate};
 
 /// The properties of a client certificate that can cause a node to reject it.
 #[derive(Debug)]
-pub(crate) struct Leaf {
+pub(crate) struct LeafCertificate {
     /// The path, if the certificate came from a file.
     file: Option<Arc<Path>>,
     begins: Timestamp,
@@ -21,7 +21,7 @@ pub(crate) struct Leaf {
     uris: usize,
 }
 
-impl Leaf {
+impl LeafCertificate {
     /// Parses a certificate, or returns `None` if it is malformed.
     pub(crate) fn read(certificate: &CertificateDer<'_>, file: Option<Arc<Path>>) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
@@ -33,7 +33,7 @@ impl Leaf {
     }
 
     /// Returns the reason why a node would reject the certificate at `now`, if any.
-    pub(crate) fn fault(&self, now: Timestamp) -> Option<String> {
+    pub(crate) fn rejection_reason(&self, now: Timestamp) -> Option<String> {
         let Self { begins, ends, .. } = self;
         if *ends < now {
             return Some(format!("{self} expired on {ends}"));
@@ -50,12 +50,12 @@ impl Leaf {
         Some(format!("{self}, which expires on {ends}, has {found} among its subject alternative names, {needed}"))
     }
 
-    pub(crate) const fn ends(&self) -> Timestamp {
+    pub(crate) const fn expires_at(&self) -> Timestamp {
         self.ends
     }
 }
 
-impl fmt::Display for Leaf {
+impl fmt::Display for LeafCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.file {
             Some(file) => write!(f, "the client certificate in {}", file.display()),
@@ -76,31 +76,34 @@ mod tests {
 
     use super::*;
 
-    fn leaf(uris: &[&str]) -> Leaf {
+    fn leaf(uris: &[&str]) -> LeafCertificate {
         let mut params = CertificateParams::new(vec!["billing.internal".to_owned()]).unwrap();
         params.subject_alt_names.extend(uris.iter().map(|uri| SanType::URI((*uri).try_into().unwrap())));
         (params.not_before, params.not_after) = (date_time_ymd(2026, 1, 1), date_time_ymd(2026, 2, 1));
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        Leaf::read(certificate.der(), Some(Path::new("/etc/billing.pem").into())).unwrap()
+        LeafCertificate::read(certificate.der(), Some(Path::new("/etc/billing.pem").into())).unwrap()
     }
 
-    fn fault(uris: &[&str], now: &str) -> Option<String> {
-        leaf(uris).fault(now.parse().unwrap())
+    fn rejection_reason(uris: &[&str], now: &str) -> Option<String> {
+        leaf(uris).rejection_reason(now.parse().unwrap())
     }
 
     #[test]
     fn rejection_reason_includes_file_and_date() {
         let file = "the client certificate in /etc/billing.pem";
         let good = &["spiffe://corp/billing"];
-        assert_eq!(fault(good, "2026-01-15T00:00:00Z"), None);
-        assert_eq!(fault(good, "2026-02-02T00:00:00Z").unwrap(), format!("{file} ended on 2026-02-01T00:00:00Z"));
+        assert_eq!(rejection_reason(good, "2026-01-15T00:00:00Z"), None);
         assert_eq!(
-            fault(good, "2025-12-31T00:00:00Z").unwrap(),
+            rejection_reason(good, "2026-02-02T00:00:00Z").unwrap(),
+            format!("{file} ended on 2026-02-01T00:00:00Z")
+        );
+        assert_eq!(
+            rejection_reason(good, "2025-12-31T00:00:00Z").unwrap(),
             format!("{file} is not valid before 2026-01-01T00:00:00Z")
         );
-        let without = fault(&[], "2026-01-15T00:00:00Z").unwrap();
+        let without = rejection_reason(&[], "2026-01-15T00:00:00Z").unwrap();
         assert!(without.starts_with(&format!("{file}, which ends on 2026-02-01T00:00:00Z, has no URI ")), "{without}");
-        let two = fault(&["spiffe://a/b", "spiffe://a/c"], "2026-01-15T00:00:00Z").unwrap();
+        let two = rejection_reason(&["spiffe://a/b", "spiffe://a/c"], "2026-01-15T00:00:00Z").unwrap();
         assert!(two.contains(" has 2 URIs "), "{two}");
     }
 }

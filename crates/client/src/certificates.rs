@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 
 /// The certificates and CAs of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
     pub async fn certificates(&self) -> Result<ClusterCertificates, Error> {
-        let answer = self.cluster.administer(Repeat::Read, pb::ListCertificatesRequest {}).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::ListCertificatesRequest {}).await?;
         let pb::ListCertificatesResponse { certificates, authorities, clients, applied_index: _ } = answer;
         let certificate = |pb::NodeCertificate { node, kind, ends_ms, renews_ms, path }| NodeCertificate {
             node,
@@ -103,7 +103,7 @@ impl Client {
             certificate: certificate.to_owned(),
             private_key: private_key.to_vec(),
         };
-        self.cluster.administer(Repeat::Harmless, message).await.map(drop)
+        self.cluster.call_admin(RetryPolicy::Idempotent, message).await.map(drop)
     }
 
     /// Stops trusting the previous `node` or `server` CA. This operation is idempotent.
@@ -112,7 +112,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected while a member still has a certificate from that CA.
     pub async fn drop_authority(&self, authority: &str) -> Result<(), Error> {
         let message = pb::DropAuthorityRequest { authority: authority.to_owned() };
-        self.cluster.administer(Repeat::Harmless, message).await.map(drop)
+        self.cluster.call_admin(RetryPolicy::Idempotent, message).await.map(drop)
     }
 
     /// Starts or stops trusting a PEM-encoded client CA. This operation is idempotent.
@@ -121,6 +121,6 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if a member would be left without a trusted client CA.
     pub async fn set_client_authority(&self, certificate: &str, trusted: bool) -> Result<(), Error> {
         let message = pb::SetClientAuthorityRequest { certificate: certificate.to_owned(), trusted };
-        self.cluster.administer(Repeat::Harmless, message).await.map(drop)
+        self.cluster.call_admin(RetryPolicy::Idempotent, message).await.map(drop)
     }
 }

@@ -9,15 +9,15 @@ use types::{Consistency, Region};
 
 use crate::builder::{Builder, ConfigError};
 use crate::cache::Cache;
-use crate::caller::{Caller, Proof, Renewal};
+use crate::caller::{Caller, Credential, SessionRenewer};
 use crate::failover::Cluster;
-use crate::keeper::Keeper;
+use crate::keeper::SecretCache;
 
 /// A client for a Conclave cluster. Clones are cheap and share connections and cached values.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) cluster: Arc<Cluster>,
-    pub(crate) keeper: Arc<Keeper>,
+    pub(crate) keeper: Arc<SecretCache>,
 }
 
 impl Client {
@@ -39,7 +39,7 @@ impl Client {
     /// `client.with_deadline(SHORT).get_secret_value("prod/db")`.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
-        Self { cluster: Arc::new(self.cluster.within(deadline)), keeper: self.keeper.clone() }
+        Self { cluster: Arc::new(self.cluster.with_deadline(deadline)), keeper: self.keeper.clone() }
     }
 
     /// Returns a client with a different read consistency.
@@ -54,7 +54,7 @@ impl Client {
     /// Returns [`ConfigError::Region`] if the region name is invalid.
     pub fn with_region(&self, region: &str) -> Result<Self, ConfigError> {
         let region = Region::parse(region).map_err(|_| ConfigError::Region(region.to_owned()))?;
-        Ok(self.other(self.cluster.in_region(&region)))
+        Ok(self.with_separate_cache(self.cluster.in_region(&region)))
     }
 
     /// Returns a client that uses an existing session and has that session's permissions. The session must have been
@@ -67,8 +67,8 @@ impl Client {
         if self.cluster.signs() {
             return Err(ConfigError::SessionOfAccessKey);
         }
-        let proof = Proof::token(token).ok_or(ConfigError::SessionToken)?;
-        Ok(self.other(self.cluster.called_by(Caller::Same(proof))))
+        let proof = Credential::token(token).ok_or(ConfigError::SessionToken)?;
+        Ok(self.with_separate_cache(self.cluster.with_caller(Caller::Fixed(proof))))
     }
 
     /// Returns a client that assumes a role. The session is created on the first call and renewed automatically.
@@ -79,17 +79,17 @@ impl Client {
         if request.token_code.is_some() {
             return Err(ConfigError::OneTimeCode);
         }
-        let renewal = Renewal::new(&self.cluster, request);
-        Ok(self.other(self.cluster.called_by(Caller::InSession(renewal))))
+        let renewal = SessionRenewer::new(&self.cluster, request);
+        Ok(self.with_separate_cache(self.cluster.with_caller(Caller::InSession(renewal))))
     }
 
     pub(crate) fn new(cluster: Cluster, cache: Cache) -> Self {
-        let keeper = Keeper::new(&cluster, cache);
+        let keeper = SecretCache::new(&cluster, cache);
         Self { cluster: Arc::new(cluster), keeper: Arc::new(keeper) }
     }
 
     /// Derives a client with a separate cache, because it sees different secrets or has different permissions.
-    fn other(&self, cluster: Cluster) -> Self {
+    fn with_separate_cache(&self, cluster: Cluster) -> Self {
         Self::new(cluster, self.keeper.options())
     }
 }

@@ -8,7 +8,7 @@ pub use proto::cluster::v1::Role;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 
 /// The status of a cluster's members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -240,7 +240,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_health(&self) -> Result<ClusterHealth, Error> {
-        let answer = self.cluster.administer(Repeat::Read, pb::StatusRequest {}).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::StatusRequest {}).await?;
         let has_none = |node: &&pb::NodeStatus| node.facts.as_ref().is_some_and(|facts| facts.quorum == Some(false));
         let without_quorum = answer.nodes.iter().filter(has_none).map(|node| node.id).collect();
         let nodes = answer.nodes.into_iter().map(node_status).collect();
@@ -258,7 +258,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_checkpoint(&self) -> Result<Vec<NodeCheckpoint>, Error> {
-        let answer = self.cluster.administer(Repeat::Harmless, pb::CheckpointRequest {}).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, pb::CheckpointRequest {}).await?;
         answer.nodes.into_iter().map(node_checkpoint).collect()
     }
 
@@ -267,7 +267,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_digest(&self) -> Result<Vec<NodeDigest>, Error> {
-        let answer = self.cluster.administer(Repeat::Read, pb::DigestRequest {}).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::DigestRequest {}).await?;
         answer.nodes.into_iter().map(node_digest).collect()
     }
 
@@ -276,7 +276,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn verify_trail(&self) -> Result<Vec<NodeTrail>, Error> {
-        let answer = self.cluster.administer(Repeat::Read, pb::VerifyTrailRequest {}).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::VerifyTrailRequest {}).await?;
         Ok(answer.nodes.into_iter().map(node_trail).collect())
     }
 
@@ -285,7 +285,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn trail_anchors(&self) -> Result<Vec<String>, Error> {
-        Ok(self.cluster.administer(Repeat::Read, pb::ListTrailAnchorsRequest {}).await?.lines)
+        Ok(self.cluster.call_admin(RetryPolicy::Read, pb::ListTrailAnchorsRequest {}).await?.lines)
     }
 
     /// Adds a node and promotes it to a voter once it has caught up. Returns the resulting voters. This operation is
@@ -296,7 +296,7 @@ impl Client {
     pub async fn add_node(&self, id: u64, peer_address: &str, client_address: &str) -> Result<Vec<u64>, Error> {
         let message =
             pb::AddNodeRequest { id, peer_address: peer_address.to_owned(), client_address: client_address.to_owned() };
-        let answer = self.cluster.administer(Repeat::Harmless, message).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
         Ok(answer.voters)
     }
 
@@ -307,7 +307,7 @@ impl Client {
     /// quorum.
     pub async fn remove_node(&self, id: u64) -> Result<Vec<u64>, Error> {
         let message = pb::RemoveNodeRequest { id };
-        let answer = self.cluster.administer(Repeat::Harmless, message).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
         Ok(answer.voters)
     }
 
@@ -318,8 +318,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if no such voter can become leader.
     pub async fn transfer_leader(&self, id: Option<u64>) -> Result<u64, Error> {
         // Without a target, a retry would transfer leadership again.
-        let repeat = if id.is_some() { Repeat::Harmless } else { Repeat::Never };
-        let answer = self.cluster.administer(repeat, pb::TransferLeaderRequest { id }).await?;
+        let repeat = if id.is_some() { RetryPolicy::Idempotent } else { RetryPolicy::Never };
+        let answer = self.cluster.call_admin(repeat, pb::TransferLeaderRequest { id }).await?;
         Ok(answer.leader)
     }
 
@@ -328,7 +328,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn upgrade_status(&self) -> Result<UpgradeStatus, Error> {
-        upgrade(self.cluster.administer(Repeat::Read, pb::UpgradeStatusRequest {}).await?)
+        upgrade(self.cluster.call_admin(RetryPolicy::Read, pb::UpgradeStatusRequest {}).await?)
     }
 
     /// Holds the cluster version until [`Self::finalize_upgrade`] is called. This operation is idempotent.
@@ -336,7 +336,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
     pub async fn hold_upgrade(&self) -> Result<UpgradeStatus, Error> {
-        upgrade(self.cluster.administer(Repeat::Harmless, pb::HoldUpgradeRequest {}).await?)
+        upgrade(self.cluster.call_admin(RetryPolicy::Idempotent, pb::HoldUpgradeRequest {}).await?)
     }
 
     /// Raises the cluster version to the newest one that any member supports. This operation is idempotent.
@@ -345,7 +345,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if a member is unreachable or does not support that
     /// version.
     pub async fn finalize_upgrade(&self) -> Result<UpgradeStatus, Error> {
-        upgrade(self.cluster.administer(Repeat::Harmless, pb::FinalizeUpgradeRequest {}).await?)
+        upgrade(self.cluster.call_admin(RetryPolicy::Idempotent, pb::FinalizeUpgradeRequest {}).await?)
     }
 
     /// Reverts the upgrade to cluster version `level`, so that members can be downgraded to the previous release. This
@@ -355,7 +355,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if stored data requires that version or a member is
     /// unreachable.
     pub async fn revert_upgrade(&self, level: u32) -> Result<UpgradeStatus, Error> {
-        upgrade(self.cluster.administer(Repeat::Harmless, pb::RevertUpgradeRequest { level }).await?)
+        upgrade(self.cluster.call_admin(RetryPolicy::Idempotent, pb::RevertUpgradeRequest { level }).await?)
     }
 
     /// Reports which members' files may still contain the material of a destroyed key. `key_id` is a key ID or ARN. If
@@ -365,8 +365,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn shred_status(&self, key_id: &str, compact: bool) -> Result<ShredStatus, Error> {
         let message = pb::ShredStatusRequest { key_id: key_id.to_owned(), compact };
-        let repeat = if compact { Repeat::Harmless } else { Repeat::Read };
-        let answer = self.cluster.administer(repeat, message).await?;
+        let repeat = if compact { RetryPolicy::Idempotent } else { RetryPolicy::Read };
+        let answer = self.cluster.call_admin(repeat, message).await?;
         let pb::ShredStatusResponse { key_id, destroyed_ms, destroyed_index, deletion_ms, gone, nodes } = answer;
         let nodes = nodes.into_iter().map(node_remains).collect::<Result<_, _>>()?;
         Ok(ShredStatus { key_id, destroyed_ms, destroyed_index, deletion_ms, gone, nodes })
@@ -377,7 +377,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn quotas(&self) -> Result<Vec<Quota>, Error> {
-        let answer = self.cluster.administer(Repeat::Read, pb::ListQuotasRequest {}).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::ListQuotasRequest {}).await?;
         Ok(answer.quotas.into_iter().map(quota).collect())
     }
 
@@ -391,7 +391,7 @@ impl Client {
     /// range.
     pub async fn set_quota(&self, name: &str, value: u64) -> Result<Quota, Error> {
         let message = pb::SetQuotaRequest { name: name.to_owned(), value };
-        let answer = self.cluster.administer(Repeat::Harmless, message).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
         answer.quota.map(quota).ok_or(Error::Incomplete("quota"))
     }
 }

@@ -13,8 +13,8 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::builder::ConfigError;
-use crate::greeting::{Greeted, greet};
-use crate::tls::{HTTP_2, Tls};
+use crate::greeting::{PrefacedStream, exchange_preface};
+use crate::tls::{ALPN_PROTOCOLS, Tls};
 
 /// Timeout for establishing a connection: DNS, TCP, TLS and the node's first bytes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A failure to connect. No request was sent.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NoConnection {
+pub(crate) enum DialError {
     /// A failure of the network, the node or the server certificate.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -81,16 +81,16 @@ async fn connect(
     address: &str,
     name: ServerName<'static>,
     tls: &Arc<Tls>,
-) -> Result<Greeted<TlsStream<TcpStream>>, NoConnection> {
-    let identity = tls.present().await;
+) -> Result<PrefacedStream<TlsStream<TcpStream>>, DialError> {
+    let identity = tls.current().await;
     let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
     let stream = identity.connector.connect(name, socket).await?;
-    if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| HTTP_2.contains(&protocol)) {
+    if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| ALPN_PROTOCOLS.contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2").into());
     }
-    greet(stream).await.map_err(|refusal| match identity.fault() {
-        Some(fault) => NoConnection::Certificate(fault),
+    exchange_preface(stream).await.map_err(|refusal| match identity.rejection_reason() {
+        Some(fault) => DialError::Certificate(fault),
         None => refusal.into(),
     })
 }

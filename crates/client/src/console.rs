@@ -42,7 +42,7 @@ services! {
         /// Returns a user's login profile, which exists if the user has a console password.
         Read get_login_profile(GetLoginProfileRequest) -> GetLoginProfileResponse;
         /// Replaces a user's console password.
-        Harmless update_login_profile(UpdateLoginProfileRequest) -> UpdateLoginProfileResponse;
+        Idempotent update_login_profile(UpdateLoginProfileRequest) -> UpdateLoginProfileResponse;
         /// Deletes a user's console password.
         Never delete_login_profile(DeleteLoginProfileRequest) -> DeleteLoginProfileResponse;
         /// Changes the caller's own password.

@@ -72,13 +72,13 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    pub(crate) fn of_cluster(error: WireError) -> Self {
+    pub(crate) fn from_wire(error: WireError) -> Self {
         let WireError { code, reason, message, request_id } = error;
         Self { code, reason, message, request_id: Some(request_id).filter(|id| !id.is_empty()) }
     }
 
     /// Converts a status that did not come from the cluster, such as one from a proxy.
-    pub(crate) fn of_other(status: &Status) -> Self {
+    pub(crate) fn from_status(status: &Status) -> Self {
         Self {
             code: None,
             reason: format!("{:?}", status.code()),

@@ -17,28 +17,28 @@ use types::consistency::CONSISTENCY_HEADER;
 use types::{Consistency, Region};
 use zeroize::Zeroizing;
 
-use crate::caller::{Caller, Held, Proof};
+use crate::caller::{CallCredential, Caller, Credential};
 use crate::error::{AttemptError, Error, Why};
-use crate::fate::{BestFailure, Fate, Repeat, ended};
-use crate::link::{Answering, Link, unary};
+use crate::fate::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
+use crate::link::{ResponseFuture, Transport, unary};
 
 /// Default deadline for a call, including retries.
-pub(crate) const START_DEADLINE: Duration = Duration::from_secs(15);
+pub(crate) const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
 /// Deadline for an administrative call.
-const ADMINISTRATION_DEADLINE: Duration = Duration::from_secs(60);
+const ADMIN_DEADLINE: Duration = Duration::from_secs(60);
 /// Period during which an administrative call retries endpoints that have already responded. A slower call has already
 /// waited for a quorum on the server, so its response is final.
-const ADMINISTRATION_AGAIN: Duration = Duration::from_secs(5);
+const ADMIN_RETRY_WINDOW: Duration = Duration::from_secs(5);
 /// The time that a node may take to search a backup, plus a margin.
-const SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
+const BACKUP_SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
 /// Maximum number of attempts per call, across all endpoints.
-const ATTEMPTS: usize = 10;
+const MAX_ATTEMPTS: usize = 10;
 /// Maximum backoff before the first retry of an endpoint. It doubles with each further retry.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const MOST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
-struct Limits {
+struct RetryLimits {
     /// Deadline for all attempts together.
     whole: Duration,
     /// Period during which endpoints are retried. Each endpoint is tried once regardless.
@@ -46,13 +46,13 @@ struct Limits {
 }
 
 /// Sends one attempt to an endpoint.
-type Sending<'a> = dyn Fn(Link, Request<Bytes>) -> Answering + Sync + 'a;
+type SendFn<'a> = dyn Fn(Transport, Request<Bytes>) -> ResponseFuture + Sync + 'a;
 /// Resolves to the endpoint that responded and its response.
-type Attempting<'a> = Pin<Box<dyn Future<Output = Result<(&'a Endpoint, Bytes), Error>> + Send + 'a>>;
+type RetryFuture<'a> = Pin<Box<dyn Future<Output = Result<(&'a Endpoint, Bytes), Error>> + Send + 'a>>;
 
 pub(crate) struct Endpoint {
     pub(crate) address: Arc<str>,
-    pub(crate) link: Link,
+    pub(crate) link: Transport,
 }
 
 /// All endpoints. Shared by all clients that are derived from the same one.
@@ -107,9 +107,9 @@ impl Cluster {
         consistency: Consistency,
         deadline: Duration,
     ) -> Self {
-        let first = if in_order { 0 } else { draw(endpoints.len()) };
+        let first = if in_order { 0 } else { random_below(endpoints.len()) };
         let endpoints = Arc::new(Endpoints { all: endpoints, preferred: AtomicUsize::new(first) });
-        let caller = Caller::Same(Proof::Certificate);
+        let caller = Caller::Fixed(Credential::Certificate);
         let cluster = Self { endpoints, region: None, consistency: None, caller, deadline };
         let cluster = cluster.with_consistency(consistency);
         match region {
@@ -118,7 +118,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn called_by(&self, caller: Caller) -> Self {
+    pub(crate) fn with_caller(&self, caller: Caller) -> Self {
         Self { caller, ..self.clone() }
     }
 
@@ -126,7 +126,7 @@ impl Cluster {
         Self { region: region.as_str().parse().ok(), ..self.clone() }
     }
 
-    pub(crate) fn within(&self, deadline: Duration) -> Self {
+    pub(crate) fn with_deadline(&self, deadline: Duration) -> Self {
         Self { deadline, ..self.clone() }
     }
 
@@ -147,63 +147,77 @@ impl Cluster {
         self.endpoints.all.iter().map(|endpoint| &*endpoint.address)
     }
 
-    /// Makes a call with at most [`ATTEMPTS`] attempts within the client's deadline.
+    /// Makes a call with at most [`MAX_ATTEMPTS`] attempts within the client's deadline.
     ///
     /// # Errors
     /// Once an attempt may have applied a write, any failure of the call is [`Error::OutcomeUnknown`], regardless of
     /// how later attempts failed.
-    pub(crate) async fn call<M: Method>(&self, repeat: Repeat, message: M) -> Result<M::Response, Error> {
-        let limits = Limits { whole: self.deadline, again: self.deadline };
-        self.ask(repeat, limits, message).await
+    pub(crate) async fn call<M: Method>(&self, repeat: RetryPolicy, message: M) -> Result<M::Response, Error> {
+        let limits = RetryLimits { whole: self.deadline, again: self.deadline };
+        self.call_with_limits(repeat, limits, message).await
     }
 
     /// Makes an administrative call, which stops retrying once every endpoint has reported an outcome.
-    pub(crate) async fn administer<M: Method>(&self, repeat: Repeat, message: M) -> Result<M::Response, Error> {
-        let limits = Limits { whole: ADMINISTRATION_DEADLINE, again: ADMINISTRATION_AGAIN };
-        self.ask(repeat, limits, message).await
+    pub(crate) async fn call_admin<M: Method>(&self, repeat: RetryPolicy, message: M) -> Result<M::Response, Error> {
+        let limits = RetryLimits { whole: ADMIN_DEADLINE, again: ADMIN_RETRY_WINDOW };
+        self.call_with_limits(repeat, limits, message).await
     }
 
     /// Makes a call that requires the node to read a backup, with a correspondingly long deadline.
-    pub(crate) async fn search<M: Method>(&self, repeat: Repeat, message: M) -> Result<M::Response, Error> {
-        self.ask(repeat, Limits { whole: SEARCH_DEADLINE, again: ADMINISTRATION_AGAIN }, message).await
+    pub(crate) async fn call_backup_search<M: Method>(
+        &self,
+        repeat: RetryPolicy,
+        message: M,
+    ) -> Result<M::Response, Error> {
+        self.call_with_limits(repeat, RetryLimits { whole: BACKUP_SEARCH_DEADLINE, again: ADMIN_RETRY_WINDOW }, message)
+            .await
     }
 
-    async fn ask<M: Method>(&self, repeat: Repeat, limits: Limits, message: M) -> Result<M::Response, Error> {
+    async fn call_with_limits<M: Method>(
+        &self,
+        repeat: RetryPolicy,
+        limits: RetryLimits,
+        message: M,
+    ) -> Result<M::Response, Error> {
         let encoded = Bytes::from_owner(Zeroizing::new(message.encode_to_vec()));
         drop(message);
         let send = |link, request| unary(link, M::PATH, request);
-        let (endpoint, answer) = self.attempts(repeat, limits, M::PATH, encoded, &send).await?;
+        let (endpoint, answer) = self.boxed_retry_loop(repeat, limits, M::PATH, encoded, &send).await?;
         M::Response::decode(answer).map_err(|error| {
             let status = Status::internal(format!("Cannot decode the response: {error}"));
-            ended(endpoint.failed(&status), repeat != Repeat::Read, Fate::of(&status))
+            final_error(
+                endpoint.status_error(&status),
+                repeat != RetryPolicy::Read,
+                AttemptOutcome::from_status(&status),
+            )
         })
     }
 
     /// Boxes the retry loop, so that it is compiled once instead of for each method.
-    fn attempts<'a>(
+    fn boxed_retry_loop<'a>(
         &'a self,
-        repeat: Repeat,
-        limits: Limits,
+        repeat: RetryPolicy,
+        limits: RetryLimits,
         path: &'static str,
         message: Bytes,
-        send: &'a Sending<'a>,
-    ) -> Attempting<'a> {
-        Box::pin(self.attempt(repeat, limits, path, message, send))
+        send: &'a SendFn<'a>,
+    ) -> RetryFuture<'a> {
+        Box::pin(self.retry_loop(repeat, limits, path, message, send))
     }
 
     /// Sends the message until an attempt succeeds or retrying stops. Returns the endpoint and its response.
-    async fn attempt(
+    async fn retry_loop(
         &self,
-        repeat: Repeat,
-        limits: Limits,
+        repeat: RetryPolicy,
+        limits: RetryLimits,
         path: &'static str,
         message: Bytes,
-        send: &Sending<'_>,
+        send: &SendFn<'_>,
     ) -> Result<(&Endpoint, Bytes), Error> {
         let begun = Instant::now();
         let deadline = begun + limits.whole;
         let first = self.endpoints.preferred();
-        let mut held = self.prove(None, deadline).await?;
+        let mut held = self.credential(None, deadline).await?;
         // The latest attempt that may have applied the write. It takes precedence over attempts that report no change.
         let mut in_doubt = None;
         let mut best = BestFailure::default();
@@ -219,33 +233,35 @@ impl Cluster {
                     return Ok((endpoint, response.into_inner()));
                 }
                 Ok(Err(status)) => status,
-                Err(_) if repeat == Repeat::Read => {
-                    return Err(Error::DeadlineExceeded(best.record(endpoint.error(Why::NoAnswer), Fate::NotDone).0));
+                Err(_) if repeat == RetryPolicy::Read => {
+                    return Err(Error::DeadlineExceeded(
+                        best.record(endpoint.error(Why::NoAnswer), AttemptOutcome::NotApplied).0,
+                    ));
                 }
-                Err(_) => return Err(endpoint.no_answer(repeat)),
+                Err(_) => return Err(endpoint.timeout_error(repeat)),
             };
 
-            let fate = Fate::of(&status);
-            let error = endpoint.failed(&status);
-            if repeat != Repeat::Read && matches!(fate, Fate::Doubt { .. }) {
+            let fate = AttemptOutcome::from_status(&status);
+            let error = endpoint.status_error(&status);
+            if repeat != RetryPolicy::Read && matches!(fate, AttemptOutcome::Indeterminate { .. }) {
                 in_doubt = Some(error.clone());
             }
-            if held.has_ended(&error) && in_doubt.is_none() {
-                held = self.prove(Some(&held), deadline).await?;
+            if held.needs_renewal(&error) && in_doubt.is_none() {
+                held = self.credential(Some(&held), deadline).await?;
                 continue;
             }
-            if !fate.allows(repeat) {
-                return Err(ended(error, in_doubt.is_some(), fate));
+            if !fate.allows_retry(repeat) {
+                return Err(final_error(error, in_doubt.is_some(), fate));
             }
             self.endpoints.avoid(position);
             tracing::debug!(endpoint = &*endpoint.address, attempt, status = ?status.code(), "attempt failed");
 
             attempt += 1;
-            let pause = self.pause_before(attempt, fate);
+            let pause = self.backoff_before(attempt, fate);
             let all_have_answered = attempt >= self.endpoints.count() && begun.elapsed() >= limits.again;
             let (error, fate) = best.record(error, fate);
-            if attempt == ATTEMPTS || all_have_answered || Instant::now() + pause >= deadline {
-                return Err(in_doubt.map_or_else(|| ended(error, false, fate), Error::OutcomeUnknown));
+            if attempt == MAX_ATTEMPTS || all_have_answered || Instant::now() + pause >= deadline {
+                return Err(in_doubt.map_or_else(|| final_error(error, false, fate), Error::OutcomeUnknown));
             }
             sleep(pause).await;
         }
@@ -255,9 +271,13 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if a session cannot be created before `deadline`. No other request is sent.
-    pub(crate) async fn prove(&self, refused: Option<&Held>, deadline: Instant) -> Result<Held, Error> {
-        let late = |_| self.endpoints.at(self.endpoints.preferred()).no_answer(Repeat::Read);
-        timeout_at(deadline, self.caller.prove(refused)).await.map_err(late)?
+    pub(crate) async fn credential(
+        &self,
+        refused: Option<&CallCredential>,
+        deadline: Instant,
+    ) -> Result<CallCredential, Error> {
+        let late = |_| self.endpoints.at(self.endpoints.preferred()).timeout_error(RetryPolicy::Read);
+        timeout_at(deadline, self.caller.credential(refused)).await.map_err(late)?
     }
 
     /// Builds the request for an endpoint, including its metadata and credential.
@@ -266,67 +286,67 @@ impl Cluster {
         endpoint: &Endpoint,
         path: &str,
         message: Bytes,
-        repeat: Repeat,
-        held: &Held,
+        repeat: RetryPolicy,
+        held: &CallCredential,
     ) -> Request<Bytes> {
         let mut request = Request::new(message);
         if let Some(region) = &self.region {
             request.metadata_mut().insert(REGION_METADATA, region.clone());
         }
-        if let Some(consistency) = self.consistency.as_ref().filter(|_| repeat == Repeat::Read) {
+        if let Some(consistency) = self.consistency.as_ref().filter(|_| repeat == RetryPolicy::Read) {
             request.metadata_mut().insert(CONSISTENCY_HEADER, consistency.clone());
         }
         match &held.proof {
-            Proof::Certificate => {}
-            Proof::Token(token) => {
+            Credential::Certificate => {}
+            Credential::Token(token) => {
                 request.metadata_mut().insert(SESSION_TOKEN_METADATA, token.clone());
             }
-            Proof::Signature(signer) => signer.sign(&mut request, &endpoint.address, path, Timestamp::now()),
+            Credential::Signature(signer) => signer.sign(&mut request, &endpoint.address, path, Timestamp::now()),
         }
         request
     }
 
     /// Returns the backoff before an attempt: zero for an endpoint that has not been tried yet, otherwise random. A
     /// throttled call always backs off.
-    fn pause_before(&self, attempt: usize, fate: Fate) -> Duration {
-        let asked_at_once = if fate == Fate::Throttled { 1 } else { self.endpoints.count() };
-        pause(attempt, asked_at_once, MOST_PAUSE)
+    fn backoff_before(&self, attempt: usize, fate: AttemptOutcome) -> Duration {
+        let asked_at_once = if fate == AttemptOutcome::Throttled { 1 } else { self.endpoints.count() };
+        jittered_backoff(attempt, asked_at_once, MAX_BACKOFF)
     }
 }
 
 impl Endpoint {
-    pub(crate) fn failed(&self, status: &Status) -> AttemptError {
-        self.error(Why::of(status))
+    pub(crate) fn status_error(&self, status: &Status) -> AttemptError {
+        self.error(Why::from_status(status))
     }
 
     pub(crate) fn error(&self, why: Why) -> AttemptError {
         AttemptError { endpoint: self.address.to_string(), why }
     }
 
-    fn no_answer(&self, repeat: Repeat) -> Error {
+    fn timeout_error(&self, repeat: RetryPolicy) -> Error {
         let error = self.error(Why::NoAnswer);
-        if repeat == Repeat::Read { Error::DeadlineExceeded(error) } else { Error::OutcomeUnknown(error) }
+        if repeat == RetryPolicy::Read { Error::DeadlineExceeded(error) } else { Error::OutcomeUnknown(error) }
     }
 }
 
 /// Returns an exponential backoff with full jitter. The first `at_once` attempts have no backoff.
-pub(crate) fn pause(attempt: usize, at_once: usize, longest: Duration) -> Duration {
-    let most = most_pause(attempt, at_once, longest);
-    Duration::from_micros(u64::try_from(draw(usize::try_from(most.as_micros()).unwrap_or(0))).unwrap_or(0))
+pub(crate) fn jittered_backoff(attempt: usize, at_once: usize, longest: Duration) -> Duration {
+    let most = backoff_ceiling(attempt, at_once, longest);
+    Duration::from_micros(u64::try_from(random_below(usize::try_from(most.as_micros()).unwrap_or(0))).unwrap_or(0))
 }
 
-fn most_pause(attempt: usize, at_once: usize, longest: Duration) -> Duration {
+fn backoff_ceiling(attempt: usize, at_once: usize, longest: Duration) -> Duration {
     match attempt.checked_sub(at_once) {
         Some(repeated) => {
             let doublings = u32::try_from(repeated).unwrap_or(u32::MAX).min(16);
-            (FIRST_PAUSE * (1 << doublings)).min(longest)
+            (INITIAL_BACKOFF * (1 << doublings)).min(longest)
         }
         None => Duration::ZERO,
     }
 }
 
 /// Returns a random number below `end`, or 0 if `end` is 0 or no randomness is available.
-pub(crate) fn draw(end: usize) -> usize {
+pub(crate) fn random_below(end: usize) -> usize {
     let drawn = getrandom::u32().unwrap_or(0);
     usize::try_from(drawn).unwrap_or(0).checked_rem(end).unwrap_or(0)
 }
@@ -340,40 +360,41 @@ mod tests {
 
     #[test]
     fn backoff_starts_in_second_round_and_is_capped() {
-        let pauses: Vec<u128> = (1..=ATTEMPTS).map(|attempt| most_pause(attempt, 3, MOST_PAUSE).as_millis()).collect();
+        let pauses: Vec<u128> =
+            (1..=MAX_ATTEMPTS).map(|attempt| backoff_ceiling(attempt, 3, MAX_BACKOFF).as_millis()).collect();
         assert_eq!(pauses, [0, 0, 50, 100, 200, 400, 800, 1_000, 1_000, 1_000]);
-        assert_eq!(most_pause(usize::MAX, 1, MOST_PAUSE), MOST_PAUSE);
+        assert_eq!(backoff_ceiling(usize::MAX, 1, MAX_BACKOFF), MAX_BACKOFF);
         // A throttled client always backs off.
-        assert_eq!(most_pause(1, 1, MOST_PAUSE), FIRST_PAUSE);
+        assert_eq!(backoff_ceiling(1, 1, MAX_BACKOFF), INITIAL_BACKOFF);
     }
 
     /// Calls endpoints that each report no quorum after ten seconds. Returns the number of attempts, the elapsed time
     /// and the error.
-    async fn asked_without_a_quorum(endpoints: usize) -> (usize, Duration, Error) {
+    async fn call_without_quorum(endpoints: usize) -> (usize, Duration, Error) {
         let endpoint = |number| Endpoint {
             address: format!("node-{number}:7400").into(),
-            link: Link::Channel(tonic::transport::Endpoint::from_static("http://localhost:1").connect_lazy()),
+            link: Transport::Channel(tonic::transport::Endpoint::from_static("http://localhost:1").connect_lazy()),
         };
         let endpoints = (0..endpoints).map(endpoint).collect();
-        let cluster = Cluster::new(endpoints, true, None, Consistency::Linearizable, START_DEADLINE);
+        let cluster = Cluster::new(endpoints, true, None, Consistency::Linearizable, DEFAULT_DEADLINE);
         let asked = AtomicUsize::new(0);
         let begun = Instant::now();
-        let send = |_: Link, _: Request<Bytes>| -> Answering {
+        let send = |_: Transport, _: Request<Bytes>| -> ResponseFuture {
             asked.fetch_add(1, Ordering::Relaxed);
             Box::pin(async {
                 sleep(Duration::from_secs(10)).await;
                 Err(to_wire_error(&ErrorCode::ServiceUnavailable.into(), "r"))
             })
         };
-        let limits = Limits { whole: ADMINISTRATION_DEADLINE, again: ADMINISTRATION_AGAIN };
-        let error = cluster.attempt(Repeat::Harmless, limits, "/", Bytes::new(), &send).await.err().unwrap();
+        let limits = RetryLimits { whole: ADMIN_DEADLINE, again: ADMIN_RETRY_WINDOW };
+        let error = cluster.retry_loop(RetryPolicy::Idempotent, limits, "/", Bytes::new(), &send).await.err().unwrap();
         (asked.into_inner(), begun.elapsed(), error)
     }
 
     #[tokio::test(start_paused = true)]
     async fn admin_call_stops_after_all_endpoints_respond() {
         for endpoints in [1, 3] {
-            let (asked, took, error) = asked_without_a_quorum(endpoints).await;
+            let (asked, took, error) = call_without_quorum(endpoints).await;
             assert_eq!(asked, endpoints);
             // Virtual time.
             assert_eq!(took.as_secs(), 10 * endpoints as u64);
@@ -383,7 +404,7 @@ mod tests {
 
     #[test]
     fn random_below_respects_bound() {
-        assert_eq!((draw(0), draw(1)), (0, 0));
-        assert!((0..100).all(|_| draw(3) < 3));
+        assert_eq!((random_below(0), random_below(1)), (0, 0));
+        assert!((0..100).all(|_| random_below(3) < 3));
     }
 }

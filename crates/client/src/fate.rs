@@ -6,78 +6,78 @@ use proto::from_wire_error;
 use tonic::{Code, ConnectError, Status};
 use types::ErrorCode;
 
-use crate::connect::NoConnection;
+use crate::connect::DialError;
 use crate::error::{AttemptError, Error, Refusal, Why};
 
 /// Whether a call may be retried when its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Repeat {
+pub(crate) enum RetryPolicy {
     /// The call has no side effects.
     Read,
     /// A write that has a ClientRequestToken or is inherently idempotent.
-    Harmless,
+    Idempotent,
     /// A write that a retry would apply twice.
     Never,
 }
 
 /// The outcome of a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum AttemptOutcome {
     /// The request was not applied. Another endpoint or a later attempt may succeed.
-    NotDone,
+    NotApplied,
     /// The request was not applied, because this client exceeded its rate limit.
     Throttled,
     /// The request may have been applied. It is only retried if the failure is transient (`passing`) and the call is
     /// idempotent.
-    Doubt { passing: bool },
+    Indeterminate { passing: bool },
     /// The request was rejected, and a retry would be too.
     Refused,
 }
 
-impl Fate {
-    pub(crate) fn of(status: &Status) -> Self {
+impl AttemptOutcome {
+    pub(crate) fn from_status(status: &Status) -> Self {
         let code = from_wire_error(status).and_then(|error| error.code);
         match code {
             Some(ErrorCode::ServiceUnavailable | ErrorCode::RequestTimeout | ErrorCode::KeyUnavailable) => {
-                return Self::NotDone;
+                return Self::NotApplied;
             }
             Some(ErrorCode::Throttling) => return Self::Throttled,
-            Some(ErrorCode::OutcomeUnknown) => return Self::Doubt { passing: true },
+            Some(ErrorCode::OutcomeUnknown) => return Self::Indeterminate { passing: true },
             Some(_) => return Self::Refused,
-            None if sources(status).any(|error| error.is::<ConnectError>()) => return Self::NotDone,
+            None if sources(status).any(|error| error.is::<ConnectError>()) => return Self::NotApplied,
             None => {}
         }
         match status.code() {
-            Code::Unavailable | Code::Unknown => Self::Doubt { passing: true },
+            Code::Unavailable | Code::Unknown => Self::Indeterminate { passing: true },
             // A status with a source was created locally for a lost connection. One without a source is not transient:
             // for example, the response could not be decoded.
-            Code::Cancelled | Code::Internal => Self::Doubt { passing: status.source().is_some() },
+            Code::Cancelled | Code::Internal => Self::Indeterminate { passing: status.source().is_some() },
             Code::DeadlineExceeded | Code::OutOfRange | Code::Aborted | Code::DataLoss => {
-                Self::Doubt { passing: false }
+                Self::Indeterminate { passing: false }
             }
             // The connection's client certificate has just expired. The next connection uses the renewed one.
-            Code::Unauthenticated if from_wire_error(status).is_none() => Self::NotDone,
+            Code::Unauthenticated if from_wire_error(status).is_none() => Self::NotApplied,
             _ => Self::Refused,
         }
     }
 
-    pub(crate) const fn allows(self, repeat: Repeat) -> bool {
+    pub(crate) const fn allows_retry(self, repeat: RetryPolicy) -> bool {
         match self {
-            Self::NotDone | Self::Throttled => true,
-            Self::Doubt { passing } => passing && matches!(repeat, Repeat::Read | Repeat::Harmless),
+            Self::NotApplied | Self::Throttled => true,
+            Self::Indeterminate { passing } => passing && matches!(repeat, RetryPolicy::Read | RetryPolicy::Idempotent),
             Self::Refused => false,
         }
     }
 }
 
 /// Converts the failure of a call's last attempt into the error that the call returns.
-pub(crate) fn ended(error: AttemptError, in_doubt: bool, fate: Fate) -> Error {
+pub(crate) fn final_error(error: AttemptError, in_doubt: bool, fate: AttemptOutcome) -> Error {
     if in_doubt {
         return Error::OutcomeUnknown(error);
     }
     match (fate, error) {
         (
-            Fate::Refused | Fate::Throttled | Fate::Doubt { passing: false },
+            AttemptOutcome::Refused | AttemptOutcome::Throttled | AttemptOutcome::Indeterminate { passing: false },
             AttemptError { why: Why::Answer(refusal), .. },
         ) => Error::Refused(refusal),
         (_, error) => Error::Unavailable(error),
@@ -89,11 +89,11 @@ pub(crate) fn ended(error: AttemptError, in_doubt: bool, fate: Fate) -> Error {
 /// The last attempt often reaches a node that is down, while an earlier response explains why the cluster is
 /// unavailable.
 #[derive(Default)]
-pub(crate) struct BestFailure(Option<(AttemptError, Fate)>);
+pub(crate) struct BestFailure(Option<(AttemptError, AttemptOutcome)>);
 
 impl BestFailure {
     /// Records a failure and returns the most informative one so far. Among equals, the latest wins.
-    pub(crate) fn record(&mut self, error: AttemptError, fate: Fate) -> (AttemptError, Fate) {
+    pub(crate) fn record(&mut self, error: AttemptError, fate: AttemptOutcome) -> (AttemptError, AttemptOutcome) {
         let earlier = self.0.take().filter(|(best, _)| best.why.rank() > error.why.rank());
         self.0.insert(earlier.unwrap_or((error, fate))).clone()
     }
@@ -111,18 +111,18 @@ impl Why {
     }
 
     /// Extracts the cause from the status of a failed attempt.
-    pub(crate) fn of(status: &Status) -> Self {
+    pub(crate) fn from_status(status: &Status) -> Self {
         if let Some(error) = from_wire_error(status) {
-            return Self::Answer(Refusal::of_cluster(error));
+            return Self::Answer(Refusal::from_wire(error));
         }
         let certificate = sources(status).find_map(|error| match error.downcast_ref() {
-            Some(NoConnection::Certificate(fault)) => Some(fault.clone()),
+            Some(DialError::Certificate(fault)) => Some(fault.clone()),
             _ => None,
         });
         match (certificate, sources(status).last()) {
             (Some(fault), _) => Self::Certificate(fault),
             (None, Some(root)) => Self::Connection(root.to_string()),
-            (None, None) => Self::Answer(Refusal::of_other(status)),
+            (None, None) => Self::Answer(Refusal::from_status(status)),
         }
     }
 }
@@ -138,18 +138,18 @@ mod tests {
 
     use super::*;
 
-    const NOT_DONE: Fate = Fate::NotDone;
-    const PASSING_DOUBT: Fate = Fate::Doubt { passing: true };
+    const NOT_APPLIED: AttemptOutcome = AttemptOutcome::NotApplied;
+    const TRANSIENT_INDETERMINATE: AttemptOutcome = AttemptOutcome::Indeterminate { passing: true };
 
     #[test]
     fn only_five_error_codes_are_retryable() {
         for &code in ErrorCode::ALL {
-            let fate = Fate::of(&to_wire_error(&ApiError::from(code), "r-1"));
+            let fate = AttemptOutcome::from_status(&to_wire_error(&ApiError::from(code), "r-1"));
             let expected = match code {
-                ErrorCode::ServiceUnavailable | ErrorCode::RequestTimeout | ErrorCode::KeyUnavailable => NOT_DONE,
-                ErrorCode::Throttling => Fate::Throttled,
-                ErrorCode::OutcomeUnknown => PASSING_DOUBT,
-                _ => Fate::Refused,
+                ErrorCode::ServiceUnavailable | ErrorCode::RequestTimeout | ErrorCode::KeyUnavailable => NOT_APPLIED,
+                ErrorCode::Throttling => AttemptOutcome::Throttled,
+                ErrorCode::OutcomeUnknown => TRANSIENT_INDETERMINATE,
+                _ => AttemptOutcome::Refused,
             };
             assert_eq!(fate, expected, "{code:?}");
         }
@@ -157,33 +157,35 @@ mod tests {
 
     #[test]
     fn non_idempotent_write_retries_only_if_unapplied() {
-        assert!(NOT_DONE.allows(Repeat::Never));
-        assert!(!PASSING_DOUBT.allows(Repeat::Never));
-        assert!(PASSING_DOUBT.allows(Repeat::Harmless));
-        assert!(!Fate::Refused.allows(Repeat::Read));
+        assert!(NOT_APPLIED.allows_retry(RetryPolicy::Never));
+        assert!(!TRANSIENT_INDETERMINATE.allows_retry(RetryPolicy::Never));
+        assert!(TRANSIENT_INDETERMINATE.allows_retry(RetryPolicy::Idempotent));
+        assert!(!AttemptOutcome::Refused.allows_retry(RetryPolicy::Read));
         // The service throttles a request before executing it.
-        assert!(Fate::Throttled.allows(Repeat::Never));
+        assert!(AttemptOutcome::Throttled.allows_retry(RetryPolicy::Never));
     }
 
     #[test]
     fn throttled_call_reports_throttling() {
-        let error =
-            AttemptError { endpoint: "e".to_owned(), why: Why::of(&to_wire_error(&ErrorCode::Throttling.into(), "r")) };
-        assert_eq!(ended(error, false, Fate::Throttled).code(), Some(ErrorCode::Throttling));
+        let error = AttemptError {
+            endpoint: "e".to_owned(),
+            why: Why::from_status(&to_wire_error(&ErrorCode::Throttling.into(), "r")),
+        };
+        assert_eq!(final_error(error, false, AttemptOutcome::Throttled).code(), Some(ErrorCode::Throttling));
     }
 
     #[test]
     fn proxy_status_may_leave_outcome_unknown() {
         for (status, fate) in [
-            (Status::unavailable("proxy"), PASSING_DOUBT),
-            (Status::unknown("proxy"), PASSING_DOUBT),
-            (Status::internal("the answer cannot be decoded"), Fate::Doubt { passing: false }),
-            (Status::out_of_range("the answer is too large"), Fate::Doubt { passing: false }),
-            (Status::unimplemented("proxy"), Fate::Refused),
-            (Status::permission_denied("proxy"), Fate::Refused),
-            (Status::unauthenticated("the certificate has expired"), NOT_DONE),
+            (Status::unavailable("proxy"), TRANSIENT_INDETERMINATE),
+            (Status::unknown("proxy"), TRANSIENT_INDETERMINATE),
+            (Status::internal("the answer cannot be decoded"), AttemptOutcome::Indeterminate { passing: false }),
+            (Status::out_of_range("the answer is too large"), AttemptOutcome::Indeterminate { passing: false }),
+            (Status::unimplemented("proxy"), AttemptOutcome::Refused),
+            (Status::permission_denied("proxy"), AttemptOutcome::Refused),
+            (Status::unauthenticated("the certificate has expired"), NOT_APPLIED),
         ] {
-            assert_eq!(Fate::of(&status), fate, "{status:?}");
+            assert_eq!(AttemptOutcome::from_status(&status), fate, "{status:?}");
         }
     }
 }

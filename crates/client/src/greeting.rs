@@ -14,10 +14,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 /// The HTTP/2 client connection preface (RFC 9113, section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Maximum number of bytes that are read ahead of the HTTP/2 layer.
-const FIRST_BYTES: usize = 64;
+const READ_AHEAD_BYTES: usize = 64;
 
 /// A stream on which the preface has been sent and the server has responded.
-pub(crate) struct Greeted<S> {
+pub(crate) struct PrefacedStream<S> {
     stream: S,
     /// Number of preface bytes that the HTTP/2 layer has yet to write. They are discarded, because they were already
     /// sent.
@@ -30,15 +30,17 @@ pub(crate) struct Greeted<S> {
 ///
 /// # Errors
 /// Fails with the node's TLS alert, if it arrived, or with an unexpected EOF. No request has been sent in either case.
-pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) -> io::Result<Greeted<S>> {
+pub(crate) async fn exchange_preface<S: AsyncRead + AsyncWrite + Unpin>(
+    mut stream: S,
+) -> io::Result<PrefacedStream<S>> {
     let sent = send(&mut stream).await;
-    let mut first = [0; FIRST_BYTES];
+    let mut first = [0; READ_AHEAD_BYTES];
     // A TLS alert may be readable even if the write failed.
     let read = stream.read(&mut first).await?;
     sent?;
     match first.get(..read) {
         Some(unread) if !unread.is_empty() => {
-            Ok(Greeted { stream, unwritten: PREFACE.len(), unread: Bytes::copy_from_slice(unread) })
+            Ok(PrefacedStream { stream, unwritten: PREFACE.len(), unread: Bytes::copy_from_slice(unread) })
         }
         _ => Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
@@ -52,7 +54,7 @@ async fn send<S: AsyncWrite + Unpin>(stream: &mut S) -> io::Result<()> {
     stream.flush().await
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Greeted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for PrefacedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.unread.is_empty() {
             return Pin::new(&mut self.stream).poll_read(cx, buffer);
@@ -63,7 +65,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Greeted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Greeted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for PrefacedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if self.unwritten == 0 {
             return Pin::new(&mut self.stream).poll_write(cx, bytes);
@@ -116,7 +118,7 @@ mod tests {
             far.read_to_end(&mut rest).await.unwrap();
             rest
         });
-        let mut greeted = greet(near).await.unwrap();
+        let mut greeted = exchange_preface(near).await.unwrap();
         greeted.write_all(&PREFACE[..10]).await.unwrap();
         greeted.write_all(&[&PREFACE[10..], b"request"].concat()).await.unwrap();
         let mut answer = [0; 100];
@@ -130,6 +132,6 @@ mod tests {
     async fn closed_connection_is_an_error() {
         let (near, far) = duplex(1 << 10);
         drop(far);
-        assert!(greet(near).await.is_err());
+        assert!(exchange_preface(near).await.is_err());
     }
 }

@@ -4,7 +4,7 @@ use proto::cluster::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 
 /// The rotations and deletions that are paused until a restored cluster is resumed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_hold(&self) -> Result<ClusterHold, Error> {
-        self.cluster.administer(Repeat::Read, pb::DescribeHoldRequest {}).await.map(hold)
+        self.cluster.call_admin(RetryPolicy::Read, pb::DescribeHoldRequest {}).await.map(hold)
     }
 
     /// Tests whether the current values of rotating secrets can log in to their databases. Nothing is modified.
@@ -64,7 +64,7 @@ impl Client {
     pub async fn try_rotations(&self) -> Result<RotationTrial, Error> {
         let (mut trial, mut from) = (RotationTrial::default(), 0);
         loop {
-            let answer = self.cluster.administer(Repeat::Read, pb::TryRotationsRequest { from }).await?;
+            let answer = self.cluster.call_admin(RetryPolicy::Read, pb::TryRotationsRequest { from }).await?;
             trial.tried += answer.tried;
             trial.failures.extend(answer.failures.into_iter().map(|failed| (failed.secret, failed.why)));
             match answer.next {
@@ -81,7 +81,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if `epoch` is not the current epoch, or while a node
     /// from before the restore is still serving requests.
     pub async fn resume_cluster(&self, epoch: u64, rotate: Vec<String>) -> Result<ClusterHold, Error> {
-        self.cluster.administer(Repeat::Harmless, pb::ResumeRequest { epoch, rotate }).await.map(hold)
+        self.cluster.call_admin(RetryPolicy::Idempotent, pb::ResumeRequest { epoch, rotate }).await.map(hold)
     }
 }
 

@@ -12,36 +12,37 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::cache::Cache;
 use crate::error::Error;
 use crate::failover::Cluster;
-use crate::kept::Kept;
+use crate::kept::CacheEntry;
 use crate::watch::{Watch, WatchEvent, WatchSecrets};
 
 /// Cache size at which entries without a handle are evicted. Also the maximum number of secrets in one watch.
-const MOST_KEPT: usize = 1_000;
+const MAX_CACHE_ENTRIES: usize = 1_000;
 /// Delay before restarting the watch, so that entries added in quick succession cause only one restart.
-const SETTLE: Duration = Duration::from_millis(50);
+const WATCH_DEBOUNCE: Duration = Duration::from_millis(50);
 /// Delay before retrying a rejected watch.
-const WATCH_PAUSE: Duration = Duration::from_mins(5);
+const WATCH_RETRY_DELAY: Duration = Duration::from_mins(5);
 
 /// The secret ID, version ID and staging label, as requested.
-type Key = (String, Option<String>, Option<String>);
+type CacheKey = (String, Option<String>, Option<String>);
 
 /// A client's cached values and the task that refreshes them.
-pub(crate) struct Keeper {
-    shelf: Arc<Shelf>,
+pub(crate) struct SecretCache {
+    shelf: Arc<CacheShared>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
-struct Shelf {
+struct CacheShared {
     cluster: Cluster,
     options: Cache,
-    kept: Mutex<HashMap<Key, Arc<Kept>>>,
+    kept: Mutex<HashMap<CacheKey, Arc<CacheEntry>>>,
     /// Notifies the task of a newly fetched value that is not watched yet.
     added: Notify,
 }
 
-impl Keeper {
+impl SecretCache {
     pub(crate) fn new(cluster: &Cluster, options: Cache) -> Self {
-        let shelf = Shelf { cluster: cluster.linearizable(), options, kept: Mutex::default(), added: Notify::new() };
+        let shelf =
+            CacheShared { cluster: cluster.linearizable(), options, kept: Mutex::default(), added: Notify::new() };
         Self { shelf: Arc::new(shelf), task: Mutex::new(None) }
     }
 
@@ -54,35 +55,35 @@ impl Keeper {
     }
 
     /// Returns the cache entry for a request, inserting an empty one if necessary.
-    pub(crate) fn keep(&self, request: pb::GetSecretValueRequest) -> Arc<Kept> {
+    pub(crate) fn get_or_insert(&self, request: pb::GetSecretValueRequest) -> Arc<CacheEntry> {
         let key = (request.secret_id.clone(), request.version_id.clone(), request.version_stage.clone());
-        let mut all = self.shelf.kept();
+        let mut all = self.shelf.lock_entries();
         if let Some(kept) = all.get(&key) {
             return kept.clone();
         }
-        if all.len() >= MOST_KEPT {
+        if all.len() >= MAX_CACHE_ENTRIES {
             all.retain(|_, kept| Arc::strong_count(kept) > 1);
         }
-        let kept = Arc::new(Kept::new(request));
+        let kept = Arc::new(CacheEntry::new(request));
         all.insert(key, kept.clone());
         kept
     }
 
     /// Restarts the watch to include a newly fetched value.
-    pub(crate) fn watch_anew(&self) {
+    pub(crate) fn restart_watch(&self) {
         self.shelf.added.notify_one();
     }
 
     /// Spawns the refresh task unless it is running. It stops when the cache is dropped or its runtime shuts down.
-    pub(crate) fn attend(&self) {
+    pub(crate) fn ensure_task_running(&self) {
         let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
         if task.as_ref().is_none_or(JoinHandle::is_finished) {
-            *task = Some(tokio::spawn(Attendant::new(self.shelf.clone()).run()));
+            *task = Some(tokio::spawn(RefreshTask::new(self.shelf.clone()).run()));
         }
     }
 }
 
-impl Drop for Keeper {
+impl Drop for SecretCache {
     fn drop(&mut self) {
         if let Some(task) = self.task.get_mut().unwrap_or_else(PoisonError::into_inner) {
             task.abort();
@@ -90,18 +91,18 @@ impl Drop for Keeper {
     }
 }
 
-impl Shelf {
-    fn kept(&self) -> MutexGuard<'_, HashMap<Key, Arc<Kept>>> {
+impl CacheShared {
+    fn lock_entries(&self) -> MutexGuard<'_, HashMap<CacheKey, Arc<CacheEntry>>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn all(&self) -> Vec<Arc<Kept>> {
-        self.kept().values().cloned().collect()
+    fn all(&self) -> Vec<Arc<CacheEntry>> {
+        self.lock_entries().values().cloned().collect()
     }
 
     /// Returns the entries for a secret.
-    fn of(&self, arn: &str, name: &str) -> Vec<Arc<Kept>> {
-        self.kept().values().filter(|kept| kept.is_of(arn, name)).cloned().collect()
+    fn entries_for(&self, arn: &str, name: &str) -> Vec<Arc<CacheEntry>> {
+        self.lock_entries().values().filter(|kept| kept.matches_secret(arn, name)).cloned().collect()
     }
 
     /// Watches all secrets that have been fetched successfully, or returns `None` if there are none. Other entries are
@@ -112,14 +113,14 @@ impl Shelf {
         if ids.is_empty() {
             return None;
         }
-        let named = ids.into_iter().take(MOST_KEPT).fold(WatchSecrets::default(), WatchSecrets::secret);
-        Some(Watch::begin(&self.cluster, named))
+        let named = ids.into_iter().take(MAX_CACHE_ENTRIES).fold(WatchSecrets::default(), WatchSecrets::secret);
+        Some(Watch::open(&self.cluster, named))
     }
 }
 
 /// Processes watch events and fetches entries that are due for a refresh.
-struct Attendant {
-    shelf: Arc<Shelf>,
+struct RefreshTask {
+    shelf: Arc<CacheShared>,
     watch: Option<Watch>,
     /// When to start the next watch, if none is active.
     watch_at: Instant,
@@ -128,58 +129,58 @@ struct Attendant {
     asking: JoinSet<()>,
 }
 
-impl Attendant {
-    fn new(shelf: Arc<Shelf>) -> Self {
+impl RefreshTask {
+    fn new(shelf: Arc<CacheShared>) -> Self {
         Self { shelf, watch: None, watch_at: Instant::now(), is_syncing: false, asking: JoinSet::new() }
     }
 
     async fn run(mut self) {
         loop {
             let due = self.shelf.all().iter().map(|kept| kept.due()).min();
-            let due = due.unwrap_or_else(|| Instant::now() + WATCH_PAUSE);
+            let due = due.unwrap_or_else(|| Instant::now() + WATCH_RETRY_DELAY);
             tokio::select! {
                 biased;
                 () = self.shelf.added.notified() => {
-                    sleep(SETTLE).await;
-                    self.begin_watch();
+                    sleep(WATCH_DEBOUNCE).await;
+                    self.start_watch();
                 }
-                () = sleep_until(self.watch_at), if self.watch.is_none() => self.begin_watch(),
-                event = next(&mut self.watch) => self.heed(event),
-                () = sleep_until(due) => self.ask_for_due(),
+                () = sleep_until(self.watch_at), if self.watch.is_none() => self.start_watch(),
+                event = next(&mut self.watch) => self.handle_event(event),
+                () = sleep_until(due) => self.refresh_due_entries(),
                 Some(_) = self.asking.join_next() => {}
             }
         }
     }
 
-    fn begin_watch(&mut self) {
+    fn start_watch(&mut self) {
         self.watch = self.shelf.watch();
-        self.watch_at = Instant::now() + WATCH_PAUSE;
-        self.begin_telling();
+        self.watch_at = Instant::now() + WATCH_RETRY_DELAY;
+        self.start_sync();
     }
 
-    fn begin_telling(&mut self) {
+    fn start_sync(&mut self) {
         self.is_syncing = true;
-        self.shelf.all().iter().for_each(|kept| kept.begin_telling());
+        self.shelf.all().iter().for_each(|kept| kept.start_sync());
     }
 
-    fn heed(&mut self, event: Option<Result<WatchEvent, Error>>) {
+    fn handle_event(&mut self, event: Option<Result<WatchEvent, Error>>) {
         match event {
             Some(Ok(WatchEvent::Changed(changed))) => {
-                for kept in self.shelf.of(&changed.secret.arn, &changed.secret.name) {
-                    if kept.take_change(&changed) {
-                        self.ask_for(kept);
+                for kept in self.shelf.entries_for(&changed.secret.arn, &changed.secret.name) {
+                    if kept.apply_change(&changed) {
+                        self.spawn_fetch(kept);
                     }
                 }
             }
             Some(Ok(WatchEvent::Gone { arn, name })) => {
                 // The caller may read a secret without being allowed to watch it.
-                for kept in self.shelf.of(&arn, &name) {
+                for kept in self.shelf.entries_for(&arn, &name) {
                     kept.unwatch();
-                    self.ask_for(kept);
+                    self.spawn_fetch(kept);
                 }
             }
-            Some(Ok(WatchEvent::Reset)) => self.begin_telling(),
-            Some(Ok(WatchEvent::Synced)) => self.end_telling(),
+            Some(Ok(WatchEvent::Reset)) => self.start_sync(),
+            Some(Ok(WatchEvent::Synced)) => self.finish_sync(),
             Some(Ok(WatchEvent::Progress)) => self.shelf.all().iter().for_each(|kept| kept.confirm()),
             Some(Ok(WatchEvent::Interrupted(error))) => {
                 tracing::warn!(
@@ -190,20 +191,20 @@ impl Attendant {
             Some(Err(error)) => {
                 // Log only the code, because the message may contain a secret's name.
                 tracing::warn!(code = ?error.code(), "cannot watch secrets; polling cached values every minute instead");
-                self.end_watch();
+                self.stop_watch();
             }
-            None => self.end_watch(),
+            None => self.stop_watch(),
         }
     }
 
     /// Handles `Synced`. Every watchable secret has been reported by now, unless the watch resumed from an earlier
     /// position.
-    fn end_telling(&mut self) {
+    fn finish_sync(&mut self) {
         let is_first = std::mem::take(&mut self.is_syncing);
         for kept in self.shelf.all() {
-            if is_first && !kept.is_told() {
+            if is_first && !kept.is_reported() {
                 kept.unwatch();
-                self.ask_for(kept);
+                self.spawn_fetch(kept);
             } else {
                 kept.confirm();
             }
@@ -211,26 +212,26 @@ impl Attendant {
     }
 
     /// Drops the watch and refetches all values: if the watch was denied, reading them may be denied too.
-    fn end_watch(&mut self) {
+    fn stop_watch(&mut self) {
         self.watch = None;
-        self.watch_at = Instant::now() + WATCH_PAUSE;
+        self.watch_at = Instant::now() + WATCH_RETRY_DELAY;
         for kept in self.shelf.all() {
             kept.unwatch();
-            self.ask_for(kept);
+            self.spawn_fetch(kept);
         }
     }
 
-    fn ask_for_due(&mut self) {
+    fn refresh_due_entries(&mut self) {
         // Each fetch counts as a read of the secret, so evict unused entries first.
-        self.shelf.kept().retain(|_, kept| Arc::strong_count(kept) > 1 || kept.may_be_wanted());
-        if self.shelf.kept().is_empty() {
+        self.shelf.lock_entries().retain(|_, kept| Arc::strong_count(kept) > 1 || kept.should_retain());
+        if self.shelf.lock_entries().is_empty() {
             self.watch = None;
         }
         let now = Instant::now();
-        self.shelf.all().into_iter().filter(|kept| kept.due() <= now).for_each(|kept| self.ask_for(kept));
+        self.shelf.all().into_iter().filter(|kept| kept.due() <= now).for_each(|kept| self.spawn_fetch(kept));
     }
 
-    fn ask_for(&mut self, kept: Arc<Kept>) {
+    fn spawn_fetch(&mut self, kept: Arc<CacheEntry>) {
         kept.postpone();
         let shelf = self.shelf.clone();
         self.asking.spawn(async move {

@@ -10,24 +10,24 @@ use tokio::time::{Instant, sleep_until};
 use types::ErrorCode;
 
 use crate::error::{Error, Refusal};
-use crate::failover::{Cluster, draw};
-use crate::fate::Repeat;
+use crate::failover::{Cluster, random_below};
+use crate::fate::RetryPolicy;
 use crate::secrets::{Secret, secret};
-use crate::watch::{SILENCE, WatchedSecret};
+use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret};
 
 const CURRENT: &str = "AWSCURRENT";
 const NOT_READABLE: &str = "The watch reported that the value is no longer readable.";
 /// Poll interval for a watched value. Polling is still needed, because the watch reports access to the current version
 /// but not the keys of other versions.
-const WATCHED_PAUSE: Duration = Duration::from_mins(5);
+const WATCHED_POLL_INTERVAL: Duration = Duration::from_mins(5);
 /// Poll interval for an unwatched value.
-const UNWATCHED_PAUSE: Duration = Duration::from_mins(1);
+const UNWATCHED_POLL_INTERVAL: Duration = Duration::from_mins(1);
 /// Retry interval after no node responded.
-const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
+const OUTAGE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Age at which an unwatched value counts as stale.
-const UNWATCHED_AGE: Duration = Duration::from_secs(90);
+const UNWATCHED_STALE_AGE: Duration = Duration::from_secs(90);
 /// How long a value is refreshed after its last handle is dropped. An application may create a new handle for each use.
-const UNUSED_AGE: Duration = Duration::from_hours(1);
+const UNUSED_ENTRY_TTL: Duration = Duration::from_hours(1);
 
 /// The last definitive result of a fetch.
 enum Value {
@@ -36,7 +36,7 @@ enum Value {
     Refused(Refusal),
 }
 
-struct Known {
+struct EntryState {
     value: Value,
     /// When the value was last known to be current.
     at: Instant,
@@ -53,9 +53,9 @@ struct Known {
     left: Instant,
 }
 
-impl Known {
+impl EntryState {
     /// Stores the response to a request that was sent at `began`. Returns true if the value changed.
-    fn take(&mut self, secret: Secret, began: Instant) -> bool {
+    fn store_response(&mut self, secret: Secret, began: Instant) -> bool {
         let is_same = matches!(&self.value, Value::Good(old) if old.version_id == secret.version_id);
         self.value = Value::Good(Arc::new(secret));
         (self.at, self.is_outdated) = (began, false);
@@ -63,43 +63,43 @@ impl Known {
         !is_same
     }
 
-    fn ask_again_in(&mut self, pause: Duration) {
-        self.due = Instant::now() + about(pause);
+    fn schedule_fetch(&mut self, pause: Duration) {
+        self.due = Instant::now() + with_jitter(pause);
     }
 }
 
 /// Adds up to 20% jitter in either direction, so that clients do not poll in lockstep.
-fn about(pause: Duration) -> Duration {
-    let thousandths = u32::try_from(draw(401)).unwrap_or(0);
+fn with_jitter(pause: Duration) -> Duration {
+    let thousandths = u32::try_from(random_below(401)).unwrap_or(0);
     pause * (800 + thousandths) / 1_000
 }
 
-struct Fetched {
+struct LastFetch {
     turn: u64,
     began: Instant,
     result: Result<(), Error>,
 }
 
-pub(crate) struct Kept {
+pub(crate) struct CacheEntry {
     request: pb::GetSecretValueRequest,
-    known: watch::Sender<Known>,
+    known: watch::Sender<EntryState>,
     /// Number of fetches started.
     turns: AtomicU64,
     /// The last fetch. Locked while one is in flight.
-    last: Mutex<Option<Fetched>>,
+    last: Mutex<Option<LastFetch>>,
 }
 
-impl Kept {
+impl CacheEntry {
     pub(crate) fn new(request: pb::GetSecretValueRequest) -> Self {
         let now = Instant::now();
-        let known = Known {
+        let known = EntryState {
             value: Value::Unread,
             at: now,
             changes: 0,
             is_outdated: false,
             is_watched: false,
             is_told: false,
-            due: now + UNWATCHED_PAUSE,
+            due: now + UNWATCHED_POLL_INTERVAL,
             left: now,
         };
         Self { request, known: watch::Sender::new(known), turns: AtomicU64::new(0), last: Mutex::new(None) }
@@ -124,7 +124,8 @@ impl Kept {
 
     pub(crate) fn is_stale(&self) -> bool {
         let known = self.known.borrow();
-        known.is_outdated || known.at.elapsed() > if known.is_watched { SILENCE } else { UNWATCHED_AGE }
+        known.is_outdated
+            || known.at.elapsed() > if known.is_watched { STREAM_IDLE_TIMEOUT } else { UNWATCHED_STALE_AGE }
     }
 
     pub(crate) fn changes(&self) -> u64 {
@@ -132,7 +133,7 @@ impl Kept {
     }
 
     /// Waits until the change count differs from `seen`, and returns it.
-    pub(crate) async fn change_after(&self, seen: u64) -> u64 {
+    pub(crate) async fn wait_for_change(&self, seen: u64) -> u64 {
         let mut known = self.known.subscribe();
         // This fails only if the sender is dropped, and `self` owns it.
         known.wait_for(|known| known.changes != seen).await.map_or(seen, |known| known.changes)
@@ -143,7 +144,7 @@ impl Kept {
     pub(crate) async fn fetch(&self, cluster: &Cluster, pause: Duration) -> Result<(), Error> {
         let asked = self.turns.load(Ordering::Relaxed);
         let last = self.last.lock().await;
-        self.ask(cluster, pause, asked, last).await
+        self.fetch_locked(cluster, pause, asked, last).await
     }
 
     /// Fetches the value unless it can be served from the cache. Concurrent callers share one fetch.
@@ -153,16 +154,16 @@ impl Kept {
         if self.current(max_stale).is_ok() {
             return Ok(());
         }
-        self.ask(cluster, Duration::ZERO, asked, last).await
+        self.fetch_locked(cluster, Duration::ZERO, asked, last).await
     }
 
     /// Fetches the value, or reuses the result of a fetch that started after the fetch count was `asked`.
-    async fn ask(
+    async fn fetch_locked(
         &self,
         cluster: &Cluster,
         pause: Duration,
         asked: u64,
-        mut last: MutexGuard<'_, Option<Fetched>>,
+        mut last: MutexGuard<'_, Option<LastFetch>>,
     ) -> Result<(), Error> {
         if let Some(last) = &*last {
             if last.turn > asked {
@@ -171,26 +172,26 @@ impl Kept {
             sleep_until(last.began + pause).await;
         }
         let (turn, began) = (self.turns.fetch_add(1, Ordering::Relaxed) + 1, Instant::now());
-        let answer = cluster.call(Repeat::Read, self.request.clone()).await.and_then(secret);
-        let result = self.take(answer, began);
-        *last = Some(Fetched { turn, began, result: result.clone() });
+        let answer = cluster.call(RetryPolicy::Read, self.request.clone()).await.and_then(secret);
+        let result = self.store_response(answer, began);
+        *last = Some(LastFetch { turn, began, result: result.clone() });
         result
     }
 
-    fn take(&self, answer: Result<Secret, Error>, began: Instant) -> Result<(), Error> {
+    fn store_response(&self, answer: Result<Secret, Error>, began: Instant) -> Result<(), Error> {
         let mut result = Ok(());
         self.known.send_if_modified(|known| match answer {
             Ok(secret) => {
-                known.ask_again_in(if known.is_watched { WATCHED_PAUSE } else { UNWATCHED_PAUSE });
-                known.take(secret, began)
+                known.schedule_fetch(if known.is_watched { WATCHED_POLL_INTERVAL } else { UNWATCHED_POLL_INTERVAL });
+                known.store_response(secret, began)
             }
             Err(error) => {
                 match &error {
                     Error::Refused(refusal) if drops_value(refusal) => {
                         known.value = Value::Refused(refusal.clone());
-                        known.ask_again_in(UNWATCHED_PAUSE);
+                        known.schedule_fetch(UNWATCHED_POLL_INTERVAL);
                     }
-                    _ => known.ask_again_in(OUTAGE_PAUSE),
+                    _ => known.schedule_fetch(OUTAGE_RETRY_INTERVAL),
                 }
                 result = Err(error);
                 false
@@ -205,23 +206,23 @@ impl Kept {
     }
 
     /// Returns true if an entry without handles should be retained: it has a value and was used recently.
-    pub(crate) fn may_be_wanted(&self) -> bool {
+    pub(crate) fn should_retain(&self) -> bool {
         let known = self.known.borrow();
-        matches!(known.value, Value::Good(_)) && known.left.elapsed() < UNUSED_AGE
+        matches!(known.value, Value::Good(_)) && known.left.elapsed() < UNUSED_ENTRY_TTL
     }
 
     /// Records that a handle was dropped.
-    pub(crate) fn leave(&self) {
-        self.change(|known| known.left = Instant::now());
+    pub(crate) fn on_handle_dropped(&self) {
+        self.modify_silently(|known| known.left = Instant::now());
     }
 
     /// Postpones the next fetch. The result of the one in flight reschedules it.
     pub(crate) fn postpone(&self) {
-        self.change(|known| known.ask_again_in(UNWATCHED_PAUSE));
+        self.modify_silently(|known| known.schedule_fetch(UNWATCHED_POLL_INTERVAL));
     }
 
     /// Returns true if this entry is for the secret with this ARN and name.
-    pub(crate) fn is_of(&self, arn: &str, name: &str) -> bool {
+    pub(crate) fn matches_secret(&self, arn: &str, name: &str) -> bool {
         let id = self.secret_id();
         // A partial ARN omits the seven-character suffix.
         id == name || id == arn || arn.len().checked_sub(7).and_then(|end| arn.get(..end)) == Some(id)
@@ -229,7 +230,7 @@ impl Kept {
 
     /// Applies a change event, and returns true if the value must be refetched. A value that is no longer readable is
     /// dropped immediately.
-    pub(crate) fn take_change(&self, changed: &WatchedSecret) -> bool {
+    pub(crate) fn apply_change(&self, changed: &WatchedSecret) -> bool {
         let label = self.request.version_stage.as_deref().unwrap_or(CURRENT);
         let mut labelled = changed.secret.version_ids_to_stages.iter();
         let version = match &self.request.version_id {
@@ -240,21 +241,21 @@ impl Kept {
         // The watch's access check names no version or label, and policies may treat a request that does differently.
         let is_as_watched = self.request.version_id.is_none() && self.request.version_stage.is_none();
         let mut is_changed = true;
-        self.change(|known| {
+        self.modify_silently(|known| {
             let is_same = matches!(&known.value, Value::Good(secret) if Some(&secret.version_id) == version);
             is_changed = !is_same || changed.is_refused || changed.secret.deleted_date.is_some();
             if changed.is_refused && is_as_watched && matches!(known.value, Value::Good(_)) {
                 known.value = Value::Refused(not_readable());
             }
             (known.is_watched, known.is_told, known.is_outdated) = (true, true, is_changed);
-            known.ask_again_in(WATCHED_PAUSE);
+            known.schedule_fetch(WATCHED_POLL_INTERVAL);
         });
         is_changed
     }
 
     /// Marks the value as current after the watch has confirmed that no change was missed.
     pub(crate) fn confirm(&self) {
-        self.change(|known| {
+        self.modify_silently(|known| {
             if known.is_watched && !known.is_outdated {
                 known.at = Instant::now();
             }
@@ -263,24 +264,24 @@ impl Kept {
 
     /// Records that the watch no longer covers this secret.
     pub(crate) fn unwatch(&self) {
-        self.change(|known| {
+        self.modify_silently(|known| {
             known.is_watched = false;
-            known.ask_again_in(UNWATCHED_PAUSE);
+            known.schedule_fetch(UNWATCHED_POLL_INTERVAL);
         });
     }
 
     /// Records that the watch is about to send its initial state.
-    pub(crate) fn begin_telling(&self) {
-        self.change(|known| known.is_told = false);
+    pub(crate) fn start_sync(&self) {
+        self.modify_silently(|known| known.is_told = false);
     }
 
     /// Returns true if the current watch has reported this secret.
-    pub(crate) fn is_told(&self) -> bool {
+    pub(crate) fn is_reported(&self) -> bool {
         self.known.borrow().is_told
     }
 
     /// Modifies the state without waking waiters.
-    fn change(&self, change: impl FnOnce(&mut Known)) {
+    fn modify_silently(&self, change: impl FnOnce(&mut EntryState)) {
         self.known.send_if_modified(|known| {
             change(known);
             false

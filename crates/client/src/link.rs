@@ -15,60 +15,64 @@ use tonic::{Request, Response, Status};
 use crate::testing::TestCluster;
 
 /// Maximum response size. It fits a page of 1,000 roles with their trust policies.
-const ANSWER_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
-pub(crate) type Answering = Pin<Box<dyn Future<Output = Result<Response<Bytes>, Status>> + Send>>;
+pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Response<Bytes>, Status>> + Send>>;
 /// The encoded messages of a response stream.
-pub(crate) type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
+pub(crate) type MessageStream = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
 /// The transport to one node.
 #[derive(Clone)]
-pub(crate) enum Link {
+pub(crate) enum Transport {
     Channel(Channel),
     /// An in-process test cluster.
     Test(TestCluster),
 }
 
 /// Calls the unary method at `path`.
-pub(crate) fn unary(link: Link, path: &'static str, request: Request<Bytes>) -> Answering {
+pub(crate) fn unary(link: Transport, path: &'static str, request: Request<Bytes>) -> ResponseFuture {
     Box::pin(async move {
         match link {
-            Link::Channel(channel) => {
+            Transport::Channel(channel) => {
                 let mut grpc = ready(channel).await?;
-                grpc.unary(request, PathAndQuery::from_static(path), Encoded).await
+                grpc.unary(request, PathAndQuery::from_static(path), PassthroughCodec).await
             }
-            Link::Test(cluster) => {
+            Transport::Test(cluster) => {
                 // Let other tasks run, as a network round trip would.
                 yield_now().await;
-                cluster.answer(path, request).map(Response::new)
+                cluster.respond(path, request).map(Response::new)
             }
         }
     })
 }
 
 /// Calls the server-streaming method at `path`.
-pub(crate) async fn streaming(link: Link, path: &'static str, request: Request<Bytes>) -> Result<Messages, Status> {
+pub(crate) async fn streaming(
+    link: Transport,
+    path: &'static str,
+    request: Request<Bytes>,
+) -> Result<MessageStream, Status> {
     match link {
-        Link::Channel(channel) => {
+        Transport::Channel(channel) => {
             let mut grpc = ready(channel).await?;
-            let answer = grpc.server_streaming(request, PathAndQuery::from_static(path), Encoded).await?;
+            let answer = grpc.server_streaming(request, PathAndQuery::from_static(path), PassthroughCodec).await?;
             Ok(Box::pin(answer.into_inner()))
         }
-        Link::Test(cluster) if path == crate::watch::PATH => cluster.watch(request),
-        Link::Test(_) => Err(Status::unimplemented("the test cluster does not support this method")),
+        Transport::Test(cluster) if path == crate::watch::PATH => cluster.watch(request),
+        Transport::Test(_) => Err(Status::unimplemented("the test cluster does not support this method")),
     }
 }
 
 async fn ready(channel: Channel) -> Result<Grpc<Channel>, Status> {
-    let mut grpc = Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES);
+    let mut grpc = Grpc::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
     grpc.ready().await.map_err(|error| Status::unknown(format!("Service was not ready: {error}")))?;
     Ok(grpc)
 }
 
 /// A codec that passes encoded messages through unchanged.
-struct Encoded;
+struct PassthroughCodec;
 
-impl Codec for Encoded {
+impl Codec for PassthroughCodec {
     type Encode = Bytes;
     type Decode = Bytes;
     type Encoder = Self;
@@ -83,7 +87,7 @@ impl Codec for Encoded {
     }
 }
 
-impl Encoder for Encoded {
+impl Encoder for PassthroughCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -95,7 +99,7 @@ impl Encoder for Encoded {
     }
 }
 
-impl Decoder for Encoded {
+impl Decoder for PassthroughCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -11,7 +11,7 @@ use proto::{Method, audit, cluster, identity, secrets};
 use crate::batch::{BatchGetSecretValue, UnreadSecret, batch};
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::secrets::{
     ListSecretVersionIds, ListSecrets, Secret, SecretDescription, VersionDescription, description, version,
 };
@@ -79,7 +79,7 @@ impl Client {
             let cluster = cluster.clone();
             async move {
                 let Some(mut message) = message else { return Ok(None) };
-                let (entries, marker) = L::page(cluster.call(Repeat::Read, message.clone()).await?)?;
+                let (entries, marker) = L::page(cluster.call(RetryPolicy::Read, message.clone()).await?)?;
                 let next = marker.filter(|marker| !marker.is_empty()).map(|marker| {
                     L::go_on(&mut message, marker);
                     message

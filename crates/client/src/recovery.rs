@@ -4,7 +4,7 @@ use proto::cluster::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::secrets::new_token;
 
 /// The result of recovering a secret value from a backup.
@@ -41,7 +41,7 @@ impl Client {
     ) -> Result<RecoveredSecret, Error> {
         let (secret_id, client_request_token) = (secret_id.into(), new_token());
         let request = pb::RecoverSecretRequest { secret_id, at_ms, new_name, client_request_token };
-        let answer = self.cluster.search(Repeat::Harmless, request).await?;
+        let answer = self.cluster.call_backup_search(RetryPolicy::Idempotent, request).await?;
         let pb::RecoverSecretResponse { arn, name, version_id, backup, backup_at_ms, policy_restored, .. } = answer;
         Ok(RecoveredSecret { arn, name, version_id, backup, backup_at_ms, policy_restored })
     }

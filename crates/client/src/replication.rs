@@ -6,7 +6,7 @@ use proto::secrets::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::secrets::optional_time;
 
 /// A request to replicate a secret to additional regions.
@@ -72,7 +72,8 @@ impl Client {
     ) -> Result<ReplicatedSecret, Error> {
         // Adding an existing replica region is a no-op, but a forced retry could delete a secret that was created there
         // in the meantime.
-        let repeat = if request.0.force_overwrite_replica_secret { Repeat::Never } else { Repeat::Harmless };
+        let repeat =
+            if request.0.force_overwrite_replica_secret { RetryPolicy::Never } else { RetryPolicy::Idempotent };
         let answer = self.cluster.call(repeat, request.0).await?;
         let pb::ReplicateSecretToRegionsResponse { arn, replication_status, applied_index } = answer;
         Ok(ReplicatedSecret { arn, replication_status: statuses(replication_status), applied_index })
@@ -90,7 +91,7 @@ impl Client {
     ) -> Result<ReplicatedSecret, Error> {
         let remove_replica_regions = regions.into_iter().map(Into::into).collect();
         let message = pb::RemoveRegionsFromReplicationRequest { secret_id: secret_id.into(), remove_replica_regions };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         let pb::RemoveRegionsFromReplicationResponse { arn, replication_status, applied_index } = answer;
         Ok(ReplicatedSecret { arn, replication_status: statuses(replication_status), applied_index })
     }
@@ -103,7 +104,7 @@ impl Client {
     /// unknown.
     pub async fn stop_replication_to_replica(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::StopReplicationToReplicaRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.arn)
     }
 }

@@ -6,7 +6,7 @@ use proto::secrets::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::secrets::{new_token, optional_time};
 
 /// A request to configure a secret's rotation schedule and function, and to start a rotation.
@@ -110,7 +110,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn rotate_secret(&self, request: RotateSecret) -> Result<RotatedSecret, Error> {
-        let answer = self.cluster.call(Repeat::Harmless, request.0).await?;
+        let answer = self.cluster.call(RetryPolicy::Idempotent, request.0).await?;
         let pb::RotateSecretResponse { arn, name, version_id, applied_index } = answer;
         Ok(RotatedSecret { arn, name, version_id, applied_index })
     }
@@ -123,7 +123,7 @@ impl Client {
     /// unknown.
     pub async fn cancel_rotate_secret(&self, secret_id: impl Into<String>) -> Result<RotatedSecret, Error> {
         let message = pb::CancelRotateSecretRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         let pb::CancelRotateSecretResponse { arn, name, version_id, applied_index } = answer;
         Ok(RotatedSecret { arn, name, version_id, applied_index })
     }

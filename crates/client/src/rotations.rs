@@ -6,7 +6,7 @@ use proto::rotations::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::secrets::{optional_time, time};
 
 /// A secret's rotation status, including the progress of its latest rotation.
@@ -189,7 +189,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn describe_rotation(&self, secret_id: impl Into<String>) -> Result<RotationReport, Error> {
         let message = pb::DescribeRotationRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(RotationReport {
             arn: answer.arn,
             name: answer.name,
@@ -209,7 +209,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if there is no such rotation.
     pub async fn retry_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RetryRotationRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Harmless, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Idempotent, message).await?;
         Ok(answer.version_id)
     }
 
@@ -221,7 +221,7 @@ impl Client {
     /// not support rollback, and is not retried if its outcome is unknown.
     pub async fn roll_back_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RollBackRotationRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.version_id)
     }
 
@@ -231,7 +231,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn create_rotator(&self, request: CreateRotator) -> Result<String, Error> {
         let message = pb::CreateRotatorRequest { rotator: Some(request.rotator), account_id: request.account_id };
-        let answer = self.cluster.administer(Repeat::Harmless, message).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
         Ok(answer.arn)
     }
 
@@ -241,8 +241,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn rotators(&self, account_id: Option<&str>) -> Result<Vec<RotatorDescription>, Error> {
         let message = pb::ListRotatorsRequest { account_id: account_id.map(str::to_owned) };
-        let answer = self.cluster.administer(Repeat::Read, message).await?;
-        answer.rotators.into_iter().map(described).collect()
+        let answer = self.cluster.call_admin(RetryPolicy::Read, message).await?;
+        answer.rotators.into_iter().map(rotator_description).collect()
     }
 
     /// Tests a secret's current value with a rotator, without modifying anything. Returns the failure reason, or `None`
@@ -252,7 +252,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn test_rotator(&self, name: &str, secret_id: &str) -> Result<Option<String>, Error> {
         let message = pb::TestRotatorRequest { name: name.to_owned(), secret_id: secret_id.to_owned() };
-        let answer = self.cluster.administer(Repeat::Read, message).await?;
+        let answer = self.cluster.call_admin(RetryPolicy::Read, message).await?;
         Ok(answer.failure)
     }
 
@@ -263,7 +263,7 @@ impl Client {
     /// its outcome is unknown.
     pub async fn delete_rotator(&self, name: &str, account_id: Option<&str>) -> Result<(), Error> {
         let message = pb::DeleteRotatorRequest { name: name.to_owned(), account_id: account_id.map(str::to_owned) };
-        self.cluster.administer(Repeat::Never, message).await?;
+        self.cluster.call_admin(RetryPolicy::Never, message).await?;
         Ok(())
     }
 }
@@ -288,7 +288,7 @@ fn progress(progress: pb::Progress) -> Result<RotationProgress, Error> {
     })
 }
 
-fn described(listed: pb::ListedRotator) -> Result<RotatorDescription, Error> {
+fn rotator_description(listed: pb::ListedRotator) -> Result<RotatorDescription, Error> {
     use pb::rotator::Kind;
     let rotator = listed.rotator.ok_or(Error::Incomplete("rotator"))?;
     let kind = rotator.kind.map(|kind| match kind {

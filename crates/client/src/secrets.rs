@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::replication::{ReplicationStatus, statuses};
 use crate::rotation::{RotationDescription, rotation};
 use crate::value::SecretValue;
@@ -85,7 +85,7 @@ impl CreateSecret {
 
     /// Sets the initial value.
     pub fn value(mut self, value: SecretValue) -> Self {
-        (self.message.secret_string, self.message.secret_binary) = value.into_members();
+        (self.message.secret_string, self.message.secret_binary) = value.into_fields();
         self
     }
 
@@ -167,7 +167,7 @@ impl PutSecretValue {
         let mut message = pb::PutSecretValueRequest::default();
         message.secret_id = secret_id.into();
         message.client_request_token = new_token();
-        (message.secret_string, message.secret_binary) = value.into_members();
+        (message.secret_string, message.secret_binary) = value.into_fields();
         Self { message }
     }
 
@@ -357,7 +357,7 @@ impl UpdateSecret {
 
     /// Sets a new value, which becomes AWSCURRENT.
     pub fn value(mut self, value: SecretValue) -> Self {
-        (self.message.secret_string, self.message.secret_binary) = value.into_members();
+        (self.message.secret_string, self.message.secret_binary) = value.into_fields();
         self
     }
 
@@ -369,9 +369,9 @@ impl UpdateSecret {
     }
 
     /// The server detects a retry by the version that the token created, so only an update with a value is idempotent.
-    const fn repeat(&self) -> Repeat {
+    const fn retry_policy(&self) -> RetryPolicy {
         let has_value = self.message.secret_string.is_some() || self.message.secret_binary.is_some();
-        if has_value { Repeat::Harmless } else { Repeat::Never }
+        if has_value { RetryPolicy::Idempotent } else { RetryPolicy::Never }
     }
 
     /// Makes the write conditional on this version being AWSCURRENT. Otherwise it fails with PreconditionNotMet and
@@ -553,7 +553,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn get_secret_value(&self, request: impl Into<GetSecretValue>) -> Result<Secret, Error> {
-        let answer = self.cluster.call(Repeat::Read, request.into().0).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
         secret(answer)
     }
 
@@ -562,7 +562,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_secret(&self, request: CreateSecret) -> Result<CreatedSecret, Error> {
-        let answer = self.cluster.call(Repeat::Harmless, request.message).await?;
+        let answer = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
         let pb::CreateSecretResponse { arn, name, version_id, replication_status, applied_index } = answer;
         let replication_status = statuses(replication_status);
         Ok(CreatedSecret { arn, name, version_id, replication_status, applied_index })
@@ -573,7 +573,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn put_secret_value(&self, request: PutSecretValue) -> Result<SecretVersion, Error> {
-        let answer = self.cluster.call(Repeat::Harmless, request.message).await?;
+        let answer = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
         let pb::PutSecretValueResponse { arn, name, version_id, version_stages, applied_index } = answer;
         Ok(SecretVersion { arn, name, version_id, version_stages, applied_index })
     }
@@ -584,7 +584,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn describe_secret(&self, secret_id: impl Into<String>) -> Result<SecretDescription, Error> {
         let message = pb::DescribeSecretRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         description(answer.secret.ok_or(Error::Incomplete("secret"))?)
     }
 
@@ -593,7 +593,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn list_secrets(&self, request: ListSecrets) -> Result<SecretPage, Error> {
-        let answer = self.cluster.call(Repeat::Read, request.0).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, request.0).await?;
         let secrets = answer.secret_list.into_iter().map(description).collect::<Result<_, _>>()?;
         Ok(SecretPage { secrets, next_token: answer.next_token, applied_index: answer.applied_index })
     }
@@ -605,7 +605,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
     /// unknown.
     pub async fn delete_secret(&self, request: impl Into<DeleteSecret>) -> Result<DeletedSecret, Error> {
-        let answer = self.cluster.call(Repeat::Never, request.into().0).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, request.into().0).await?;
         let pb::DeleteSecretResponse { arn, name, deletion_date, applied_index } = answer;
         Ok(DeletedSecret { arn, name, deletion_date: time("deletion_date", deletion_date.as_ref())?, applied_index })
     }
@@ -615,7 +615,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails. An update without a value is not retried if its outcome is unknown.
     pub async fn update_secret(&self, request: UpdateSecret) -> Result<UpdatedSecret, Error> {
-        let answer = self.cluster.call(request.repeat(), request.message).await?;
+        let answer = self.cluster.call(request.retry_policy(), request.message).await?;
         let pb::UpdateSecretResponse { arn, name, version_id, applied_index } = answer;
         Ok(UpdatedSecret { arn, name, version_id, applied_index })
     }
@@ -626,7 +626,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
     /// unknown.
     pub async fn update_secret_version_stage(&self, request: UpdateSecretVersionStage) -> Result<ChangedSecret, Error> {
-        let answer = self.cluster.call(Repeat::Never, request.0).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
         let pb::UpdateSecretVersionStageResponse { arn, name, applied_index } = answer;
         Ok(ChangedSecret { arn, name, applied_index })
     }
@@ -640,7 +640,7 @@ impl Client {
         &self,
         request: impl Into<ListSecretVersionIds>,
     ) -> Result<VersionPage, Error> {
-        let answer = self.cluster.call(Repeat::Read, request.into().0).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
         let pb::ListSecretVersionIdsResponse { arn, name, versions, next_token, applied_index } = answer;
         let versions = versions.into_iter().map(version).collect::<Result<_, _>>()?;
         Ok(VersionPage { arn, name, versions, next_token, applied_index })
@@ -653,7 +653,7 @@ impl Client {
     /// unknown.
     pub async fn restore_secret(&self, secret_id: impl Into<String>) -> Result<ChangedSecret, Error> {
         let message = pb::RestoreSecretRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         let pb::RestoreSecretResponse { arn, name, applied_index } = answer;
         Ok(ChangedSecret { arn, name, applied_index })
     }
@@ -671,7 +671,7 @@ impl Client {
     ) -> Result<u64, Error> {
         let tags = tags.into_iter().map(|(key, value)| pb::Tag { key: key.into(), value: value.into() }).collect();
         let message = pb::TagResourceRequest { secret_id: secret_id.into(), tags };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -688,7 +688,7 @@ impl Client {
     ) -> Result<u64, Error> {
         let tag_keys = tag_keys.into_iter().map(Into::into).collect();
         let message = pb::UntagResourceRequest { secret_id: secret_id.into(), tag_keys };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -697,7 +697,7 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn get_random_password(&self, request: GetRandomPassword) -> Result<SecretValue, Error> {
-        let mut answer = self.cluster.call(Repeat::Read, request.0).await?;
+        let mut answer = self.cluster.call(RetryPolicy::Read, request.0).await?;
         Ok(SecretValue::string(std::mem::take(&mut answer.random_password)))
     }
 }

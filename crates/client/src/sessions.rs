@@ -55,9 +55,9 @@ services! {
         /// Creates a role session for a subject authenticated by an OIDC identity provider.
         Read assume_role_with_web_identity(AssumeRoleWithWebIdentityRequest) -> AssumeRoleWithWebIdentityResponse;
         /// Revokes all existing sessions of a role.
-        Harmless revoke_role_sessions(RevokeRoleSessionsRequest) -> RevokeRoleSessionsResponse;
+        Idempotent revoke_role_sessions(RevokeRoleSessionsRequest) -> RevokeRoleSessionsResponse;
         /// Revokes all existing sessions of a user.
-        Harmless revoke_user_sessions(RevokeUserSessionsRequest) -> RevokeUserSessionsResponse;
+        Idempotent revoke_user_sessions(RevokeUserSessionsRequest) -> RevokeUserSessionsResponse;
     }
     /// Client for managing an account's MFA devices.
     MfaDevices as mfa_devices {
@@ -87,19 +87,19 @@ services! {
         /// Deletes an OIDC provider.
         Never delete_oidc_provider(DeleteOidcProviderRequest) -> DeleteOidcProviderResponse;
         /// Adds a client ID (audience) to a provider.
-        Harmless add_client_id_to_oidc_provider(AddClientIdToOidcProviderRequest) -> AddClientIdToOidcProviderResponse;
+        Idempotent add_client_id_to_oidc_provider(AddClientIdToOidcProviderRequest) -> AddClientIdToOidcProviderResponse;
         /// Removes a client ID (audience) from a provider.
-        Harmless remove_client_id_from_oidc_provider(RemoveClientIdFromOidcProviderRequest) -> RemoveClientIdFromOidcProviderResponse;
+        Idempotent remove_client_id_from_oidc_provider(RemoveClientIdFromOidcProviderRequest) -> RemoveClientIdFromOidcProviderResponse;
         /// Replaces a provider's certificate thumbprints.
-        Harmless update_oidc_provider_thumbprint(UpdateOidcProviderThumbprintRequest) -> UpdateOidcProviderThumbprintResponse;
+        Idempotent update_oidc_provider_thumbprint(UpdateOidcProviderThumbprintRequest) -> UpdateOidcProviderThumbprintResponse;
         /// Changes a provider's signing keys, or where they are fetched from.
-        Harmless update_oidc_provider_keys(UpdateOidcProviderKeysRequest) -> UpdateOidcProviderKeysResponse;
+        Idempotent update_oidc_provider_keys(UpdateOidcProviderKeysRequest) -> UpdateOidcProviderKeysResponse;
         /// Sets or removes the Kubernetes API server that reviews a provider's tokens.
-        Harmless update_oidc_provider_token_review(UpdateOidcProviderTokenReviewRequest) -> UpdateOidcProviderTokenReviewResponse;
+        Idempotent update_oidc_provider_token_review(UpdateOidcProviderTokenReviewRequest) -> UpdateOidcProviderTokenReviewResponse;
         /// Adds or updates a provider's tags.
-        Harmless tag_oidc_provider(TagOidcProviderRequest) -> TagOidcProviderResponse;
+        Idempotent tag_oidc_provider(TagOidcProviderRequest) -> TagOidcProviderResponse;
         /// Removes tags from a provider.
-        Harmless untag_oidc_provider(UntagOidcProviderRequest) -> UntagOidcProviderResponse;
+        Idempotent untag_oidc_provider(UntagOidcProviderRequest) -> UntagOidcProviderResponse;
         /// Lists a provider's tags.
         Read list_oidc_provider_tags(ListOidcProviderTagsRequest) -> ListOidcProviderTagsResponse;
     }

@@ -36,14 +36,14 @@ use uuid::Uuid;
 
 use crate::cache::Cache;
 use crate::client::Client;
-use crate::failover::{Cluster, Endpoint, START_DEADLINE};
-use crate::link::{Link, Messages};
+use crate::failover::{Cluster, DEFAULT_DEADLINE, Endpoint};
+use crate::link::{MessageStream, Transport};
 use crate::value::SecretValue;
 
 const HISTORY: &[u8] = b"test";
 const CURRENT: &str = "AWSCURRENT";
 /// Interval between progress events on an idle watch.
-const PROGRESS: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// An in-memory cluster for tests. Clones share the same state.
 #[derive(Clone, Default)]
@@ -55,7 +55,7 @@ pub struct TestCluster {
 
 #[derive(Default)]
 struct State {
-    secrets: BTreeMap<String, Stored>,
+    secrets: BTreeMap<String, StoredSecret>,
     index: u64,
     reads: usize,
     /// The numbers of created and of revoked sessions.
@@ -64,7 +64,7 @@ struct State {
     failure: Option<ErrorCode>,
 }
 
-struct Stored {
+struct StoredSecret {
     value: SecretValue,
     version_id: String,
     date: prost_types::Timestamp,
@@ -76,8 +76,8 @@ struct Stored {
 impl TestCluster {
     /// Returns a client that is connected to this cluster.
     pub fn client(&self) -> Client {
-        let endpoint = Endpoint { address: "test:7400".into(), link: Link::Test(self.clone()) };
-        let cluster = Cluster::new(vec![endpoint], true, None, Consistency::Linearizable, START_DEADLINE);
+        let endpoint = Endpoint { address: "test:7400".into(), link: Transport::Test(self.clone()) };
+        let cluster = Cluster::new(vec![endpoint], true, None, Consistency::Linearizable, DEFAULT_DEADLINE);
         Client::new(cluster, Cache::default())
     }
 
@@ -145,12 +145,12 @@ impl TestCluster {
         self.change(|state| {
             let index = state.index;
             let refusal = state.secrets.get(&name).and_then(|stored| stored.refusal);
-            state.secrets.insert(name, Stored { value, version_id, date, index, refusal });
+            state.secrets.insert(name, StoredSecret { value, version_id, date, index, refusal });
         })
     }
 
     /// Handles a unary call.
-    pub(crate) fn answer(&self, path: &str, request: Request<Bytes>) -> Result<Bytes, Status> {
+    pub(crate) fn respond(&self, path: &str, request: Request<Bytes>) -> Result<Bytes, Status> {
         self.lock().admit(&request)?;
         let message = request.into_inner();
         match path {
@@ -184,7 +184,7 @@ impl TestCluster {
         if let Some(code) = stored.refusal {
             return Err(code);
         }
-        let answer = stored.answer(name, state.index);
+        let answer = stored.respond(name, state.index);
         state.reads += 1;
         Ok(answer)
     }
@@ -263,7 +263,7 @@ impl TestCluster {
         AssumeRoleResponse { credentials: Some(credentials), applied_index: state.index, ..Default::default() }
     }
 
-    pub(crate) fn watch(&self, request: Request<Bytes>) -> Result<Messages, Status> {
+    pub(crate) fn watch(&self, request: Request<Bytes>) -> Result<MessageStream, Status> {
         self.lock().admit(&request)?;
         let request = pb::WatchSecretsRequest::decode(request.into_inner())
             .map_err(|_| Status::invalid_argument("malformed request"))?;
@@ -277,7 +277,7 @@ impl TestCluster {
         };
         // Deletions are not recorded, so a resumed watch is reset and receives the full state again.
         if watcher.request.after_index.is_some() {
-            watcher.tell(Event::Reset(pb::Reset {}), 0);
+            watcher.push_event(Event::Reset(pb::Reset {}), 0);
         }
         Ok(Box::pin(unfold(Some(watcher), |watcher| async move {
             let mut watcher = watcher?;
@@ -306,14 +306,14 @@ impl State {
         }
     }
 
-    fn find(&self, secret_id: &str) -> Option<(&str, &Stored)> {
+    fn find(&self, secret_id: &str) -> Option<(&str, &StoredSecret)> {
         let mut secrets = self.secrets.iter().map(|(name, stored)| (name.as_str(), stored));
         secrets.find(|(name, _)| *name == secret_id || arn(name) == secret_id)
     }
 }
 
-impl Stored {
-    fn answer(&self, name: &str, applied_index: u64) -> pb::GetSecretValueResponse {
+impl StoredSecret {
+    fn respond(&self, name: &str, applied_index: u64) -> pb::GetSecretValueResponse {
         let mut answer = pb::GetSecretValueResponse::default();
         match self.value.expose_str() {
             Some(text) => answer.secret_string = Some(text.to_owned()),
@@ -373,19 +373,19 @@ impl Watcher {
             if let Some(message) = self.untold.pop_front() {
                 return Ok(message);
             }
-            let is_quiet = self.is_synced && timeout(PROGRESS, self.changed.changed()).await.is_err();
-            let index = self.look()?;
+            let is_quiet = self.is_synced && timeout(PROGRESS_INTERVAL, self.changed.changed()).await.is_err();
+            let index = self.scan_changes()?;
             if !self.is_synced {
                 self.is_synced = true;
-                self.tell(Event::Synced(pb::Synced {}), index);
+                self.push_event(Event::Synced(pb::Synced {}), index);
             } else if is_quiet {
-                self.tell(Event::Progress(pb::Progress {}), index);
+                self.push_event(Event::Progress(pb::Progress {}), index);
             }
         }
     }
 
     /// Queues events for the changes since the last scan. Returns the log index.
-    fn look(&mut self) -> Result<u64, ErrorCode> {
+    fn scan_changes(&mut self) -> Result<u64, ErrorCode> {
         let cluster = self.cluster.clone();
         let state = cluster.lock();
         if let Some(code) = state.failure {
@@ -400,10 +400,10 @@ impl Watcher {
             is_there
         });
         for (name, stored) in &state.secrets {
-            if names(&self.request, name) && self.told.insert(name.clone(), stored.index) != Some(stored.index) {
+            if watch_covers(&self.request, name) && self.told.insert(name.clone(), stored.index) != Some(stored.index) {
                 let value_refused = stored.refusal.is_some();
                 let with_value = self.request.include_values && !value_refused;
-                let value = with_value.then(|| stored.answer(name, stored.index));
+                let value = with_value.then(|| stored.respond(name, stored.index));
                 let current_version_id = stored.version_id.clone();
                 events.push(Event::Changed(pb::Changed {
                     secret: Some(stored.entry(name)),
@@ -413,17 +413,17 @@ impl Watcher {
                 }));
             }
         }
-        events.into_iter().for_each(|event| self.tell(event, state.index));
+        events.into_iter().for_each(|event| self.push_event(event, state.index));
         Ok(state.index)
     }
 
-    fn tell(&mut self, event: Event, index: u64) {
+    fn push_event(&mut self, event: Event, index: u64) {
         self.untold.push_back(pb::WatchSecretsResponse { index, history: HISTORY.to_vec(), event: Some(event) });
     }
 }
 
 /// Returns true if the watch covers the secret with this name.
-fn names(request: &pb::WatchSecretsRequest, name: &str) -> bool {
+fn watch_covers(request: &pb::WatchSecretsRequest, name: &str) -> bool {
     let is_named = request.secret_ids.iter().any(|id| id == name || *id == arn(name));
     is_named || request.name_prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()))
 }

@@ -22,12 +22,12 @@ use types::pem::{self, PemError};
 use zeroize::Zeroizing;
 
 use crate::builder::ConfigError;
-use crate::certificate::Leaf;
+use crate::certificate::LeafCertificate;
 
 /// ALPN identifiers for HTTP/2. A node that has left its cluster negotiates the second one, so that it can explain why
 /// it rejects calls.
-pub(crate) const HTTP_2: [&[u8]; 2] = [b"h2", b"conclave-h2"];
-const PEM_FILE_BYTES: u64 = 1 << 20;
+pub(crate) const ALPN_PROTOCOLS: [&[u8]; 2] = [b"h2", b"conclave-h2"];
+const MAX_PEM_FILE_BYTES: u64 = 1 << 20;
 
 /// PEM data, and its path if it came from a file that can be reloaded.
 #[derive(Clone, PartialEq, Eq)]
@@ -38,19 +38,19 @@ pub(crate) struct Pem {
 }
 
 impl Pem {
-    pub(crate) fn of_text(name: &'static str, text: &[u8]) -> Self {
+    pub(crate) fn from_bytes(name: &'static str, text: &[u8]) -> Self {
         Self { name, text: Zeroizing::new(text.to_vec()), file: None }
     }
 
     /// Reads a PEM file. A pipe can only be read once, so it is never reloaded.
-    pub(crate) fn of_file(name: &'static str, path: PathBuf) -> io::Result<Self> {
+    pub(crate) fn from_file(name: &'static str, path: PathBuf) -> io::Result<Self> {
         let metadata = fs::metadata(&path)?;
         let text = read(&path, &metadata)?;
         Ok(Self { name, text, file: metadata.is_file().then(|| path.into()) })
     }
 
     /// Returns a copy with the file's current contents.
-    fn again(&self) -> Result<Self, ConfigError> {
+    fn reread(&self) -> Result<Self, ConfigError> {
         let Some(file) = &self.file else { return Ok(self.clone()) };
         let text = fs::metadata(file).and_then(|metadata| read(file, &metadata));
         let text = text.map_err(|source| ConfigError::Unreadable { path: file.to_path_buf(), source })?;
@@ -62,23 +62,24 @@ impl Pem {
         if let Some(cause) = pem::skipped_certificates(&self.text) {
             tracing::warn!(file = ?self.file, %cause, "ignoring part of the {}", self.name);
         }
-        let decode = |block: &String| CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| self.is_not_pem());
+        let decode =
+            |block: &String| CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| self.not_pem_error());
         blocks.iter().map(decode).collect()
     }
 
     fn private_key(&self) -> Result<PrivateKeyDer<'static>, ConfigError> {
         let block = pem::private_key(&self.text).map_err(|cause| self.malformed(cause))?;
-        PrivateKeyDer::from_pem_slice(block.as_bytes()).map_err(|_| self.is_not_pem())
+        PrivateKeyDer::from_pem_slice(block.as_bytes()).map_err(|_| self.not_pem_error())
     }
 
     fn malformed(&self, cause: PemError) -> ConfigError {
         match cause {
-            PemError::Empty | PemError::NoBlock => self.is_not_pem(),
+            PemError::Empty | PemError::NoBlock => self.not_pem_error(),
             _ => ConfigError::Malformed { what: self.name, path: self.file.as_deref().map(Path::to_owned), cause },
         }
     }
 
-    /// The error for content that TLS rejects. `of_text` applies if there is no file to name.
+    /// The error for content that TLS rejects. `from_bytes` applies if there is no file to name.
     fn rejected(&self, source: rustls::Error, of_text: fn(rustls::Error) -> ConfigError) -> ConfigError {
         match &self.file {
             Some(file) => ConfigError::Rejected { what: self.name, path: file.to_path_buf(), source },
@@ -86,7 +87,7 @@ impl Pem {
         }
     }
 
-    fn is_not_pem(&self) -> ConfigError {
+    fn not_pem_error(&self) -> ConfigError {
         match &self.file {
             Some(file) => ConfigError::PemFile { what: self.name, path: file.to_path_buf() },
             None => ConfigError::Pem(self.name),
@@ -95,7 +96,7 @@ impl Pem {
 }
 
 fn read(path: &Path, metadata: &fs::Metadata) -> io::Result<Zeroizing<Vec<u8>>> {
-    if metadata.len() > PEM_FILE_BYTES {
+    if metadata.len() > MAX_PEM_FILE_BYTES {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the file is too large to be a PEM file"));
     }
     fs::read(path).map(Zeroizing::new)
@@ -103,26 +104,26 @@ fn read(path: &Path, metadata: &fs::Metadata) -> io::Result<Zeroizing<Vec<u8>>> 
 
 /// The trusted CAs, and the client certificate with its private key.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Pems {
+pub(crate) struct TlsMaterial {
     pub(crate) ca: Pem,
     pub(crate) identity: Option<(Pem, Pem)>,
 }
 
-impl Pems {
-    fn have_files(&self) -> bool {
+impl TlsMaterial {
+    fn has_files(&self) -> bool {
         let identity = self.identity.iter().flat_map(|(certificate, key)| [certificate, key]);
         identity.chain([&self.ca]).any(|pem| pem.file.is_some())
     }
 
-    fn again(&self) -> Result<Self, ConfigError> {
+    fn reread(&self) -> Result<Self, ConfigError> {
         let identity = match &self.identity {
-            Some((certificate, key)) => Some((certificate.again()?, key.again()?)),
+            Some((certificate, key)) => Some((certificate.reread()?, key.reread()?)),
             None => None,
         };
-        Ok(Self { ca: self.ca.again()?, identity })
+        Ok(Self { ca: self.ca.reread()?, identity })
     }
 
-    fn configure(self) -> Result<Identity, ConfigError> {
+    fn configure(self) -> Result<LoadedTls, ConfigError> {
         let mut roots = RootCertStore::empty();
         for certificate in self.ca.certificates()? {
             roots.add(certificate).map_err(|error| self.ca.rejected(error, ConfigError::Authority))?;
@@ -135,7 +136,7 @@ impl Pems {
         let (mut config, leaf) = match &self.identity {
             Some((certificate, key)) => {
                 let chain = certificate.certificates()?;
-                let leaf = chain.first().and_then(|leaf| Leaf::read(leaf, certificate.file.clone()));
+                let leaf = chain.first().and_then(|leaf| LeafCertificate::read(leaf, certificate.file.clone()));
                 let signer = provider.key_provider.load_private_key(key.private_key()?);
                 let signer = signer.map_err(|error| key.rejected(error, ConfigError::Identity))?;
                 let has_key = |certificate: &CertificateDer<'static>| {
@@ -146,22 +147,22 @@ impl Pems {
                     return Err(ConfigError::ChainOrder { path, position: index + 1 });
                 }
                 let config = config.with_client_auth_cert(chain, key.private_key()?);
-                (config.map_err(|error| do_not_fit(certificate, leaf.as_ref(), key, error))?, leaf)
+                (config.map_err(|error| key_pair_error(certificate, leaf.as_ref(), key, error))?, leaf)
             }
             None => (config.with_no_client_auth(), None),
         };
-        config.alpn_protocols = HTTP_2.map(<[u8]>::to_vec).to_vec();
+        config.alpn_protocols = ALPN_PROTOCOLS.map(<[u8]>::to_vec).to_vec();
         let connector = TlsConnector::from(Arc::new(config));
-        Ok(Identity { pems: Arc::new(self), connector, leaf: leaf.map(Arc::new), unusable: None })
+        Ok(LoadedTls { pems: Arc::new(self), connector, leaf: leaf.map(Arc::new), unusable: None })
     }
 }
 
-fn do_not_fit(certificate: &Pem, leaf: Option<&Leaf>, key: &Pem, error: rustls::Error) -> ConfigError {
+fn key_pair_error(certificate: &Pem, leaf: Option<&LeafCertificate>, key: &Pem, error: rustls::Error) -> ConfigError {
     match (&certificate.file, &key.file, leaf, error) {
         (Some(certificate), Some(key), Some(leaf), rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
             ConfigError::KeyOfAnother {
                 certificate: certificate.to_path_buf(),
-                ends: leaf.ends().to_string(),
+                ends: leaf.expires_at().to_string(),
                 key: key.to_path_buf(),
             }
         }
@@ -172,40 +173,40 @@ fn do_not_fit(certificate: &Pem, leaf: Option<&Leaf>, key: &Pem, error: rustls::
 
 /// A TLS configuration built from the last usable versions of the files.
 #[derive(Clone)]
-pub(crate) struct Identity {
-    pems: Arc<Pems>,
+pub(crate) struct LoadedTls {
+    pems: Arc<TlsMaterial>,
     pub(crate) connector: TlsConnector,
-    leaf: Option<Arc<Leaf>>,
+    leaf: Option<Arc<LeafCertificate>>,
     /// Why the current files could not be loaded.
     unusable: Option<Arc<str>>,
 }
 
-impl Identity {
+impl LoadedTls {
     /// Returns the reason why a node would reject the client certificate, if it can be determined locally.
-    pub(crate) fn fault(&self) -> Option<String> {
-        let fault = self.leaf.as_ref()?.fault(Timestamp::now())?;
+    pub(crate) fn rejection_reason(&self) -> Option<String> {
+        let fault = self.leaf.as_ref()?.rejection_reason(Timestamp::now())?;
         Some(match &self.unusable {
             Some(unusable) => format!("{fault}, and the renewed certificate cannot be used: {unusable}"),
             None => fault,
         })
     }
 
-    fn read_again(&mut self) {
-        match self.pems.again() {
+    fn reload(&mut self) {
+        match self.pems.reread() {
             Ok(pems) if pems == *self.pems => self.unusable = None,
             Ok(pems) => match pems.configure() {
                 Ok(renewed) => {
                     tracing::info!("reloaded the client's TLS files; new connections will use them");
                     *self = renewed;
                 }
-                Err(error) => self.keep(&error),
+                Err(error) => self.record_reload_failure(&error),
             },
-            Err(error) => self.keep(&error),
+            Err(error) => self.record_reload_failure(&error),
         }
     }
 
     /// Records a failed reload and keeps the previous configuration.
-    fn keep(&mut self, error: &ConfigError) {
+    fn record_reload_failure(&mut self, error: &ConfigError) {
         let text = match std::error::Error::source(error) {
             Some(source) => format!("{error}: {source}"),
             None => error.to_string(),
@@ -219,24 +220,24 @@ impl Identity {
 
 /// The TLS configuration shared by all connections of a client.
 pub(crate) struct Tls {
-    identity: Mutex<Identity>,
+    identity: Mutex<LoadedTls>,
     has_files: bool,
 }
 
 impl Tls {
-    pub(crate) fn new(pems: Pems) -> Result<Arc<Self>, ConfigError> {
-        let has_files = pems.have_files();
+    pub(crate) fn new(pems: TlsMaterial) -> Result<Arc<Self>, ConfigError> {
+        let has_files = pems.has_files();
         Ok(Arc::new(Self { identity: Mutex::new(pems.configure()?), has_files }))
     }
 
     /// Reloads the files, if any, and returns the configuration for a new connection.
-    pub(crate) async fn present(self: &Arc<Self>) -> Identity {
+    pub(crate) async fn current(self: &Arc<Self>) -> LoadedTls {
         if self.has_files {
             let tls = self.clone();
             // The lock is held during file I/O, so only blocking threads should wait for it.
             let read = move || {
                 let mut identity = tls.lock();
-                identity.read_again();
+                identity.reload();
                 identity.clone()
             };
             // This fails only during runtime shutdown.
@@ -247,7 +248,7 @@ impl Tls {
         self.lock().clone()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Identity> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, LoadedTls> {
         self.identity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -267,7 +268,7 @@ mod tests {
     }
 
     fn file(name: &'static str, path: PathBuf) -> Pem {
-        Pem::of_file(name, path).unwrap()
+        Pem::from_file(name, path).unwrap()
     }
 
     #[tokio::test]
@@ -275,27 +276,31 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (certificate, key) = (folder.path().join("client.pem"), folder.path().join("client.key"));
         fs::write(&key, write(folder.path(), "old").serialize_pem()).unwrap();
-        let ca = Pem::of_text("CA", &fs::read(&certificate).unwrap());
+        let ca = Pem::from_bytes("CA", &fs::read(&certificate).unwrap());
         let identity = Some((file("client certificate", certificate.clone()), file("private key", key.clone())));
-        let tls = Tls::new(Pems { ca, identity }).unwrap();
-        let first = tls.present().await;
+        let tls = Tls::new(TlsMaterial { ca, identity }).unwrap();
+        let first = tls.current().await;
         // Unchanged files reuse the configuration, including its TLS session cache.
-        assert!(Arc::ptr_eq(&first.pems, &tls.present().await.pems));
+        assert!(Arc::ptr_eq(&first.pems, &tls.current().await.pems));
 
         let renewed = write(folder.path(), "new");
-        let between = tls.present().await;
+        let between = tls.current().await;
         assert!(Arc::ptr_eq(&first.pems, &between.pems));
         let unusable = between.unusable.unwrap();
         assert!(unusable.contains("client.key") && unusable.contains("is not that of the client certificate"));
 
         fs::write(&key, renewed.serialize_pem()).unwrap();
-        let last = tls.present().await;
+        let last = tls.current().await;
         assert!(!Arc::ptr_eq(&first.pems, &last.pems));
         assert_eq!(last.unusable, None);
 
         fs::remove_file(&key).unwrap();
-        let kept = tls.present().await;
+        let kept = tls.current().await;
         assert!(Arc::ptr_eq(&last.pems, &kept.pems));
-        assert!(kept.fault().unwrap().contains("client.key cannot be read"), "{:?}", kept.fault());
+        assert!(
+            kept.rejection_reason().unwrap().contains("client.key cannot be read"),
+            "{:?}",
+            kept.rejection_reason()
+        );
     }
 }

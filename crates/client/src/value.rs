@@ -55,7 +55,7 @@ impl SecretValue {
     }
 
     /// Converts the value into a request's `secret_string` and `secret_binary` fields.
-    pub(crate) fn into_members(self) -> (Option<String>, Option<Vec<u8>>) {
+    pub(crate) fn into_fields(self) -> (Option<String>, Option<Vec<u8>>) {
         match self.0 {
             Kind::String(mut text) => (Some(std::mem::take(&mut *text)), None),
             Kind::Binary(mut bytes) => (None, Some(std::mem::take(&mut *bytes))),
@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(SecretValue::string("a").expose_str(), Some("a"));
         assert_eq!(SecretValue::binary(*b"a").expose_str(), None);
         assert_eq!(SecretValue::binary(*b"a").expose_bytes(), b"a");
-        assert_eq!(SecretValue::string("a").into_members(), (Some("a".to_owned()), None));
-        assert_eq!(SecretValue::binary(*b"a").into_members(), (None, Some(b"a".to_vec())));
+        assert_eq!(SecretValue::string("a").into_fields(), (Some("a".to_owned()), None));
+        assert_eq!(SecretValue::binary(*b"a").into_fields(), (None, Some(b"a".to_vec())));
     }
 }

@@ -15,21 +15,21 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 use types::ErrorCode;
 
-use crate::caller::Held;
+use crate::caller::CallCredential;
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
-use crate::failover::{Cluster, pause};
-use crate::fate::{BestFailure, Fate, Repeat, ended};
-use crate::link::{Messages, streaming};
+use crate::failover::{Cluster, jittered_backoff};
+use crate::fate::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
+use crate::link::{MessageStream, streaming};
 use crate::secrets::{Secret, SecretDescription, description, secret};
 
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
 /// Timeout for opening a stream. A lagging node may take ten seconds to catch up.
-const OPENING: Duration = Duration::from_secs(15);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 /// A stream without a message for this long is abandoned. Nodes send one every ten seconds.
-pub(crate) const SILENCE: Duration = Duration::from_secs(30);
+pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum backoff between attempts while no node responds.
-const MOST_PAUSE: Duration = Duration::from_secs(5);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// A request to watch secrets.
 #[derive(Clone, Debug, Default)]
@@ -126,12 +126,12 @@ pub struct WatchedSecret {
 
 /// A stream of [`WatchEvent`]s. It ends after an error. Transient failures are retried and never returned as errors.
 pub struct Watch {
-    events: Pin<Box<dyn Stream<Item = Told> + Send>>,
+    events: Pin<Box<dyn Stream<Item = PositionedEvent> + Send>>,
     position: WatchPosition,
 }
 
 /// An event and the position after it.
-type Told = (Result<WatchEvent, Error>, WatchPosition);
+type PositionedEvent = (Result<WatchEvent, Error>, WatchPosition);
 
 impl Watch {
     /// Returns the next event, or `None` after an error. This method is cancel safe.
@@ -144,9 +144,9 @@ impl Watch {
         &self.position
     }
 
-    pub(crate) fn begin(cluster: &Cluster, request: WatchSecrets) -> Self {
+    pub(crate) fn open(cluster: &Cluster, request: WatchSecrets) -> Self {
         let position = WatchPosition { index: request.0.after_index.unwrap_or(0), history: request.0.history.clone() };
-        let follower = Follower {
+        let follower = WatchDriver {
             cluster: cluster.linearizable(),
             request: request.0,
             node: 0,
@@ -194,30 +194,30 @@ impl Client {
     ///
     /// If you only need the latest value, [`Client::cached`] is simpler.
     pub fn watch(&self, request: impl Into<WatchSecrets>) -> Watch {
-        Watch::begin(&self.cluster, request.into())
+        Watch::open(&self.cluster, request.into())
     }
 }
 
 /// Why a stream ended or could not be opened.
-enum Lost {
+enum StreamEnd {
     /// The node closed the stream, for example during shutdown.
-    Ended,
-    Silent,
+    Closed,
+    TimedOut,
     Status(Status),
     /// The caller's session could not be created.
     Session(Error),
 }
 
 /// Drives one watch across successive streams from different nodes.
-struct Follower {
+struct WatchDriver {
     cluster: Cluster,
     /// The request, updated to resume after the last message.
     request: pb::WatchSecretsRequest,
     /// Index of the endpoint that serves the current stream.
     node: usize,
     /// The credential that opened the stream.
-    held: Option<Held>,
-    messages: Option<Messages>,
+    held: Option<CallCredential>,
+    messages: Option<MessageStream>,
     /// True if the current stream has delivered a message.
     has_told: bool,
     /// Number of failed streams since the last progress event.
@@ -229,12 +229,12 @@ struct Follower {
     is_over: bool,
 }
 
-impl Follower {
+impl WatchDriver {
     async fn next(&mut self) -> Option<Result<WatchEvent, Error>> {
         while !self.is_over {
-            let event = match self.hear().await {
-                Ok(message) => self.take(message),
-                Err(lost) => self.lose(lost),
+            let event = match self.receive().await {
+                Ok(message) => self.handle_message(message),
+                Err(lost) => self.handle_stream_end(lost),
             };
             if event.is_some() {
                 return event;
@@ -244,31 +244,34 @@ impl Follower {
     }
 
     /// Receives the next message, opening a stream if necessary.
-    async fn hear(&mut self) -> Result<pb::WatchSecretsResponse, Lost> {
+    async fn receive(&mut self) -> Result<pb::WatchSecretsResponse, StreamEnd> {
         if self.messages.is_none() {
-            self.messages = Some(self.begin().await?);
+            self.messages = Some(self.open().await?);
         }
-        let Some(messages) = &mut self.messages else { return Err(Lost::Ended) };
-        let message = timeout(SILENCE, messages.next()).await.map_err(|_| Lost::Silent)?.ok_or(Lost::Ended)?;
-        pb::WatchSecretsResponse::decode(message.map_err(Lost::Status)?)
-            .map_err(|error| Lost::Status(Status::data_loss(format!("Cannot decode the message: {error}"))))
+        let Some(messages) = &mut self.messages else { return Err(StreamEnd::Closed) };
+        let message = timeout(STREAM_IDLE_TIMEOUT, messages.next())
+            .await
+            .map_err(|_| StreamEnd::TimedOut)?
+            .ok_or(StreamEnd::Closed)?;
+        pb::WatchSecretsResponse::decode(message.map_err(StreamEnd::Status)?)
+            .map_err(|error| StreamEnd::Status(Status::data_loss(format!("Cannot decode the message: {error}"))))
     }
 
-    async fn begin(&mut self) -> Result<Messages, Lost> {
+    async fn open(&mut self) -> Result<MessageStream, StreamEnd> {
         self.has_told = false;
-        sleep(pause(self.failures, self.cluster.endpoints.count(), MOST_PAUSE)).await;
-        let deadline = Instant::now() + OPENING;
-        let held = self.cluster.prove(self.held.take().as_ref(), deadline).await.map_err(Lost::Session)?;
+        sleep(jittered_backoff(self.failures, self.cluster.endpoints.count(), MAX_BACKOFF)).await;
+        let deadline = Instant::now() + OPEN_TIMEOUT;
+        let held = self.cluster.credential(self.held.take().as_ref(), deadline).await.map_err(StreamEnd::Session)?;
         self.node = self.cluster.endpoints.preferred();
         let endpoint = self.cluster.endpoints.at(self.node);
         let message = Bytes::from(self.request.encode_to_vec());
-        let request = self.cluster.request(endpoint, PATH, message, Repeat::Read, &held);
+        let request = self.cluster.request(endpoint, PATH, message, RetryPolicy::Read, &held);
         self.held = Some(held);
         let begun = timeout_at(deadline, streaming(endpoint.link.clone(), PATH, request)).await;
-        begun.map_err(|_| Lost::Silent)?.map_err(Lost::Status)
+        begun.map_err(|_| StreamEnd::TimedOut)?.map_err(StreamEnd::Status)
     }
 
-    fn take(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
+    fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
         (self.has_told, self.strangers) = (true, 0);
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
@@ -286,23 +289,25 @@ impl Follower {
     }
 
     /// Handles the end of a stream, usually by failing over to another node.
-    fn lose(&mut self, lost: Lost) -> Option<Result<WatchEvent, Error>> {
+    fn handle_stream_end(&mut self, lost: StreamEnd) -> Option<Result<WatchEvent, Error>> {
         self.messages = None;
         let endpoint = self.cluster.endpoints.at(self.node);
         let (error, is_refusal) = match lost {
-            Lost::Ended => (endpoint.error(Why::Connection("the node closed the stream".to_owned())), false),
-            Lost::Silent => (endpoint.error(Why::NoAnswer), false),
-            Lost::Status(status) => (endpoint.failed(&status), Fate::of(&status) == Fate::Refused),
-            Lost::Session(Error::Unavailable(error) | Error::DeadlineExceeded(error)) => (error, false),
-            Lost::Session(error) => {
+            StreamEnd::Closed => (endpoint.error(Why::Connection("the node closed the stream".to_owned())), false),
+            StreamEnd::TimedOut => (endpoint.error(Why::NoAnswer), false),
+            StreamEnd::Status(status) => {
+                (endpoint.status_error(&status), AttemptOutcome::from_status(&status) == AttemptOutcome::Refused)
+            }
+            StreamEnd::Session(Error::Unavailable(error) | Error::DeadlineExceeded(error)) => (error, false),
+            StreamEnd::Session(error) => {
                 self.is_over = true;
                 return Some(Err(error));
             }
         };
         let nodes = self.cluster.endpoints.count();
         self.failures += 1;
-        self.strangers = if is_unknown(&error) { self.strangers + 1 } else { 0 };
-        let ends_with_session = self.held.as_ref().is_some_and(|held| held.has_ended(&error));
+        self.strangers = if is_unsupported(&error) { self.strangers + 1 } else { 0 };
+        let ends_with_session = self.held.as_ref().is_some_and(|held| held.needs_renewal(&error));
         if !ends_with_session {
             self.held = None;
         }
@@ -310,18 +315,18 @@ impl Follower {
         let is_final = is_refusal && !self.has_told && !ends_with_session;
         if is_final && (self.strangers == 0 || self.strangers >= nodes) {
             self.is_over = true;
-            return Some(Err(ended(error, false, Fate::Refused)));
+            return Some(Err(final_error(error, false, AttemptOutcome::Refused)));
         }
         self.cluster.endpoints.avoid(self.node);
         tracing::debug!(endpoint = error.endpoint, why = %error.why, "resuming the watch on another endpoint");
-        let (error, _) = self.best.record(error, Fate::NotDone);
+        let (error, _) = self.best.record(error, AttemptOutcome::NotApplied);
         // Every node has been tried by now, including the one that served the last stream.
         (self.failures == nodes + 1).then_some(Ok(WatchEvent::Interrupted(error)))
     }
 }
 
 /// Returns true if the node does not support watches. During a rolling upgrade, other nodes may.
-fn is_unknown(error: &AttemptError) -> bool {
+fn is_unsupported(error: &AttemptError) -> bool {
     match &error.why {
         Why::Answer(refusal) => refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented",
         _ => false,

@@ -8,7 +8,7 @@ use serde_json::json;
 use state::{Alarm, AlarmState, Comparison, MetricWatch, MissingData, Monitoring, Point};
 use types::{Steps, Timestamp};
 
-use crate::api_names::{dated, with_offset};
+use crate::api_names::{format_timestamp, iso_8601_with_offset};
 use crate::budget::{OverBudget, charge};
 use crate::decimal::float;
 use crate::state_change::NewState;
@@ -19,7 +19,7 @@ const REPORT_TIME: Duration = Duration::from_secs(15);
 /// Extra periods before the evaluation periods that are searched when data points are missing.
 const EARLIER_PERIODS: u32 = 2;
 /// Maximum number of data points listed in a state reason.
-const NAMED_POINTS: usize = 10;
+const MAX_LISTED_POINTS: usize = 10;
 /// Steps to find the series of an alarm and to format a reason.
 const ALARM_STEPS: usize = 1 << 15;
 
@@ -98,17 +98,16 @@ fn decide(
         state_of(&breaches, periods as usize, needed as usize, missing).filter(|next| *next != alarm.status.value)?;
 
     let counted = &values[values.len().saturating_sub(periods as usize)..];
-    let shown = &counted[counted.len().saturating_sub(NAMED_POINTS)..];
-    let told = |(point, value): &(&Point, f64)| json!({ "timestamp": with_offset(point.at), "sampleCount": float(point.count), "value": value });
-    let missing =
-        |back: u64| json!({ "timestamp": with_offset(Timestamp::from_millis(end.as_millis() - back * period_ms)) });
+    let shown = &counted[counted.len().saturating_sub(MAX_LISTED_POINTS)..];
+    let told = |(point, value): &(&Point, f64)| json!({ "timestamp": iso_8601_with_offset(point.at), "sampleCount": float(point.count), "value": value });
+    let missing = |back: u64| json!({ "timestamp": iso_8601_with_offset(Timestamp::from_millis(end.as_millis() - back * period_ms)) });
     let evaluated: Vec<_> = match shown {
-        [] => (1..=u64::from(periods)).take(NAMED_POINTS).map(missing).collect(),
+        [] => (1..=u64::from(periods)).take(MAX_LISTED_POINTS).map(missing).collect(),
         _ => shown.iter().rev().map(told).collect(),
     };
     let mut data = json!({
         "version": "1.0",
-        "queryDate": with_offset(now),
+        "queryDate": iso_8601_with_offset(now),
         "statistic": &*watch.statistic,
         "period": watch.period_seconds,
         "recentDatapoints": shown.iter().map(|(_, value)| value).collect::<Vec<_>>(),
@@ -116,7 +115,7 @@ fn decide(
         "evaluatedDatapoints": evaluated,
     });
     if let Some((first, _)) = shown.first() {
-        data["startDate"] = with_offset(first.at).into();
+        data["startDate"] = iso_8601_with_offset(first.at).into();
     }
     if let Some(unit) = &watch.unit {
         data["unit"] = (**unit).into();
@@ -180,9 +179,10 @@ fn reason(watch: &MetricWatch, state: AlarmState, counted: &[(&Point, f64)], thr
     let is_alarm = state == AlarmState::Alarm;
     let deciding = counted.iter().rev().filter(|(_, value)| is_breach(watch.comparison, *value, threshold) == is_alarm);
     let count = deciding.clone().count();
-    let named = deciding.take(NAMED_POINTS);
-    let named: Vec<String> =
-        named.map(|(point, value)| format!("{value:?} ({})", dated(point.at, "%d/%m/%y %H:%M:%S"))).collect();
+    let named = deciding.take(MAX_LISTED_POINTS);
+    let named: Vec<String> = named
+        .map(|(point, value)| format!("{value:?} ({})", format_timestamp(point.at, "%d/%m/%y %H:%M:%S")))
+        .collect();
     if count == 0 {
         return format!(
             "Threshold Crossed: no datapoints were received for {}{of_missing}.",

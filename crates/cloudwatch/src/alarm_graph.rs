@@ -12,7 +12,7 @@ use state::{Alarm, AlarmState, AlarmStatus, Monitoring, Watched};
 use types::{Namespace, Steps, Timestamp};
 
 use crate::alarm_rule::Rule;
-use crate::api_names::{dated, with_offset};
+use crate::api_names::{format_timestamp, iso_8601_with_offset};
 use crate::budget::{OverBudget, charge};
 use crate::state_change::NewState;
 
@@ -195,13 +195,14 @@ fn transition(alarm: &Alarm, value: AlarmState, mut changed: Vec<&Alarm>) -> New
     changed.sort_by_key(|child| std::cmp::Reverse(child.status.transitioned));
     let reason = match changed.first() {
         Some(child) => {
-            let at = dated(child.status.transitioned, "%A %d %B, %Y %H:%M:%S UTC");
+            let at = format_timestamp(child.status.transitioned, "%A %d %B, %Y %H:%M:%S UTC");
             format!("{} transitioned to {} at {at}", child.arn(), child.status.value.name())
         }
         None => format!("{} was configured and its alarm rule evaluates to {}", alarm.arn(), value.name()),
     };
     let entry = |child: &&Alarm| {
-        let state = json!({ "value": child.status.value.name(), "timestamp": with_offset(child.status.transitioned) });
+        let state =
+            json!({ "value": child.status.value.name(), "timestamp": iso_8601_with_offset(child.status.transitioned) });
         json!({ "arn": child.arn(), "state": state })
     };
     let data = json!({ "triggeringAlarms": changed.iter().take(NAMED_CHILDREN).map(entry).collect::<Vec<_>>() });

@@ -12,7 +12,7 @@ use crate::budget::{OverBudget, charge};
 /// Maximum number of alarms that a rule may reference.
 const CHILDREN: usize = 100;
 /// Maximum nesting depth of parentheses and `NOT`.
-const DEPTH: usize = 32;
+const MAX_DEPTH: usize = 32;
 
 /// A parsed rule. Uses about as much memory as its source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -150,7 +150,7 @@ impl<'a> Parser<'a> {
     }
 
     fn one(&mut self, depth: usize) -> Option<()> {
-        if depth > DEPTH {
+        if depth > MAX_DEPTH {
             return None;
         }
         let operation = if self.take("NOT") {

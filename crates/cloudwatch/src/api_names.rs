@@ -57,7 +57,7 @@ pub const UNITS: [&str; 27] = [
 ];
 
 /// Returns the API name of a value in one of these tables.
-pub fn word_of<T: PartialEq>(table: &[(&'static str, T)], meaning: &T) -> &'static str {
+pub fn api_name_of<T: PartialEq>(table: &[(&'static str, T)], meaning: &T) -> &'static str {
     table.iter().find(|(_, known)| known == meaning).map_or("", |(word, _)| word)
 }
 
@@ -77,15 +77,15 @@ pub(crate) fn long_name(region: &Region) -> &str {
 
 /// Formats a timestamp as `2026-12-23T04:26:40.123Z`.
 pub fn iso_8601(moment: Timestamp) -> String {
-    dated(moment, "%Y-%m-%dT%H:%M:%S%.3fZ")
+    format_timestamp(moment, "%Y-%m-%dT%H:%M:%S%.3fZ")
 }
 
 /// Formats a timestamp as in alarm JSON: `2026-12-23T04:26:40.123+0000`.
-pub(crate) fn with_offset(moment: Timestamp) -> String {
-    dated(moment, "%Y-%m-%dT%H:%M:%S%.3f+0000")
+pub(crate) fn iso_8601_with_offset(moment: Timestamp) -> String {
+    format_timestamp(moment, "%Y-%m-%dT%H:%M:%S%.3f+0000")
 }
 
-pub(crate) fn dated(moment: Timestamp, form: &str) -> String {
+pub(crate) fn format_timestamp(moment: Timestamp, form: &str) -> String {
     let moment = jiff::Timestamp::from_millisecond(i64::try_from(moment.as_millis()).unwrap_or(i64::MAX));
     moment.unwrap_or(jiff::Timestamp::MAX).strftime(form).to_string()
 }

@@ -11,7 +11,7 @@ pub struct OverBudget;
 /// Takes `cost` steps, failing if the budget cannot cover them.
 pub(crate) fn charge(steps: &Steps, cost: usize) -> Result<(), OverBudget> {
     steps.take(cost as u64);
-    if steps.are_spent() { Err(OverBudget) } else { Ok(()) }
+    if steps.is_exhausted() { Err(OverBudget) } else { Ok(()) }
 }
 
 /// Charges for parsing `text` into a JSON value, where two bytes of input can cost an allocation.

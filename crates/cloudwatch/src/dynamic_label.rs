@@ -6,7 +6,7 @@ use jiff::SignedDuration;
 use state::Metric;
 use types::{Namespace, Steps, Timestamp};
 
-use crate::api_names::dated;
+use crate::api_names::format_timestamp;
 use crate::budget::{OverBudget, charge};
 use crate::statistics::Statistic;
 
@@ -92,7 +92,7 @@ impl Labeled<'_> {
         };
         match suffix {
             "" => Some(point.map(|point| number(point.1))),
-            "_TIME" => Some(point.map(|point| dated(point.0, "%Y-%m-%dT%H:%M:%SZ"))),
+            "_TIME" => Some(point.map(|point| format_timestamp(point.0, "%Y-%m-%dT%H:%M:%SZ"))),
             "_TIME_RELATIVE" => Some(point.map(|point| between(point.0, self.now))),
             _ => None,
         }

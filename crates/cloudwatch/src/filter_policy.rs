@@ -161,7 +161,7 @@ impl FilterPolicy {
     }
 
     /// Returns whether a message's body or attributes match the policy.
-    pub fn wants(&self, text: &NoticeText, filters_body: bool, steps: &Steps) -> Result<bool, OverBudget> {
+    pub fn matches_message(&self, text: &NoticeText, filters_body: bool, steps: &Steps) -> Result<bool, OverBudget> {
         let conditions: Vec<_> = self.0.iter().map(|(key, choices)| (Some(key.as_str()), choices)).collect();
         if filters_body {
             charge_json(steps, &text.message)?;
@@ -323,7 +323,10 @@ mod tests {
         let message = r#"{"State":"ALARM","Trigger":{"Names":["prod-db","x"]}}"#.into();
         let text = NoticeText { id: "".into(), subject: None, message, attributes: vec![size] };
         let wants = |policy, filters_body| {
-            FilterPolicy::parse(policy, filters_body).unwrap().wants(&text, filters_body, &Steps::default()).unwrap()
+            FilterPolicy::parse(policy, filters_body)
+                .unwrap()
+                .matches_message(&text, filters_body, &Steps::default())
+                .unwrap()
         };
         assert!(wants(r#"{"State":["OK","ALARM"],"Trigger":{"Names":[{"prefix":"prod-"}]}}"#, true));
         assert!(wants(r#"{"size":[{"numeric":[">",1,"<=",5]}],"State":[{"exists":false}]}"#, false));
@@ -332,9 +335,9 @@ mod tests {
         assert!(!wants(r#"{"State":["ALARM"]}"#, false));
     }
 
-    fn wants_body(policy: &str, message: &str, steps: u64) -> Result<bool, OverBudget> {
+    fn matches_body(policy: &str, message: &str, steps: u64) -> Result<bool, OverBudget> {
         let text = NoticeText { id: "".into(), subject: None, message: message.into(), attributes: Vec::new() };
-        FilterPolicy::parse_stored(policy).unwrap().wants(&text, true, &Steps::new(steps))
+        FilterPolicy::parse_stored(policy).unwrap().matches_message(&text, true, &Steps::new(steps))
     }
 
     fn field(entries: impl Iterator<Item = String>) -> String {
@@ -355,7 +358,7 @@ mod tests {
             (r#"{"exists":true}"#, "[]", false),
         ] {
             let (policy, message) = (format!(r#"{{"a":[{policy}]}}"#), format!(r#"{{"a":{value}}}"#));
-            assert_eq!(wants_body(&policy, &message, u64::MAX), Ok(expected), "{policy} {message}");
+            assert_eq!(matches_body(&policy, &message, u64::MAX), Ok(expected), "{policy} {message}");
         }
     }
 
@@ -364,8 +367,8 @@ mod tests {
         let message = field((10_000..15_000).map(|number| number.to_string()));
         let exact = field((0..1_000).map(|number| number.to_string()));
         let ranges = field((0..300).map(|number| format!(r#"{{"numeric":["=",{number}]}}"#)));
-        assert_eq!(wants_body(&exact, &message, 2_000_000), Ok(false));
-        assert_eq!(wants_body(&ranges, &message, 2_000_000), Err(OverBudget));
+        assert_eq!(matches_body(&exact, &message, 2_000_000), Ok(false));
+        assert_eq!(matches_body(&ranges, &message, 2_000_000), Err(OverBudget));
     }
 
     #[test]
@@ -382,14 +385,14 @@ mod tests {
             (r#"{"T.E.name":[{"exists":false}],"T.M.name":[{"exists":false}]}"#, true),
         ] {
             assert!(FilterPolicy::parse(policy, true).is_ok());
-            assert_eq!(wants_body(policy, message, u64::MAX), Ok(expected), "{policy}");
+            assert_eq!(matches_body(policy, message, u64::MAX), Ok(expected), "{policy}");
         }
     }
 
     #[test]
     fn lists_of_objects_are_charged() {
         let (policy, message) = (format!(r#"{{"a{}":[1]}}"#, ".b".repeat(1_000)), field((0..100).map(|_| "{}".into())));
-        assert_eq!(wants_body(&policy, &message, 2_000_000), Err(OverBudget));
+        assert_eq!(matches_body(&policy, &message, 2_000_000), Err(OverBudget));
     }
 
     #[test]
@@ -423,6 +426,9 @@ mod tests {
     #[test]
     fn stored_policies_with_mistakes_still_evaluate() {
         let policy = r#"{"a":[{"numeric":[">",5,"<",3]},1],"b":{}}"#;
-        assert_eq!([r#"{"a":1}"#, r#"{"a":4}"#].map(|body| wants_body(policy, body, u64::MAX)), [Ok(true), Ok(false)]);
+        assert_eq!(
+            [r#"{"a":1}"#, r#"{"a":4}"#].map(|body| matches_body(policy, body, u64::MAX)),
+            [Ok(true), Ok(false)]
+        );
     }
 }

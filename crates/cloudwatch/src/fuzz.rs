@@ -37,7 +37,7 @@ pub fn filter_policy(input: &[u8]) {
     if let Some(policy) = FilterPolicy::parse_stored(policy) {
         let notice = NoticeText { id: "".into(), subject: None, message: message.into(), attributes: Vec::new() };
         for filters_body in [true, false] {
-            let _either = policy.wants(&notice, filters_body, &Steps::default());
+            let _either = policy.matches_message(&notice, filters_body, &Steps::default());
         }
     }
 }

@@ -11,7 +11,7 @@ use state::{
 };
 use types::Timestamp;
 
-use crate::api_names::{COMPARISONS, MISSING_DATA, long_name, with_offset, word_of};
+use crate::api_names::{COMPARISONS, MISSING_DATA, api_name_of, iso_8601_with_offset, long_name};
 
 /// Maximum characters of an alarm name in a subject, which is limited to 100.
 const NAME_IN_SUBJECT: usize = 48;
@@ -64,10 +64,10 @@ impl NewState {
             "AlarmName": &*alarm.name,
             "AlarmDescription": alarm.terms.description.as_deref(),
             "AWSAccountId": alarm.home.account.to_string(),
-            "AlarmConfigurationUpdatedTimestamp": with_offset(alarm.configured),
+            "AlarmConfigurationUpdatedTimestamp": iso_8601_with_offset(alarm.configured),
             "NewStateValue": self.value.name(),
             "NewStateReason": self.reason,
-            "StateChangeTime": with_offset(now),
+            "StateChangeTime": iso_8601_with_offset(now),
             "Region": long_name(&alarm.home.region),
             "AlarmArn": alarm.arn(),
             "OldStateValue": alarm.status.value.name(),
@@ -96,9 +96,9 @@ impl NewState {
             "Dimensions": Value::from_iter(dimensions),
             "Period": watch.period_seconds,
             "EvaluationPeriods": watch.evaluation_periods,
-            "ComparisonOperator": word_of(&COMPARISONS, &watch.comparison),
+            "ComparisonOperator": api_name_of(&COMPARISONS, &watch.comparison),
             "Threshold": watch.threshold.parse::<f64>().ok(),
-            "TreatMissingData": word_of(&MISSING_DATA, &watch.missing_data.unwrap_or(MissingData::Missing)),
+            "TreatMissingData": api_name_of(&MISSING_DATA, &watch.missing_data.unwrap_or(MissingData::Missing)),
             "EvaluateLowSampleCountPercentile": few_samples.unwrap_or_default(),
         });
         let (kind, statistic) = match &*watch.statistic {
@@ -116,7 +116,7 @@ impl NewState {
 }
 
 /// Renders an alarm notification as email text. Returns `None` for any other message.
-pub fn for_people(message: &str) -> Option<String> {
+pub fn email_text(message: &str) -> Option<String> {
     let message: Value = serde_json::from_str(message).ok()?;
     let text = |pointer: &str| message.pointer(pointer).and_then(Value::as_str);
     let (name, before, state) = (text("/AlarmName")?, text("/OldStateValue")?, text("/NewStateValue")?);

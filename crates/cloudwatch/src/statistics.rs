@@ -126,7 +126,7 @@ pub fn periods(
         let merged = point.values.len() + periods.get(&start).map_or(0, |period| period.values.len());
         charge(steps, POINT_STEPS + MERGE_STEPS * merged)?;
         let most_values = if for_percentiles { VALUES_PER_PERIOD } else { 0 };
-        periods.entry(start).and_modify(|period| period.add_keeping(&point, most_values)).or_insert(point);
+        periods.entry(start).and_modify(|period| period.add_with_limit(&point, most_values)).or_insert(point);
         Ok::<(), OverBudget>(())
     };
     // Finding the first point scans one state record per tier.

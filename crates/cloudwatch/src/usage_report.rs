@@ -8,7 +8,7 @@ use state::{State, UsageAmounts, UsageGroup, UsageRow};
 use types::{AccountId, Decimal, Month, Region, Timestamp, limits};
 
 /// Number of report lines after which further groups are merged into one.
-const LINES: usize = 10_000;
+const MAX_LINES: usize = 10_000;
 /// One millionth, in the internal units of a [`Decimal`].
 const MILLIONTH: i128 = 1_000_000;
 
@@ -146,7 +146,7 @@ pub fn report(
     for ((account, region), rest) in rests {
         let is_untold = matches!(by, GroupBy::Tag(_))
             && !grouped.contains(&account)
-            && state.monitoring().has_no_room_for_tags(month, account);
+            && state.monitoring().is_tag_key_limit_reached(month, account);
         sums.add(if is_untold { UsageRow::OTHER.into() } else { name_of_rest(account, &region) }, &region, rest);
     }
 
@@ -172,7 +172,7 @@ impl Sums {
             return;
         }
         let mut key = (name, region.clone());
-        if self.0.len() >= LINES && !key.0.is_empty() && !self.0.contains_key(&key) {
+        if self.0.len() >= MAX_LINES && !key.0.is_empty() && !self.0.contains_key(&key) {
             key.0 = UsageRow::OTHER.into();
         }
         self.0.entry(key).or_default().add(amounts);
@@ -188,16 +188,16 @@ fn line((group, region): (Arc<str>, Region), amounts: UsageAmounts, month: Month
     Line {
         group,
         region,
-        secret_months: share(Decimal::ONE, amounts.stored_millis, month.length_ms()),
-        charged_secret_months: share(Decimal::ONE, charged, month.length_ms()),
-        secrets_cost: share(prices.secret_month, charged, month.length_ms()),
+        secret_months: prorate(Decimal::ONE, amounts.stored_millis, month.length_ms()),
+        charged_secret_months: prorate(Decimal::ONE, charged, month.length_ms()),
+        secrets_cost: prorate(prices.secret_month, charged, month.length_ms()),
         calls: amounts.calls,
-        calls_cost: share(prices.ten_thousand_calls, amounts.calls, 10_000),
+        calls_cost: prorate(prices.ten_thousand_calls, amounts.calls, 10_000),
     }
 }
 
 /// Returns `price * part / whole`, rounded to six decimal places.
-fn share(price: Decimal, part: u64, whole: u64) -> Decimal {
+fn prorate(price: Decimal, part: u64, whole: u64) -> Decimal {
     let divisor = i128::from(whole) * MILLIONTH;
     Decimal::from_parts(price.times(part).parts().saturating_add(divisor / 2) / divisor * MILLIONTH)
 }

@@ -30,24 +30,24 @@ pub trait Custody: Send + Sync {
     /// # Errors
     /// Fails if the file cannot be written or the terms cannot be decrypted with those already held. The node then
     /// exits.
-    fn keep(&self, keyring: &state::Keyring) -> io::Result<()>;
+    fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()>;
 
     /// Reads the node's keyring file, which is the cluster's keyring until one has been replicated through the log.
-    fn first_keyring(&self) -> io::Result<storage::Keyring>;
+    fn read_keyring_file(&self) -> io::Result<storage::Keyring>;
 
     /// Durably records that a checkpoint may be encrypted under the newest barrier key term. Called both before and
     /// after each checkpoint, because a new term may arrive in between.
     ///
     /// # Errors
     /// If this fails, no checkpoint is written.
-    fn seals_checkpoint(&self) -> io::Result<()>;
+    fn record_checkpoint_term(&self) -> io::Result<()>;
 
     /// Re-encrypts the node's other files under the newest barrier key term where possible, and returns the oldest term
     /// that they still use. Returns `None` if there are no such files.
     ///
     /// # Errors
     /// Fails if the oldest term cannot be determined. Older terms are then retained.
-    fn renew_other_files(&self) -> io::Result<Option<u32>> {
+    fn reencrypt_other_files(&self) -> io::Result<Option<u32>> {
         Ok(None)
     }
 
@@ -55,7 +55,7 @@ pub trait Custody: Send + Sync {
     fn seal(&self) -> io::Result<()>;
 
     /// Returns whether this node may send the barrier key terms to sealed peers.
-    fn gives_terms(&self) -> bool;
+    fn allows_peer_unseal(&self) -> bool;
 
     /// Durably records that the barrier key terms are about to be sent to a peer. Returns `false` if the peer has
     /// received them too often recently.
@@ -80,20 +80,20 @@ pub struct Timing {
 
 impl Timing {
     /// Derives the election timeouts from the heartbeat interval.
-    pub fn of_heartbeat(heartbeat: Duration) -> Self {
+    pub fn from_heartbeat(heartbeat: Duration) -> Self {
         Self { heartbeat, election_min: heartbeat * 8 / 3, election_max: heartbeat * 16 / 3 }
     }
 }
 
 impl Default for Timing {
     fn default() -> Self {
-        Self::of_heartbeat(Duration::from_millis(150))
+        Self::from_heartbeat(Duration::from_millis(150))
     }
 }
 
 /// How long a node waits for its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
+pub struct Timeouts {
     /// Wait for a node being added to respond at its address. It may still be starting.
     pub newcomer: Duration,
     /// Wait for the remaining voters to respond before a node is removed. A new leader has not heard from any of them
@@ -105,7 +105,7 @@ pub struct Patience {
     pub elections: u32,
 }
 
-impl Default for Patience {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             newcomer: Duration::from_secs(3),
@@ -124,7 +124,7 @@ pub struct ReplicaConfig {
     /// Addresses to dial instead of those in the membership.
     pub dial: BTreeMap<NodeId, String>,
     pub timing: Timing,
-    pub patience: Patience,
+    pub patience: Timeouts,
     /// Encrypts and decrypts stored data.
     pub barrier: Arc<storage::Barrier>,
     pub dialer: net::tls::PeerDialer,

@@ -14,11 +14,11 @@ use storage::{Barrier, Head, LogCodec, SledStateStore, StateStore};
 use tokio::sync::Semaphore;
 use types::{ClusterId, NodeId, Timestamp, limits};
 
-use crate::config::{Clock, Custody, Patience, ReplicaConfig, raft_config};
+use crate::config::{Clock, Custody, ReplicaConfig, Timeouts, raft_config};
 use crate::data_dir::level::DataLevel;
-use crate::data_dir::node_file::{Claim, DataDir, DataDirError, DataId, must_be_whole, must_know_level};
+use crate::data_dir::node_file::{Claim, DataDir, DataDirError, DataId, ensure_complete, ensure_level_supported};
 use crate::data_dir::rollback_detection::{self, BootRecords};
-use crate::maintenance::backup::Remembered;
+use crate::maintenance::backup::RetainedBase;
 use crate::maintenance::{gc, purge, state_digests, upgrade};
 use crate::membership::change::MembershipError;
 use crate::membership::eviction;
@@ -26,7 +26,7 @@ use crate::membership::leader_transfer::TransferError;
 use crate::peer::audit_replication::TrailSource;
 use crate::peer::client::{Network, PeerClient, Peers, Traffic};
 use crate::peer::latency::{self, RoundTrips};
-use crate::peer::server::{EARLY_ANSWERS, PeerService};
+use crate::peer::server::{MAX_EARLY_RESPONSES, PeerService};
 use crate::peer::{audit_replication, trust};
 use crate::raft::checkpoint::{self, CheckpointError, Checkpoints, Retention};
 use crate::raft::log_store::Log;
@@ -84,10 +84,10 @@ pub struct Tuning {
 /// A shared handle to this node's replica.
 #[derive(Clone)]
 pub struct Replica {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<ReplicaCore>,
 }
 
-pub(crate) struct Inner {
+pub(crate) struct ReplicaCore {
     pub(crate) id: NodeId,
     pub(crate) cluster: ClusterId,
     pub(crate) data: DataId,
@@ -112,14 +112,14 @@ pub(crate) struct Inner {
     pub(crate) level: Arc<DataLevel>,
     /// A peer counts as unavailable after this long without a response.
     pub(crate) silence: Duration,
-    pub(crate) patience: Patience,
+    pub(crate) patience: Timeouts,
     /// Whether this node has caught up with the cluster since it started.
     pub(crate) caught_up: AtomicBool,
     /// Set during shutdown, so that no leader transfers leadership to this node.
     pub(crate) stopping: AtomicBool,
     /// Set after seeing a leader that lacks locally applied entries, so that this is logged only once.
     pub(crate) outlived: AtomicBool,
-    /// One permit per heartbeat that may be acknowledged early. See [`EARLY_ANSWERS`].
+    /// One permit per heartbeat that may be acknowledged early. See [`MAX_EARLY_RESPONSES`].
     pub(crate) early_answers: Arc<Semaphore>,
     /// Held while this node transfers its leadership.
     pub(crate) handing_over: tokio::sync::Mutex<()>,
@@ -131,11 +131,11 @@ pub(crate) struct Inner {
     pub(crate) receiving: tokio::sync::Mutex<()>,
     /// Limits concurrent backups.
     pub(crate) backups: Arc<Semaphore>,
-    pub(crate) remembered: Remembered,
+    pub(crate) remembered: RetainedBase,
     /// The audit trail, once it is open.
     pub(crate) trail: OnceLock<Arc<dyn TrailSource>>,
     /// The purge callback, set once the service has started.
-    pub(crate) purge_witness: OnceLock<purge::Witness>,
+    pub(crate) purge_witness: OnceLock<purge::PurgeObserver>,
     /// Client address of a member of the previous epoch that was still serving at the last check.
     pub(crate) rival: Mutex<Option<String>>,
     /// Timestamp of the last command in the data directory when this node started.
@@ -181,7 +181,7 @@ impl Replica {
         let dir = Arc::new(Mutex::new(dir));
         let level = Arc::new(DataLevel::new(config.levels, dir.clone()));
         // openraft turns errors into strings, so recover the typed level error here.
-        let by_level = || level.refused().map(|unknown| StartError::DataDir(unknown.into()));
+        let by_level = || level.unsupported().map(|unknown| StartError::DataDir(unknown.into()));
         let machine = StateMachine::new(codec.clone(), state, loaded, config.custody.clone(), level.clone());
         let (machine, publisher, checkpoints) = machine.map_err(|error| by_level().unwrap_or(error.into()))?;
         let boots = BootRecords::new(config.node, dir, publisher.clone());
@@ -195,12 +195,12 @@ impl Replica {
         let raft = Box::pin(raft).await.map_err(|error| failed(error.to_string()))?;
         // Wait for Raft to publish its log state and membership, which it does before handling its first message.
         raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;
-        trust::begin(&publisher.current().state, &peers.tls);
+        trust::initialize_trust(&publisher.current().state, &peers.tls);
 
         let lived_until = publisher.current().state.time();
         let (rounds, waiting) = ReadIndexRounds::channel();
         let (forward, queue) = Forward::channel();
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(ReplicaCore {
             id: config.node,
             cluster: config.cluster,
             data,
@@ -227,14 +227,14 @@ impl Replica {
             caught_up: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             outlived: AtomicBool::new(false),
-            early_answers: Arc::new(Semaphore::new(EARLY_ANSWERS)),
+            early_answers: Arc::new(Semaphore::new(MAX_EARLY_RESPONSES)),
             handing_over: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             barrier: config.barrier,
             incoming: config.data_dir.join("incoming"),
             receiving: tokio::sync::Mutex::default(),
-            backups: Arc::new(Semaphore::new(limits::BACKUPS_AT_ONCE)),
-            remembered: Remembered::default(),
+            backups: Arc::new(Semaphore::new(limits::CONCURRENT_BACKUPS)),
+            remembered: RetainedBase::default(),
             trail: OnceLock::new(),
             purge_witness: OnceLock::new(),
             rival: Mutex::default(),
@@ -242,7 +242,7 @@ impl Replica {
         });
         tasks::spawn(forward::run(Arc::downgrade(&inner), queue));
         tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner), waiting));
-        tasks::spawn(notice_catching_up(Arc::downgrade(&inner)));
+        tasks::spawn(detect_catch_up(Arc::downgrade(&inner)));
         tasks::spawn(quorum::watch(Arc::downgrade(&inner)));
         tasks::spawn(status::log_changes(inner.server.clone()));
         tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
@@ -253,7 +253,7 @@ impl Replica {
         tasks::spawn(latency::run(Arc::downgrade(&inner)));
         tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
         tasks::spawn(state_digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
-        tasks::spawn(audit_replication::lead_with_trail(Arc::downgrade(&inner)));
+        tasks::spawn(audit_replication::transfer_on_trail_failure(Arc::downgrade(&inner)));
         tasks::spawn(fencing::run(Arc::downgrade(&inner)));
         tasks::spawn(trust::run(Arc::downgrade(&inner)));
         Ok(Self { inner })
@@ -304,9 +304,9 @@ impl Replica {
     }
 
     /// Like [`Self::propose`], but for a system command that is based on the current local state.
-    pub async fn propose_own(&self, command: Command, timeout: Duration) -> Result<Receipt, ProposeError> {
+    pub async fn propose_as_system(&self, command: Command, timeout: Duration) -> Result<Receipt, ProposeError> {
         let decided_at = self.inner.publisher.current().applied_index;
-        self.inner.propose_own(command, decided_at, timeout).await
+        self.inner.propose_as_system(command, decided_at, timeout).await
     }
 
     /// Returns the time that this node and a quorum agree on, if this node is the leader. Use it for actions that a
@@ -390,7 +390,7 @@ impl Replica {
     pub async fn failed(&self) -> String {
         tokio::select! {
             biased;
-            unknown = self.inner.level.is_refused() => return unknown.to_string(),
+            unknown = self.inner.level.wait_unsupported() => return unknown.to_string(),
             () = self.inner.stopped() => {}
         }
         match &self.inner.raft.metrics().borrow_watched().running_state {
@@ -410,9 +410,9 @@ impl Replica {
 
 /// Retries a linearizable read until it succeeds, so that an idle node also notices when it has caught up. openraft's
 /// own recovery finishes earlier, as soon as the node has the entries that it had before it stopped.
-async fn notice_catching_up(inner: Weak<Inner>) {
+async fn detect_catch_up(inner: Weak<ReplicaCore>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        if inner.abreast(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
+        if inner.linearizable_state(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
             return;
         }
         drop(inner);
@@ -420,7 +420,7 @@ async fn notice_catching_up(inner: Weak<Inner>) {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     pub(crate) fn has_stopped(&self) -> bool {
         self.raft.metrics().borrow_watched().running_state.is_err()
     }
@@ -469,14 +469,14 @@ impl Stores {
         log: LogOptions,
     ) -> Result<Self, StartError> {
         std::fs::create_dir_all(data_dir)?;
-        must_be_whole(data_dir)?;
-        must_know_level(data_dir, levels)?;
+        ensure_complete(data_dir)?;
+        ensure_level_supported(data_dir, levels)?;
         let claim = Claim::check(data_dir, cluster, node)?;
         let log = SegmentLog::open_with(&data_dir.join("log"), cluster, node, log).map_err(StartError::Log)?;
         let (state, loaded) = SledStateStore::open(&data_dir.join("state"), barrier).map_err(StartError::State)?;
         let loaded = loaded.map(|loaded| (loaded.head, loaded.state));
         let known = log.state();
         let holds_data = loaded.is_some() || known.vote.is_some() || known.last.is_some();
-        Ok(Self { dir: claim.settle(holds_data)?, log: Arc::new(log), state: Arc::new(state), loaded })
+        Ok(Self { dir: claim.finalize(holds_data)?, log: Arc::new(log), state: Arc::new(state), loaded })
     }
 }

@@ -15,7 +15,7 @@ use crate::membership::eviction;
 use crate::peer::client::{PeerClient, Traffic};
 use crate::raft::type_config::{LogId, ServerMetrics};
 use crate::raft::wire;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 
 /// Timeout for lightweight peer RPCs.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -73,10 +73,10 @@ pub enum PeerError {
     #[error("node {0} is not a member")]
     NotAMember(NodeId),
     #[error("node {0} reports that this node was removed from the cluster")]
-    RemovedHere(NodeId),
+    CallerRemoved(NodeId),
     /// The peer was unreachable or timed out.
     #[error("node {0} is not responding")]
-    NoAnswer(NodeId),
+    NoResponse(NodeId),
     /// The peer returned an error.
     #[error("node {id}: {why}")]
     Failed { id: NodeId, why: String },
@@ -96,7 +96,7 @@ impl Replica {
     pub async fn peer_checkpoint(&self, id: NodeId) -> Result<u64, PeerError> {
         let response = self
             .inner
-            .ask(id, LONG_COMMAND_TIMEOUT, async move |mut peer| {
+            .call_peer(id, LONG_COMMAND_TIMEOUT, async move |mut peer| {
                 peer.local_checkpoint(pb::LocalCheckpointRequest::default()).await
             })
             .await?;
@@ -107,7 +107,9 @@ impl Replica {
     pub async fn peer_digest(&self, id: NodeId) -> Result<(u64, [u8; 32]), PeerError> {
         let response = self
             .inner
-            .ask(id, LONG_COMMAND_TIMEOUT, async move |mut peer| peer.local_digest(pb::LocalDigestRequest {}).await)
+            .call_peer(id, LONG_COMMAND_TIMEOUT, async move |mut peer| {
+                peer.local_digest(pb::LocalDigestRequest {}).await
+            })
             .await?;
         let digest = response.digest[..].try_into();
         let digest = digest.map_err(|_| PeerError::Failed { id, why: "the digest has the wrong length".to_owned() })?;
@@ -120,8 +122,9 @@ impl Replica {
     /// cluster has no quorum afterwards.
     pub async fn seal_all(&self) -> Vec<(NodeId, Result<(), String>)> {
         let others = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
-            let asked =
-                self.inner.ask(id, SEAL_TIMEOUT, async move |mut peer| peer.local_seal(pb::LocalSealRequest {}).await);
+            let asked = self
+                .inner
+                .call_peer(id, SEAL_TIMEOUT, async move |mut peer| peer.local_seal(pb::LocalSealRequest {}).await);
             (id, asked.await.map(|_| ()).map_err(|error| error.to_string()))
         });
         let mut nodes = join_all(others).await;
@@ -161,7 +164,7 @@ fn role_of(state: ServerState) -> Role {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     pub(crate) fn status(&self) -> LocalStatus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -183,12 +186,12 @@ impl Inner {
 
     pub(crate) async fn peer_status_of(&self, id: NodeId) -> Result<PeerStatus, PeerError> {
         let response = self
-            .ask(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await)
+            .call_peer(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await)
             .await?;
         wire::status_from(response).map_err(|error| PeerError::Failed { id, why: error.to_string() })
     }
 
-    pub(crate) async fn ask<T>(
+    pub(crate) async fn call_peer<T>(
         &self,
         id: NodeId,
         timeout: Duration,
@@ -198,18 +201,18 @@ impl Inner {
         match tokio::time::timeout(timeout, call(peer)).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => {
-                self.peers.heard(&status);
+                self.peers.inspect_response(&status);
                 Err(match status.code() {
-                    _ if eviction::says_removed(&status) => PeerError::RemovedHere(id),
-                    tonic::Code::Unavailable => PeerError::NoAnswer(id),
+                    _ if eviction::is_removed_status(&status) => PeerError::CallerRemoved(id),
+                    tonic::Code::Unavailable => PeerError::NoResponse(id),
                     // The connection broke during the request. A status sent by the peer has no source error.
                     tonic::Code::Unknown | tonic::Code::Cancelled if std::error::Error::source(&status).is_some() => {
-                        PeerError::NoAnswer(id)
+                        PeerError::NoResponse(id)
                     }
                     _ => PeerError::Failed { id, why: status.message().to_owned() },
                 })
             }
-            Err(_) => Err(PeerError::NoAnswer(id)),
+            Err(_) => Err(PeerError::NoResponse(id)),
         }
     }
 

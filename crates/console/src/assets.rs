@@ -9,16 +9,16 @@ use sha2::{Digest, Sha256};
 const STYLE: &str = include_str!("../assets/console.css");
 const SCRIPT: &str = include_str!("../assets/console.js");
 
-static FOLDER: LazyLock<String> =
+static URL_PREFIX: LazyLock<String> =
     LazyLock::new(|| format!("/assets/{}", hex::encode(&Sha256::digest([STYLE, SCRIPT].concat())[..8])));
 
 /// Returns the URL prefix of `console.css` and `console.js`.
 pub(crate) fn folder() -> &'static str {
-    &FOLDER
+    &URL_PREFIX
 }
 
 /// Returns the response for `path` if it names an asset.
-pub(crate) fn answer(path: &str) -> Option<Response> {
+pub(crate) fn serve(path: &str) -> Option<Response> {
     let (media_type, content) = match path.strip_prefix(folder())? {
         "/console.css" => ("text/css; charset=utf-8", STYLE),
         "/console.js" => ("text/javascript; charset=utf-8", SCRIPT),

@@ -20,11 +20,11 @@ pub(crate) struct Chart {
 
 impl Chart {
     /// Plots the field `figure` of `samples`, scaling their time range to the full width.
-    pub(crate) fn of(title: &'static str, figure: &'static str, samples: &[Doc]) -> Self {
-        let time = |sample: &Doc| sample["Time"].moment().unwrap_or_default().as_millis() as f64;
+    pub(crate) fn plot(title: &'static str, figure: &'static str, samples: &[Doc]) -> Self {
+        let time = |sample: &Doc| sample["Time"].timestamp().unwrap_or_default().as_millis() as f64;
         let (start, end) = (samples.first().map_or(0.0, time), samples.last().map_or(0.0, time));
         let peak = samples.iter().map(|sample| sample[figure].number()).fold(0.0, f64::max);
-        let top = if figure.ends_with("Percent") { 100.0 } else { round_above(peak) };
+        let top = if figure.ends_with("Percent") { 100.0 } else { round_up(peak) };
         let point = |sample: &Doc| {
             let x = WIDTH * (time(sample) - start) / (end - start).max(1.0);
             format!("{x:.1},{:.1}", HEIGHT * (1.0 - sample[figure].number() / top))
@@ -35,7 +35,7 @@ impl Chart {
 }
 
 /// Rounds `value` up to the next of 1, 2, 5, 10, 20, 50 and so on.
-fn round_above(value: f64) -> f64 {
+fn round_up(value: f64) -> f64 {
     let rounds = (0..15).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
     rounds.into_iter().find(|round| *round >= value).unwrap_or(value)
 }

@@ -4,7 +4,7 @@ use types::Plaintext;
 use zeroize::Zeroizing;
 
 /// Maximum number of fields in a request. The wizard sends two per row.
-const MOST: usize = 1_024;
+const MAX_FIELDS: usize = 1_024;
 
 /// Fields in request order. Values are zeroized on drop.
 #[derive(Default)]
@@ -13,10 +13,10 @@ pub(crate) struct Fields(Vec<(String, Zeroizing<String>)>);
 impl Fields {
     /// Parses `a=1&b=2`. Returns `None` if there are too many fields.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let pairs = form_urlencoded::parse(text).take(MOST + 1);
+        let pairs = form_urlencoded::parse(text).take(MAX_FIELDS + 1);
         let fields: Vec<_> =
             pairs.map(|(name, value)| (name.into_owned(), Zeroizing::new(value.into_owned()))).collect();
-        (fields.len() <= MOST).then_some(Self(fields))
+        (fields.len() <= MAX_FIELDS).then_some(Self(fields))
     }
 
     /// Returns all values of a repeated field.
@@ -30,7 +30,7 @@ impl Fields {
     }
 
     /// Returns a field's trimmed value, or `None` if that is empty.
-    pub(crate) fn some(&self, name: &str) -> Option<String> {
+    pub(crate) fn non_empty(&self, name: &str) -> Option<String> {
         Some(self.get(name).trim()).filter(|value| !value.is_empty()).map(str::to_owned)
     }
 
@@ -45,7 +45,7 @@ impl Fields {
 
     /// Returns a text area's value with the browser's CRLF line endings converted to LF.
     pub(crate) fn lines(&self, name: &str) -> Zeroizing<String> {
-        with_line_feeds(self.get(name))
+        normalize_newlines(self.get(name))
     }
 
     /// Returns the query string with `name` set to `value`, or removed if `value` is empty. Also drops the pagination
@@ -57,7 +57,7 @@ impl Fields {
     }
 }
 
-pub(crate) fn with_line_feeds(text: &str) -> Zeroizing<String> {
+pub(crate) fn normalize_newlines(text: &str) -> Zeroizing<String> {
     Zeroizing::new(text.replace("\r\n", "\n"))
 }
 

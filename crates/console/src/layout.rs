@@ -7,10 +7,10 @@ use service::UseCases;
 use types::{ApiError, ErrorCode, Principal, Region};
 
 use crate::request::Visit;
-use crate::response_tree::dated;
+use crate::response_tree::format_timestamp;
 
 /// Flash messages shown after an action. A URL can select one of these but cannot supply its own text.
-const DONE: [(&str, &str); 9] = [
+const FLASH_MESSAGES: [(&str, &str); 9] = [
     ("stored", "Secret stored."),
     ("saved", "Changes saved."),
     ("made", "Created."),
@@ -25,14 +25,14 @@ const DONE: [(&str, &str); 9] = [
 const COLOURS: u64 = 6;
 
 /// An item in the navigation bar.
-pub(crate) struct Place {
+pub(crate) struct NavItem {
     pub(crate) label: &'static str,
     pub(crate) url: String,
     pub(crate) is_current: bool,
 }
 
 impl Visit<'_> {
-    pub(crate) fn places(&self) -> Vec<Place> {
+    pub(crate) fn places(&self) -> Vec<NavItem> {
         let section = self.section();
         let mut places = vec![
             ("Secrets", "secrets", &["secret", "store"][..]),
@@ -46,7 +46,7 @@ impl Visit<'_> {
         if self.visitor.account_name.is_none() {
             places.extend([("Cluster", "cluster", &[][..]), ("Accounts", "accounts", &[])]);
         }
-        let place = |(label, own, below): (_, &str, &[&str])| Place {
+        let place = |(label, own, below): (_, &str, &[&str])| NavItem {
             label,
             url: self.url_in(&self.region, own),
             is_current: section == own || below.contains(&section),
@@ -89,7 +89,7 @@ impl Visit<'_> {
     }
 
     pub(crate) fn session_end(&self) -> String {
-        dated(self.visitor.ends, "%H:%M UTC")
+        format_timestamp(self.visitor.ends, "%H:%M UTC")
     }
 
     pub(crate) const fn colour(&self) -> u64 {
@@ -97,7 +97,10 @@ impl Visit<'_> {
     }
 
     pub(crate) fn done(&self) -> Option<&'static str> {
-        DONE.iter().find(|(word, _)| *word == self.query.get("done") && !self.is_post()).map(|(_, text)| *text)
+        FLASH_MESSAGES
+            .iter()
+            .find(|(word, _)| *word == self.query.get("done") && !self.is_post())
+            .map(|(_, text)| *text)
     }
 
     /// Returns the `--region` suffix for sample commands. Empty in the default region.
@@ -107,12 +110,12 @@ impl Visit<'_> {
 
     /// Renders a page. If the form submission failed, the response has that error's status.
     pub(crate) fn show(&self, page: &impl Template) -> Result<Response, ApiError> {
-        Ok(shown(self.failure.as_ref().map_or(StatusCode::OK, status_of), page))
+        Ok(render_page(self.failure.as_ref().map_or(StatusCode::OK, status_of), page))
     }
 
     /// Renders a message page with a link to continue.
     pub(crate) fn notice(&self, status: StatusCode, title: &str, text: &str, next: (&str, &str)) -> Response {
-        shown(status, &Notice { visit: self, title, text, next })
+        render_page(status, &Notice { visit: self, title, text, next })
     }
 }
 
@@ -128,14 +131,14 @@ struct Notice<'a> {
 /// A page without navigation, for unauthenticated users.
 #[derive(Template)]
 #[template(path = "plain.html")]
-pub(crate) struct Plain<'a> {
+pub(crate) struct PlainPage<'a> {
     pub(crate) title: &'a str,
     pub(crate) text: &'a str,
     /// Whether the browser should reload the page immediately.
     pub(crate) reloads: bool,
 }
 
-pub(crate) fn shown(status: StatusCode, page: &impl Template) -> Response {
+pub(crate) fn render_page(status: StatusCode, page: &impl Template) -> Response {
     match page.render() {
         Ok(html) => (status, Html(html)).into_response(),
         Err(error) => {

@@ -29,7 +29,7 @@ use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::extract::Request;
-use service::{Service, SessionTimes};
+use service::{Service, SessionTimeouts};
 
 /// The console's configuration.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ pub struct Settings {
     /// Whether to send the HSTS header, which applies to every port of the host.
     pub has_hsts: bool,
     /// Session timeouts.
-    pub times: SessionTimes,
+    pub times: SessionTimeouts,
     /// The URL of the node's client port, used in sample code.
     pub endpoint: String,
     /// The node's ID.
@@ -71,11 +71,11 @@ impl Console {
         Router::new().fallback(move |request: Request| {
             let console = console.clone();
             async move {
-                let mut response = match security::refusal(&console.settings, &request) {
+                let mut response = match security::check_request(&console.settings, &request) {
                     Some(refusal) => refusal,
-                    None => Box::pin(pages::answer(&console, request)).await,
+                    None => Box::pin(pages::handle(&console, request)).await,
                 };
-                security::protect(&console.settings, response.headers_mut());
+                security::add_security_headers(&console.settings, response.headers_mut());
                 response
             }
         })

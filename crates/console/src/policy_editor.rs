@@ -10,7 +10,7 @@ use types::{ApiError, ErrorCode};
 use crate::request::Visit;
 use crate::response_tree::Doc;
 
-const CHANGED: &str = "The policy was changed while you were editing it, and nothing was saved. The stored policy is shown \
+const CONFLICT_MESSAGE: &str = "The policy was changed while you were editing it, and nothing was saved. The stored policy is shown \
                        below yours. Save again to replace it.";
 
 /// The state of an editor, rendered by the `editor` template macro.
@@ -36,11 +36,11 @@ impl Visit<'_> {
     }
 
     /// Fails unless the submitted draft is based on the `stored` document.
-    pub(crate) fn must_be_based_on(&self, stored: &Doc) -> Result<(), ApiError> {
+    pub(crate) fn ensure_based_on(&self, stored: &Doc) -> Result<(), ApiError> {
         if hash(stored) == self.form.get("base") {
             Ok(())
         } else {
-            Err(ApiError::new(ErrorCode::PreconditionNotMet, CHANGED))
+            Err(ApiError::new(ErrorCode::PreconditionNotMet, CONFLICT_MESSAGE))
         }
     }
 }

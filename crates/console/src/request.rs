@@ -24,8 +24,8 @@ use crate::response_tree::Doc;
 /// localhost.
 const COOKIE_NAME: &str = "__Host-conclave";
 /// Timeout for reading a form body.
-const FORM_TIME: Duration = Duration::from_secs(30);
-const USER_AGENT_CHARS: usize = 256;
+const FORM_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_USER_AGENT_CHARS: usize = 256;
 
 pub(crate) struct Visit<'a> {
     pub(crate) settings: &'a Settings,
@@ -50,7 +50,7 @@ macro_rules! ask {
 /// Calls an operation for one section of a page. An error is shown in that section instead of failing the page.
 macro_rules! ask_for_part {
     ($visit:expr, $($input:tt)+) => {
-        $crate::request::as_part($crate::request::ask!($visit, $($input)+))
+        $crate::request::inline_error($crate::request::ask!($visit, $($input)+))
     };
 }
 
@@ -58,7 +58,7 @@ macro_rules! ask_for_part {
 macro_rules! input {
     ($($input:ident)::+ { $($member:ident: $value:expr),* $(,)? }) => {{
         #[allow(clippy::needless_update, reason = "some inputs have no other fields")]
-        let input = $($input)::+ { $($member: $crate::request::Given::given($value),)* ..Default::default() };
+        let input = $($input)::+ { $($member: $crate::request::IntoField::into_field($value),)* ..Default::default() };
         input
     }};
 }
@@ -66,24 +66,24 @@ macro_rules! input {
 pub(crate) use {ask, ask_for_part, input};
 
 /// Converts a value into an optional input field.
-pub(crate) trait Given<T> {
-    fn given(self) -> Option<T>;
+pub(crate) trait IntoField<T> {
+    fn into_field(self) -> Option<T>;
 }
 
-impl<T> Given<T> for T {
-    fn given(self) -> Option<T> {
+impl<T> IntoField<T> for T {
+    fn into_field(self) -> Option<T> {
         Some(self)
     }
 }
 
-impl<T> Given<T> for Option<T> {
-    fn given(self) -> Self {
+impl<T> IntoField<T> for Option<T> {
+    fn into_field(self) -> Self {
         self
     }
 }
 
-impl Given<String> for &str {
-    fn given(self) -> Option<String> {
+impl IntoField<String> for &str {
+    fn into_field(self) -> Option<String> {
         Some(self.to_owned())
     }
 }
@@ -96,7 +96,7 @@ impl Visit<'_> {
     }
 
     async fn call(&self, request: Request) -> Result<Doc, ApiError> {
-        Ok(Doc::of(self.service.call(&caller(self.head, self.region.clone()), request).await?.output.as_ref()))
+        Ok(Doc::from_output(self.service.call(&caller(self.head, self.region.clone()), request).await?.output.as_ref()))
     }
 
     pub(crate) fn is_post(&self) -> bool {
@@ -114,7 +114,7 @@ impl Visit<'_> {
     }
 
     /// Redirects to the same page with a flash message.
-    pub(crate) fn back(&self, done: &str) -> Response {
+    pub(crate) fn redirect_back(&self, done: &str) -> Response {
         Redirect::to(&format!("{}{}", self.head.uri.path(), self.query.with("done", done))).into_response()
     }
 
@@ -125,22 +125,22 @@ impl Visit<'_> {
 }
 
 /// Redirects to `url` with a flash message.
-pub(crate) fn go(url: &str, done: &str) -> Response {
+pub(crate) fn redirect_to(url: &str, done: &str) -> Response {
     Redirect::to(&format!("{url}{}done={done}", if url.contains('?') { '&' } else { '?' })).into_response()
 }
 
 /// Returns a form validation error with the console's own message.
-pub(crate) fn refused(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
+pub(crate) fn form_error(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
 /// Returns the error of a later step in a multi-step action, prefixed with what was already done.
-pub(crate) fn after(done: &str, error: &ApiError) -> ApiError {
+pub(crate) fn partial_failure(done: &str, error: &ApiError) -> ApiError {
     ApiError::new(error.code, format!("{done}: {}", error.message))
 }
 
 pub(crate) fn unknown_action() -> ApiError {
-    refused("This page does not support the requested action.")
+    form_error("This page does not support the requested action.")
 }
 
 pub(crate) const fn is_signed_out(error: &ApiError) -> bool {
@@ -151,9 +151,8 @@ pub(crate) const fn is_signed_out(error: &ApiError) -> bool {
 }
 
 /// Turns an error into a message for one section of a page. Errors from a missing or expired session are propagated.
-pub(crate) fn as_part(answer: Result<Doc, ApiError>) -> Result<Doc, ApiError> {
-    answer
-        .or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(Doc::Refused(error.message.into_owned())) })
+pub(crate) fn inline_error(answer: Result<Doc, ApiError>) -> Result<Doc, ApiError> {
+    answer.or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(Doc::Failed(error.message.into_owned())) })
 }
 
 /// Generates an idempotency token, which makes a repeated click harmless.
@@ -171,7 +170,7 @@ pub(crate) fn caller(head: &Parts, region: Region) -> Caller {
         consistency: None,
         request_id: new_token(),
         peer: peer(head),
-        user_agent: user_agent.map(|text| text.chars().take(USER_AGENT_CHARS).collect()),
+        user_agent: user_agent.map(|text| text.chars().take(MAX_USER_AGENT_CHARS).collect()),
         tls: connection.and_then(|connection| connection.tls),
         host: None,
         arrived: Instant::now(),
@@ -204,7 +203,12 @@ pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) ->
 }
 
 /// Reads a form of at most `most` bytes, charging the node's request memory budget as the data arrives.
-pub(crate) async fn form(service: &Service, head: &Parts, mut body: Body, most: usize) -> Result<Fields, ApiError> {
+pub(crate) async fn read_form(
+    service: &Service,
+    head: &Parts,
+    mut body: Body,
+    most: usize,
+) -> Result<Fields, ApiError> {
     let held = service.intake().begin(peer(head), 0)?;
     let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large or its upload timed out.");
     let read = async {
@@ -221,5 +225,5 @@ pub(crate) async fn form(service: &Service, head: &Parts, mut body: Body, most: 
         }
         Ok(Zeroizing::new(parts.concat()))
     };
-    Fields::parse(&tokio::time::timeout(FORM_TIME, read).await.map_err(|_| too_large())??).ok_or_else(too_large)
+    Fields::parse(&tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| too_large())??).ok_or_else(too_large)
 }

@@ -14,14 +14,14 @@ pub(crate) enum Doc {
     Absent,
     Text(Zeroizing<String>),
     Bytes(Zeroizing<Vec<u8>>),
-    Flag(bool),
-    Whole(u64),
+    Bool(bool),
+    Integer(u64),
     Number(f64),
-    Moment(Timestamp),
+    Timestamp(Timestamp),
     List(Vec<Self>),
     Members(Vec<(String, Self)>),
     /// An error message, such as an access denial, shown in place of one section of a page.
-    Refused(String),
+    Failed(String),
 }
 
 struct Members(Vec<(String, Doc)>);
@@ -32,38 +32,38 @@ impl Writer for Members {
     }
 
     fn member(&mut self, name: &'static str, value: Value<'_>) {
-        self.0.push((name.to_owned(), Doc::of_value(value)));
+        self.0.push((name.to_owned(), Doc::from_value(value)));
     }
 }
 
 impl Doc {
-    pub(crate) fn of(output: &dyn Output) -> Self {
+    pub(crate) fn from_output(output: &dyn Output) -> Self {
         let mut members = Members(Vec::new());
         output.members(&mut members);
         Self::Members(members.0)
     }
 
-    fn of_value(value: Value<'_>) -> Self {
+    fn from_value(value: Value<'_>) -> Self {
         match value {
             Value::Absent => Self::Absent,
             Value::Text(text) | Value::Document(text) => Self::Text(text.to_owned().into()),
-            Value::Shown(text) => Self::Text(text.to_string().into()),
+            Value::Formatted(text) => Self::Text(text.to_string().into()),
             Value::SecretText(text) => Self::Text(String::from_utf8_lossy(text.expose_secret()).into_owned().into()),
             Value::SecretBlob(bytes) => Self::Bytes(bytes.expose_secret().to_vec().into()),
             Value::Blob(bytes) => Self::Bytes(bytes.to_vec().into()),
-            Value::Flag(flag) => Self::Flag(flag),
-            Value::Whole(number) => Self::Whole(number),
+            Value::Bool(flag) => Self::Bool(flag),
+            Value::Integer(number) => Self::Integer(number),
             Value::Number(number) => Self::Number(number),
-            Value::Moment(moment) => Self::Moment(moment),
-            Value::Object(object) => Self::of(object),
+            Value::Timestamp(moment) => Self::Timestamp(moment),
+            Value::Object(object) => Self::from_output(object),
             Value::List(list) => {
                 let mut entries = Vec::new();
-                list.each(&mut |entry| entries.push(Self::of_value(entry)));
+                list.each(&mut |entry| entries.push(Self::from_value(entry)));
                 Self::List(entries)
             }
             Value::Map(pairs) => {
                 let mut members = Vec::new();
-                pairs.each(&mut |name, value| members.push((name.to_owned(), Self::of_value(value))));
+                pairs.each(&mut |name, value| members.push((name.to_owned(), Self::from_value(value))));
                 Self::Members(members)
             }
         }
@@ -78,7 +78,7 @@ impl Doc {
     /// count.
     pub(crate) fn is_there(&self) -> bool {
         match self {
-            Self::Absent | Self::Refused(_) | Self::Flag(false) => false,
+            Self::Absent | Self::Failed(_) | Self::Bool(false) => false,
             Self::Text(text) => !text.is_empty(),
             Self::List(entries) => !entries.is_empty(),
             _ => true,
@@ -86,7 +86,7 @@ impl Doc {
     }
 
     pub(crate) fn refusal(&self) -> Option<&str> {
-        if let Self::Refused(message) = self { Some(message) } else { None }
+        if let Self::Failed(message) = self { Some(message) } else { None }
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -107,15 +107,15 @@ impl Doc {
     }
 
     pub(crate) const fn whole(&self) -> u64 {
-        if let Self::Whole(number) = self { *number } else { 0 }
+        if let Self::Integer(number) = self { *number } else { 0 }
     }
 
     pub(crate) const fn number(&self) -> f64 {
         if let Self::Number(number) = self { *number } else { 0.0 }
     }
 
-    pub(crate) const fn moment(&self) -> Option<Timestamp> {
-        if let Self::Moment(moment) = self { Some(*moment) } else { None }
+    pub(crate) const fn timestamp(&self) -> Option<Timestamp> {
+        if let Self::Timestamp(moment) = self { Some(*moment) } else { None }
     }
 
     /// Formats an integer with thousands separators: `1,204,551`.
@@ -127,17 +127,17 @@ impl Doc {
 
     /// Formats a timestamp as a date, or returns `otherwise` if there is no timestamp.
     pub(crate) fn day_or(&self, otherwise: &str) -> String {
-        self.moment().map_or_else(|| otherwise.to_owned(), |moment| dated(moment, "%Y-%m-%d"))
+        self.timestamp().map_or_else(|| otherwise.to_owned(), |moment| format_timestamp(moment, "%Y-%m-%d"))
     }
 
     /// Formats a timestamp as a date and time with seconds.
     pub(crate) fn second(&self) -> String {
-        self.moment().map(|moment| dated(moment, "%Y-%m-%d %H:%M:%S")).unwrap_or_default()
+        self.timestamp().map(|moment| format_timestamp(moment, "%Y-%m-%d %H:%M:%S")).unwrap_or_default()
     }
 
     /// Formats a timestamp as a time of day.
     pub(crate) fn clock(&self) -> String {
-        self.moment().map(|moment| dated(moment, "%H:%M:%S")).unwrap_or_default()
+        self.timestamp().map(|moment| format_timestamp(moment, "%H:%M:%S")).unwrap_or_default()
     }
 
     /// Returns the last segment of an ARN.
@@ -146,7 +146,7 @@ impl Doc {
     }
 }
 
-pub(crate) fn dated(moment: Timestamp, form: &str) -> String {
+pub(crate) fn format_timestamp(moment: Timestamp, form: &str) -> String {
     let moment =
         i64::try_from(moment.as_millis()).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
     moment.map(|moment| moment.strftime(form).to_string()).unwrap_or_default()
@@ -167,12 +167,12 @@ impl fmt::Display for Doc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text) => f.write_str(text),
-            Self::Flag(flag) => f.write_str(if *flag { "yes" } else { "no" }),
-            Self::Whole(number) => write!(f, "{number}"),
+            Self::Bool(flag) => f.write_str(if *flag { "yes" } else { "no" }),
+            Self::Integer(number) => write!(f, "{number}"),
             Self::Number(number) => write!(f, "{number:.1}"),
-            Self::Moment(moment) => f.write_str(&dated(*moment, "%Y-%m-%d %H:%M UTC")),
+            Self::Timestamp(moment) => f.write_str(&format_timestamp(*moment, "%Y-%m-%d %H:%M UTC")),
             Self::List(entries) => f.write_str(&entries.iter().map(Self::to_string).collect::<Vec<_>>().join(", ")),
-            Self::Absent | Self::Bytes(_) | Self::Members(_) | Self::Refused(_) => Ok(()),
+            Self::Absent | Self::Bytes(_) | Self::Members(_) | Self::Failed(_) => Ok(()),
         }
     }
 }

@@ -12,12 +12,12 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 
 use crate::Settings;
 
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 /// Under `no-referrer`, browsers would submit forms with `Origin: null`, so each page relaxes the policy to its own
 /// origin.
 const HEADERS: [(&str, &str); 5] = [
-    ("content-security-policy", POLICY),
+    ("content-security-policy", CONTENT_SECURITY_POLICY),
     ("x-content-type-options", "nosniff"),
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),
@@ -25,10 +25,10 @@ const HEADERS: [(&str, &str); 5] = [
 ];
 
 /// Returns an error response if the request's host, origin or method is not allowed.
-pub(crate) fn refusal(settings: &Settings, request: &Request) -> Option<Response> {
+pub(crate) fn check_request(settings: &Settings, request: &Request) -> Option<Response> {
     let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
     let authority = request.uri().authority().cloned().or_else(|| header(HOST.as_str())?.parse::<Authority>().ok());
-    let Some(authority) = authority.filter(|authority| is_own(&settings.hosts, authority.host())) else {
+    let Some(authority) = authority.filter(|authority| is_allowed_host(&settings.hosts, authority.host())) else {
         let text = "The console does not accept this host name. An operator can add it to `hosts` in the [console] \
              section.\n";
         return Some((StatusCode::MISDIRECTED_REQUEST, text).into_response());
@@ -46,7 +46,7 @@ pub(crate) fn refusal(settings: &Settings, request: &Request) -> Option<Response
     }
 }
 
-fn is_own(hosts: &[String], given: &str) -> bool {
+fn is_allowed_host(hosts: &[String], given: &str) -> bool {
     let given = given.trim_matches(['[', ']']);
     hosts.iter().any(|host| match host.strip_prefix("*.") {
         Some(domain) => given.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
@@ -55,7 +55,7 @@ fn is_own(hosts: &[String], given: &str) -> bool {
 }
 
 /// Adds the security headers.
-pub(crate) fn protect(settings: &Settings, headers: &mut HeaderMap) {
+pub(crate) fn add_security_headers(settings: &Settings, headers: &mut HeaderMap) {
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
@@ -71,10 +71,10 @@ mod tests {
     fn only_configured_hosts_are_allowed() {
         let hosts = ["secrets.example.com", "*.corp.example", "::1"].map(str::to_owned);
         for own in ["Secrets.Example.com", "a.corp.example", "[::1]"] {
-            assert!(super::is_own(&hosts, own), "{own}");
+            assert!(super::is_allowed_host(&hosts, own), "{own}");
         }
         for other in ["secrets.example.com.evil.example", "corp.example", "a.b.corp.example", ""] {
-            assert!(!super::is_own(&hosts, other), "{other}");
+            assert!(!super::is_allowed_host(&hosts, other), "{other}");
         }
     }
 }

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_millis(50);
 /// Larger inputs produce a single change.
 const MAX_LINES: usize = 4_096;
 /// Maximum number of fields in a JSON object. A larger object is treated as text.
-const MAX_MEMBERS: usize = 2_048;
+const MAX_FIELDS: usize = 2_048;
 
 /// A fragment of a secret value, zeroized on drop.
 pub type Part = Zeroizing<String>;
@@ -56,23 +56,24 @@ impl fmt::Debug for Change {
 
 /// Returns the fields of a JSON object, with strings unquoted. Returns `None` if `value` is not an object or has more
 /// than 2,048 fields.
-pub fn members(value: &str) -> Option<Vec<(String, Part)>> {
-    Some(raw_members(value)?.into_iter().map(|(key, raw)| (key, unquoted(raw))).collect())
+pub fn json_fields(value: &str) -> Option<Vec<(String, Part)>> {
+    Some(raw_fields(value)?.into_iter().map(|(key, raw)| (key, unquoted(raw))).collect())
 }
 
-/// Builds a JSON object from fields in the form that [`members`] returns.
+/// Builds a JSON object from fields in the form that [`json_fields`] returns.
 ///
 /// A field that is a number, boolean or nested value in `before` stays unquoted as long as its text is valid JSON. If
 /// no field changed, returns `before` verbatim.
 pub fn object(before: &str, members: &[(&str, Part)]) -> Part {
-    let old = raw_members(before).unwrap_or_default();
+    let old = raw_fields(before).unwrap_or_default();
     let is_same =
         |((old_key, raw), (key, text)): (&(String, &str), &(&str, Part))| old_key == key && unquoted(raw) == *text;
     if !old.is_empty() && old.len() == members.len() && old.iter().zip(members).all(is_same) {
         return Part::new(before.to_owned());
     }
     let quoted = |text: &str| Part::new(serde_json::to_string(text).unwrap_or_default());
-    let bare: BTreeSet<&str> = old.iter().filter(|(_, raw)| !is_text(raw)).map(|(key, _)| key.as_str()).collect();
+    let bare: BTreeSet<&str> =
+        old.iter().filter(|(_, raw)| !is_json_string(raw)).map(|(key, _)| key.as_str()).collect();
     let member = |(key, text): &(&str, Part)| {
         let is_bare = bare.contains(key) && serde_json::from_str::<&RawValue>(text).is_ok();
         Part::new([&quoted(key), ":", &if is_bare { text.clone() } else { quoted(text) }].concat())
@@ -84,12 +85,12 @@ pub fn object(before: &str, members: &[(&str, Part)]) -> Part {
 
 /// Returns the changes from `before` to `after`. The result is empty only if they are byte-for-byte identical.
 pub fn between(before: &str, after: &str) -> Vec<Change> {
-    let of_members = raw_members(before).zip(raw_members(after)).map(|(before, after)| of_members(&before, &after));
+    let of_members = raw_fields(before).zip(raw_fields(after)).map(|(before, after)| diff_fields(&before, &after));
     // Objects that differ only in whitespace, order or escapes have equal fields, so fall back to a line diff.
-    of_members.filter(|changes| !changes.is_empty()).unwrap_or_else(|| of_lines(before, after))
+    of_members.filter(|changes| !changes.is_empty()).unwrap_or_else(|| diff_lines(before, after))
 }
 
-fn is_text(raw: &str) -> bool {
+fn is_json_string(raw: &str) -> bool {
     raw.starts_with('"')
 }
 
@@ -97,7 +98,7 @@ fn unquoted(raw: &str) -> Part {
     Part::new(serde_json::from_str(raw).unwrap_or_else(|_| raw.to_owned()))
 }
 
-fn of_members(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Change> {
+fn diff_fields(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Change> {
     // For duplicate keys the last one wins, as in most JSON parsers.
     fn by_key<'a>(members: &'a [(String, &'a str)]) -> std::collections::BTreeMap<&'a str, &'a str> {
         members.iter().map(|(key, raw)| (key.as_str(), *raw)).collect()
@@ -106,7 +107,8 @@ fn of_members(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Change
     let change = |(key, _): &(String, &str)| {
         let (before, after) = (old.remove(key.as_str()), new.remove(key.as_str()));
         // Keep the quotes if the type changed, to distinguish `"1"` from `1`.
-        let has_other_type = before.zip(after).is_some_and(|(before, after)| is_text(before) != is_text(after));
+        let has_other_type =
+            before.zip(after).is_some_and(|(before, after)| is_json_string(before) != is_json_string(after));
         let shown = |raw: &str| if has_other_type { Part::new(raw.to_owned()) } else { unquoted(raw) };
         let (before, after) = (before.map(shown), after.map(shown));
         (before != after).then(|| Change { place: key.clone(), before, after })
@@ -114,7 +116,7 @@ fn of_members(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Change
     after.iter().chain(before).filter_map(change).collect()
 }
 
-fn of_lines(before: &str, after: &str) -> Vec<Change> {
+fn diff_lines(before: &str, after: &str) -> Vec<Change> {
     let [old, new] = [before, after].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
     let start = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
     let (old, new) = (&old[start..], &new[start..]);
@@ -140,7 +142,7 @@ fn of_lines(before: &str, after: &str) -> Vec<Change> {
     changes
 }
 
-fn raw_members(value: &str) -> Option<Vec<(String, &str)>> {
+fn raw_fields(value: &str) -> Option<Vec<(String, &str)>> {
     struct InOrder;
 
     impl<'de> Visitor<'de> for InOrder {
@@ -153,7 +155,7 @@ fn raw_members(value: &str) -> Option<Vec<(String, &str)>> {
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
             let mut members = Vec::new();
             while let Some((key, raw)) = map.next_entry::<String, &RawValue>()? {
-                if members.len() == MAX_MEMBERS {
+                if members.len() == MAX_FIELDS {
                     return Err(A::Error::custom("too many fields"));
                 }
                 members.push((key, raw.get()));
@@ -204,8 +206,8 @@ mod tests {
     #[test]
     fn oversized_object_is_diffed_as_text() {
         let object = |count| format!("{{{}}}", vec![r#""a":0"#; count].join(","));
-        assert!(members(&object(MAX_MEMBERS)).is_some());
-        assert_eq!(told("{}", &object(MAX_MEMBERS + 1)), ["- line 1", "+ line 1"]);
+        assert!(json_fields(&object(MAX_FIELDS)).is_some());
+        assert_eq!(told("{}", &object(MAX_FIELDS + 1)), ["- line 1", "+ line 1"]);
     }
 
     #[test]
@@ -222,9 +224,9 @@ mod tests {
 
     #[test]
     fn fields_keep_order_and_formatting() {
-        let found = members(r#"{"z":1.10,"a":"x\n","n":{"k": 12345678901234567890123}}"#).unwrap();
+        let found = json_fields(r#"{"z":1.10,"a":"x\n","n":{"k": 12345678901234567890123}}"#).unwrap();
         let found: Vec<_> = found.iter().map(|(key, part)| (key.as_str(), part.as_str())).collect();
         assert_eq!(found, [("z", "1.10"), ("a", "x\n"), ("n", r#"{"k": 12345678901234567890123}"#)]);
-        assert!(members("[1]").is_none() && members("{} x").is_none());
+        assert!(json_fields("[1]").is_none() && json_fields("{} x").is_none());
     }
 }

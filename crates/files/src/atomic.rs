@@ -98,7 +98,7 @@ pub fn remove(path: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// Fails if the file is missing or its mode is too permissive. In the latter case, the message includes the `chmod`
 /// command.
-pub fn must_be_private(path: &Path) -> anyhow::Result<()> {
+pub fn ensure_private(path: &Path) -> anyhow::Result<()> {
     let mode = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?.mode() & 0o7777;
     anyhow::ensure!(
         mode & 0o077 == 0,
@@ -127,13 +127,13 @@ mod tests {
         fs::write(&path, "key").unwrap();
         for mode in [0o644, 0o640, 0o604, 0o620, 0o602] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-            let refused = must_be_private(&path).unwrap_err().to_string();
+            let refused = ensure_private(&path).unwrap_err().to_string();
             assert!(refused.contains(&format!("chmod 600 {}", path.display())), "{refused}");
         }
         for mode in [0o600, 0o400] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-            must_be_private(&path).unwrap();
+            ensure_private(&path).unwrap();
         }
-        assert!(must_be_private(&dir.path().join("none")).is_err());
+        assert!(ensure_private(&dir.path().join("none")).is_err());
     }
 }

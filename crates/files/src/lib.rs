@@ -13,7 +13,7 @@ mod toml_file;
 pub mod validity;
 
 pub use crate::atomic::{
-    Access, create, is_out_of_space, must_be_private, private_dir, remove, remove_leftovers, replace,
+    Access, create, ensure_private, is_out_of_space, private_dir, remove, remove_leftovers, replace,
 };
 pub use crate::certificates::read_certificates;
 pub use crate::text::{read_bytes, read_text, read_text_from};

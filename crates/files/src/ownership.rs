@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use types::shell::{path_text, quoted};
 
 /// Returns the effective user ID.
-pub fn own_id() -> u32 {
+pub fn effective_uid() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
@@ -26,10 +26,10 @@ pub fn user(id: u32) -> String {
 
 /// Explains why the current user lacks `access` to some of `paths` and suggests a fix. Returns `None` if no access is
 /// denied.
-pub fn refusal<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) -> Option<String> {
+pub fn explain_denied_access<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) -> Option<String> {
     let is_refused = |path: &Path, access| rustix::fs::access(path, access) == Err(Errno::ACCESS);
     let refused: Vec<&Path> = paths.into_iter().filter(|path| is_refused(path, access)).collect();
-    let own = own_id();
+    let own = effective_uid();
     let first = refused.first()?;
     // An inaccessible parent directory denies access regardless of the file's mode.
     let shut: Option<PathBuf> = first
@@ -40,20 +40,20 @@ pub fn refusal<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) ->
         .map(Path::to_owned);
     if let Some(dir) = shut {
         let owner = fs::metadata(&dir).map_or(0, |metadata| metadata.uid());
-        return Some(shut_out(&dir, owner, own));
+        return Some(directory_advice(&dir, owner, own));
     }
     let owner = fs::metadata(first).map_or(own, |metadata| metadata.uid());
     let of_owner = refused.into_iter().filter(|path| fs::metadata(path).is_ok_and(|metadata| metadata.uid() == owner));
-    Some(told(&of_owner.collect::<Vec<_>>(), owner, own))
+    Some(ownership_advice(&of_owner.collect::<Vec<_>>(), owner, own))
 }
 
 /// Returns advice for a file that another user owns, or `None` if the current user owns it.
-pub fn stranger(path: &Path) -> Option<String> {
-    let (owner, own) = (fs::metadata(path).ok()?.uid(), own_id());
-    (owner != own).then(|| told(&[path], owner, own))
+pub fn foreign_owner_advice(path: &Path) -> Option<String> {
+    let (owner, own) = (fs::metadata(path).ok()?.uid(), effective_uid());
+    (owner != own).then(|| ownership_advice(&[path], owner, own))
 }
 
-fn shut_out(dir: &Path, owner: u32, own: u32) -> String {
+fn directory_advice(dir: &Path, owner: u32, own: u32) -> String {
     let (shown, owner, own) = (dir.display(), user(owner), user(own));
     format!(
         "directory {shown} belongs to user {owner} and is not accessible to {own}: put the files where {own} can \
@@ -62,7 +62,7 @@ fn shut_out(dir: &Path, owner: u32, own: u32) -> String {
     )
 }
 
-fn told(paths: &[&Path], owner: u32, own: u32) -> String {
+fn ownership_advice(paths: &[&Path], owner: u32, own: u32) -> String {
     let files = paths.iter().map(|path| quoted(&path_text(path))).collect::<Vec<_>>().join(" ");
     if owner == own {
         return format!("the file mode denies access to the owner: run `chmod u+r {files}`");
@@ -89,16 +89,16 @@ mod tests {
     #[test]
     fn advice_lists_all_files_in_one_command() {
         let paths = [Path::new("/etc/conclave/tls/node.key"), Path::new("/etc/con clave/root.keyfile")];
-        let said = told(&paths, 0, 65_534);
+        let said = ownership_advice(&paths, 0, 65_534);
         assert!(said.contains("belong to user root"), "{said}");
         assert!(said.ends_with(": /etc/conclave/tls/node.key '/etc/con clave/root.keyfile'`, as root"), "{said}");
-        assert!(told(&paths, 7, 7).contains("`chmod u+r /etc/conclave/tls/node.key "));
-        assert!(shut_out(Path::new("/root"), 0, 65_534).contains("put the files where"));
+        assert!(ownership_advice(&paths, 7, 7).contains("`chmod u+r /etc/conclave/tls/node.key "));
+        assert!(directory_advice(Path::new("/root"), 0, 65_534).contains("put the files where"));
     }
 
     #[test]
     fn root_is_not_advised_to_chown() {
-        let said = told(&[Path::new("/etc/conclave/root.keyfile")], 65_534, 0);
+        let said = ownership_advice(&[Path::new("/etc/conclave/root.keyfile")], 65_534, 0);
         assert!(said.contains(&format!("runuser -u {} --", user(65_534))) && !said.contains("chown"), "{said}");
     }
 
@@ -107,6 +107,6 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, "").unwrap();
-        assert_eq!(refusal([file.as_path(), &dir.path().join("none")], Access::READ_OK), None);
+        assert_eq!(explain_denied_access([file.as_path(), &dir.path().join("none")], Access::READ_OK), None);
     }
 }

@@ -11,7 +11,7 @@ use zeroize::Zeroize;
 use crate::ownership;
 
 /// Maximum size of a text file.
-const MOST_BYTES: usize = 16 << 20;
+const MAX_FILE_BYTES: usize = 16 << 20;
 
 /// Reads and decodes a text file. Errors include the path but never the contents.
 pub fn read_text(path: &Path) -> anyhow::Result<String> {
@@ -22,11 +22,11 @@ pub fn read_text(path: &Path) -> anyhow::Result<String> {
 pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
     let read = || -> anyhow::Result<Vec<u8>> {
         let file = File::open(path)?;
-        let bytes = usize::try_from(file.metadata()?.len()).unwrap_or(MOST_BYTES);
+        let bytes = usize::try_from(file.metadata()?.len()).unwrap_or(MAX_FILE_BYTES);
         // Allocate once, so that reallocation leaves no partial copy of a key in freed memory.
-        read_into(Vec::with_capacity(bytes.min(MOST_BYTES) + 1), file, MOST_BYTES)
+        read_into(Vec::with_capacity(bytes.min(MAX_FILE_BYTES) + 1), file, MAX_FILE_BYTES)
     };
-    read().with_context(|| match ownership::refusal([path], rustix::fs::Access::READ_OK) {
+    read().with_context(|| match ownership::explain_denied_access([path], rustix::fs::Access::READ_OK) {
         Some(refusal) => format!("cannot read {} ({refusal})", path.display()),
         None => format!("cannot read {}", path.display()),
     })

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns a message with the validity period if the certificate is not valid at `time`.
-pub fn not_at(time: SystemTime, path: &Path, valid: &RangeInclusive<SystemTime>) -> Option<String> {
+pub fn invalidity_message(time: SystemTime, path: &Path, valid: &RangeInclusive<SystemTime>) -> Option<String> {
     let dates = || format!("from {} to {}", date(*valid.start()), date(*valid.end()));
     (!valid.contains(&time))
         .then(|| format!("certificate {} is expired or not yet valid: it is valid {}", path.display(), dates()))

@@ -6,7 +6,7 @@ use axum::body::Body;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use http::{Request as HttpRequest, Response as HttpResponse};
-use net::{Endless, Leisure};
+use net::{ExtraSendTime, UnboundedResponse};
 use proto::cluster::v1 as pb;
 use proto::prost::Message;
 use proto::to_wire_error;
@@ -14,7 +14,7 @@ use proto::tonic::body::Body as AnswerBody;
 use proto::tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use proto::tonic::server::Grpc;
 use proto::tonic::{Request, Response, Status};
-use service::{BackupPieces, Caller, Service, UseCases};
+use service::{BackupDownload, Caller, Service, UseCases};
 use tower::service_fn;
 use types::{ApiError, limits};
 
@@ -23,43 +23,43 @@ use crate::call::Call;
 pub(crate) const PATH: &str = "/conclave.cluster.v1.Backups/CreateBackup";
 
 /// The part of the service that creates backups.
-pub(crate) trait BackedUp: UseCases {
-    fn back_up(&self, caller: Caller) -> impl Future<Output = Result<BackupPieces, ApiError>> + Send;
+pub(crate) trait BackupSource: UseCases {
+    fn back_up(&self, caller: Caller) -> impl Future<Output = Result<BackupDownload, ApiError>> + Send;
 }
 
-impl BackedUp for Service {
-    async fn back_up(&self, caller: Caller) -> Result<BackupPieces, ApiError> {
+impl BackupSource for Service {
+    async fn back_up(&self, caller: Caller) -> Result<BackupDownload, ApiError> {
         self.create_backup(caller).await
     }
 }
 
 type Messages = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
 
-pub(crate) async fn handle<U: BackedUp>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
-    let mut grpc = Grpc::new(OfBackup);
-    grpc.server_streaming(service_fn(|request| answer(use_cases, request)), request).await
+pub(crate) async fn handle<U: BackupSource>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+    let mut grpc = Grpc::new(BackupCodec);
+    grpc.server_streaming(service_fn(|request| respond(use_cases, request)), request).await
 }
 
-async fn answer<U: BackedUp>(
+async fn respond<U: BackupSource>(
     use_cases: &U,
     request: Request<pb::CreateBackupRequest>,
 ) -> Result<Response<Messages>, Status> {
     let (Call { caller }, _) = Call::begin(request, use_cases.regions())?;
     let id = caller.request_id.clone();
     let refused = move |error: ApiError| to_wire_error(&error, &id);
-    let BackupPieces { secrets, pieces } = use_cases.back_up(caller).await.map_err(&refused)?;
+    let BackupDownload { secrets, pieces } = use_cases.back_up(caller).await.map_err(&refused)?;
     let message = move |piece| pb::CreateBackupResponse { secrets, piece };
     let mut response = Response::new(pieces.map(move |piece| piece.map(message).map_err(&refused)).boxed());
-    response.extensions_mut().insert(Endless);
+    response.extensions_mut().insert(UnboundedResponse);
     // The reader may be slow, such as a tape drive or a process behind a pipe.
-    response.extensions_mut().insert(Leisure(limits::BACKUP_READ_TIMEOUT.saturating_sub(limits::SEND_TIMEOUT)));
+    response.extensions_mut().insert(ExtraSendTime(limits::BACKUP_READ_TIMEOUT.saturating_sub(limits::SEND_TIMEOUT)));
     Ok(response)
 }
 
 #[derive(Clone, Copy)]
-struct OfBackup;
+struct BackupCodec;
 
-impl Codec for OfBackup {
+impl Codec for BackupCodec {
     type Encode = pb::CreateBackupResponse;
     type Decode = pb::CreateBackupRequest;
     type Encoder = Self;
@@ -74,7 +74,7 @@ impl Codec for OfBackup {
     }
 }
 
-impl Encoder for OfBackup {
+impl Encoder for BackupCodec {
     type Item = pb::CreateBackupResponse;
     type Error = Status;
 
@@ -83,7 +83,7 @@ impl Encoder for OfBackup {
     }
 }
 
-impl Decoder for OfBackup {
+impl Decoder for BackupCodec {
     type Item = pb::CreateBackupRequest;
     type Error = Status;
 

@@ -9,7 +9,7 @@ use axum::body::{Body, Bytes, HttpBody};
 use http_body::{Frame, SizeHint};
 use proto::to_wire_error;
 use proto::tonic::Status;
-use service::Held;
+use service::IntakePermit;
 use tokio::time::{Instant, Sleep, sleep_until};
 use types::{ApiError, ErrorCode, limits};
 
@@ -26,16 +26,16 @@ pub(crate) struct BoundedBody {
     left: usize,
     deadline: Pin<Box<Sleep>>,
     request: RequestId,
-    held: Held,
+    held: IntakePermit,
 }
 
 impl BoundedBody {
-    pub(crate) fn new(inner: Body, most: usize, request: RequestId, held: Held) -> Self {
+    pub(crate) fn new(inner: Body, most: usize, request: RequestId, held: IntakePermit) -> Self {
         let deadline = Box::pin(sleep_until(Instant::now() + limits::BODY_TIMEOUT));
         Self { inner, most, left: most + MESSAGE_HEADER_BYTES, deadline, request, held }
     }
 
-    fn refused(&self, error: &ApiError) -> Status {
+    fn error_status(&self, error: &ApiError) -> Status {
         to_wire_error(error, self.request.as_str())
     }
 }
@@ -49,18 +49,18 @@ impl HttpBody for BoundedBody {
             Poll::Ready(Some(Ok(frame))) => {
                 let length = frame.data_ref().map_or(0, Bytes::len);
                 let Some(left) = self.left.checked_sub(length) else {
-                    return Poll::Ready(Some(Err(self.refused(&too_large(self.most)))));
+                    return Poll::Ready(Some(Err(self.error_status(&too_large(self.most)))));
                 };
                 if let Err(error) = self.held.grow(length) {
-                    return Poll::Ready(Some(Err(self.refused(&error))));
+                    return Poll::Ready(Some(Err(self.error_status(&error))));
                 }
                 self.left = left;
                 Poll::Ready(Some(Ok(frame)))
             }
-            Poll::Ready(Some(Err(_))) => Poll::Ready(Some(Err(self.refused(&broke_off())))),
+            Poll::Ready(Some(Err(_))) => Poll::Ready(Some(Err(self.error_status(&body_interrupted())))),
             Poll::Ready(None) => Poll::Ready(None),
             Poll::Pending => match self.deadline.as_mut().poll(cx) {
-                Poll::Ready(()) => Poll::Ready(Some(Err(self.refused(&too_late())))),
+                Poll::Ready(()) => Poll::Ready(Some(Err(self.error_status(&body_timed_out())))),
                 Poll::Pending => Poll::Pending,
             },
         }
@@ -80,10 +80,10 @@ pub(crate) fn too_large(most: usize) -> ApiError {
     ApiError::new(ErrorCode::RequestTooLarge, text)
 }
 
-fn broke_off() -> ApiError {
+fn body_interrupted() -> ApiError {
     ApiError::new(ErrorCode::Serialization, "The request body was interrupted.")
 }
 
-fn too_late() -> ApiError {
+fn body_timed_out() -> ApiError {
     ApiError::new(ErrorCode::RequestTimeout, "Timed out waiting for the request body.")
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use net::{AnswerBytes, ConnectionInfo};
+use net::{ConnectionInfo, ResponseBytes};
 use proto::tonic::metadata::MetadataMap;
 use proto::tonic::{Extensions, Request, Response, Status};
 use proto::{REGION_METADATA, to_wire_error};
@@ -11,8 +11,8 @@ use service::{CallSignature, Caller, Credential, new_request_id};
 use types::{ApiError, ErrorCode, Plaintext, Region};
 use uuid::Uuid;
 
-use crate::metadata::{CONSISTENCY, REGION, SESSION_TOKEN, must_be_known, values};
-use crate::timeout::AnswerBy;
+use crate::metadata::{CONSISTENCY, REGION, SESSION_TOKEN, reject_unknown_keys, values};
+use crate::timeout::ResponseDeadline;
 
 /// The request ID, which the guard middleware stores in the request's extensions.
 #[derive(Clone, Debug)]
@@ -49,13 +49,13 @@ impl Call {
     }
 
     /// Converts the service's result into a response annotated with its size, or into an error status.
-    pub(crate) fn answer<R>(
+    pub(crate) fn respond<R>(
         &self,
         result: Result<R, ApiError>,
         length: impl FnOnce(&R) -> usize,
     ) -> Result<Response<R>, Status> {
         let message = result.map_err(|error| to_wire_error(&error, &self.caller.request_id))?;
-        let bytes = AnswerBytes(length(&message));
+        let bytes = ResponseBytes(length(&message));
         let mut response = Response::new(message);
         response.extensions_mut().insert(bytes);
         Ok(response)
@@ -66,7 +66,7 @@ impl Call {
 ///
 /// # Errors
 /// See [`Call::begin`].
-pub(crate) fn sender<B>(
+pub(crate) fn caller_from_headers<B>(
     request: &mut http::Request<B>,
     regions: &[Region],
     id: &RequestId,
@@ -103,7 +103,7 @@ fn caller(
         host: None,
         // The time that a slow client takes to send its message does not count against the service's deadline.
         arrived: Instant::now(),
-        patience: extensions.get::<AnswerBy>().map(|moment| moment.left()),
+        patience: extensions.get::<ResponseDeadline>().map(|moment| moment.remaining()),
     })
 }
 
@@ -121,7 +121,7 @@ fn credential(metadata: &MetadataMap, uri: String) -> Result<Credential, ApiErro
 
 /// Returns the requested region. The service checks whether it is served, after authenticating the caller.
 fn region(metadata: &MetadataMap, regions: &[Region]) -> Result<Region, ApiError> {
-    must_be_known(metadata)?;
+    reject_unknown_keys(metadata)?;
     let mut named = values(metadata, REGION);
     match (named.next(), named.next()) {
         (None, _) => regions.first().cloned().ok_or(ErrorCode::ServiceUnavailable.into()),

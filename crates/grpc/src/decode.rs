@@ -10,16 +10,16 @@ use types::{Plaintext, Timestamp};
 
 /// The bytes are not a valid encoding of the expected message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Unreadable;
+pub(crate) struct MalformedMessage;
 
-impl From<DecodeError> for Unreadable {
+impl From<DecodeError> for MalformedMessage {
     fn from(_: DecodeError) -> Self {
         Self
     }
 }
 
 /// Decodes a message into an input, skipping unknown fields.
-pub(crate) fn read(mut bytes: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), Unreadable> {
+pub(crate) fn read(mut bytes: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), MalformedMessage> {
     while !bytes.is_empty() {
         let (number, wire_type) = decode_key(&mut bytes)?;
         let known = message.fields.iter().position(|field| field.number == number);
@@ -36,7 +36,12 @@ pub(crate) fn read(mut bytes: &[u8], message: &Message, input: &mut dyn Input) -
     Ok(())
 }
 
-fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut Slot<'_>) -> Result<(), Unreadable> {
+fn read_field(
+    bytes: &mut &[u8],
+    wire_type: WireType,
+    field: &Field,
+    slot: &mut Slot<'_>,
+) -> Result<(), MalformedMessage> {
     if let Some(list) = field.wrapped() {
         slot.fill();
         return each_field(delimited(bytes, wire_type)?, |bytes, number, wire_type| match number == list.number {
@@ -44,11 +49,11 @@ fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut 
             false => Ok(skip_field(wire_type, number, bytes, DecodeContext::default())?),
         });
     }
-    let is_absent = |is_empty: bool| is_empty && field.presence == Presence::WhenFilled;
+    let is_absent = |is_empty: bool| is_empty && field.presence == Presence::WhenNonEmpty;
     match slot {
         Slot::Text(place) => {
             let text = match field.kind {
-                Kind::Enumeration(names) => name(varint(bytes, wire_type)?, names),
+                Kind::Enumeration(names) => enum_name(varint(bytes, wire_type)?, names),
                 _ => text(bytes, wire_type)?.to_owned(),
             };
             **place = (!is_absent(text.is_empty())).then_some(text);
@@ -64,19 +69,19 @@ fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut 
             let blob = delimited(bytes, wire_type)?;
             **place = (!is_absent(blob.is_empty())).then(|| blob.to_vec());
         }
-        Slot::Moment(place) => **place = Some(moment(delimited(bytes, wire_type)?)?),
-        Slot::Flag(place) => **place = Some(varint(bytes, wire_type)? != 0),
-        Slot::Whole(place) => {
+        Slot::Timestamp(place) => **place = Some(read_timestamp(delimited(bytes, wire_type)?)?),
+        Slot::Bool(place) => **place = Some(varint(bytes, wire_type)? != 0),
+        Slot::Integer(place) => {
             let number = varint(bytes, wire_type)?;
             **place = Some(match field.kind {
                 // Sign-extend the low 32 bits.
-                Kind::Whole32 => (number << 32).cast_signed() >> 32,
+                Kind::Integer32 => (number << 32).cast_signed() >> 32,
                 _ => number.cast_signed(),
             });
         }
         Slot::Number(place) => **place = Some(double(bytes, wire_type)?),
         Slot::Numbers(place) if wire_type == WireType::LengthDelimited => {
-            let (numbers, []) = delimited(bytes, wire_type)?.as_chunks() else { return Err(Unreadable) };
+            let (numbers, []) = delimited(bytes, wire_type)?.as_chunks() else { return Err(MalformedMessage) };
             place.get_or_insert_default().extend(numbers.iter().copied().map(f64::from_le_bytes));
         }
         Slot::Numbers(place) => place.get_or_insert_default().push(double(bytes, wire_type)?),
@@ -94,17 +99,17 @@ fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut 
             place.get_or_insert_default().insert(key, value);
         }
         Slot::One(structure) => {
-            read(delimited(bytes, wire_type)?, field.message.ok_or(Unreadable)?, structure.fill())?;
+            read(delimited(bytes, wire_type)?, field.message.ok_or(MalformedMessage)?, structure.fill())?;
         }
         Slot::Many(structures) => {
-            read(delimited(bytes, wire_type)?, field.message.ok_or(Unreadable)?, structures.push())?;
+            read(delimited(bytes, wire_type)?, field.message.ok_or(MalformedMessage)?, structures.push())?;
         }
     }
     Ok(())
 }
 
 /// Decodes a `google.protobuf.Timestamp`.
-fn moment(bytes: &[u8]) -> Result<Timestamp, Unreadable> {
+fn read_timestamp(bytes: &[u8]) -> Result<Timestamp, MalformedMessage> {
     let (mut seconds, mut nanos) = (0, 0);
     each_field(bytes, |bytes, number, wire_type| {
         match number {
@@ -116,13 +121,13 @@ fn moment(bytes: &[u8]) -> Result<Timestamp, Unreadable> {
     })?;
     // Times before 1970 are negative, so they overflow here and are rejected.
     let millis = seconds.checked_mul(1_000).and_then(|millis| millis.checked_add(nanos / 1_000_000));
-    millis.filter(|_| nanos < 1_000_000_000).map(Timestamp::from_millis).ok_or(Unreadable)
+    millis.filter(|_| nanos < 1_000_000_000).map(Timestamp::from_millis).ok_or(MalformedMessage)
 }
 
 fn each_field(
     mut bytes: &[u8],
-    mut read: impl FnMut(&mut &[u8], u32, WireType) -> Result<(), Unreadable>,
-) -> Result<(), Unreadable> {
+    mut read: impl FnMut(&mut &[u8], u32, WireType) -> Result<(), MalformedMessage>,
+) -> Result<(), MalformedMessage> {
     while !bytes.is_empty() {
         let (number, wire_type) = decode_key(&mut bytes)?;
         read(&mut bytes, number, wire_type)?;
@@ -130,33 +135,33 @@ fn each_field(
     Ok(())
 }
 
-fn varint(bytes: &mut &[u8], wire_type: WireType) -> Result<u64, Unreadable> {
+fn varint(bytes: &mut &[u8], wire_type: WireType) -> Result<u64, MalformedMessage> {
     check_wire_type(WireType::Varint, wire_type)?;
     Ok(decode_varint(bytes)?)
 }
 
-fn double(bytes: &mut &[u8], wire_type: WireType) -> Result<f64, Unreadable> {
+fn double(bytes: &mut &[u8], wire_type: WireType) -> Result<f64, MalformedMessage> {
     check_wire_type(WireType::SixtyFourBit, wire_type)?;
-    let (number, rest) = bytes.split_first_chunk().ok_or(Unreadable)?;
+    let (number, rest) = bytes.split_first_chunk().ok_or(MalformedMessage)?;
     *bytes = rest;
     Ok(f64::from_le_bytes(*number))
 }
 
 /// Returns the name of an enum value, or its number if the value is not declared.
-fn name(number: u64, names: &[&str]) -> String {
+fn enum_name(number: u64, names: &[&str]) -> String {
     let known = usize::try_from(number).ok().and_then(|place| names.get(place));
     known.map_or_else(|| number.to_string(), |name| (*name).to_owned())
 }
 
-fn text<'a>(bytes: &mut &'a [u8], wire_type: WireType) -> Result<&'a str, Unreadable> {
-    str::from_utf8(delimited(bytes, wire_type)?).map_err(|_| Unreadable)
+fn text<'a>(bytes: &mut &'a [u8], wire_type: WireType) -> Result<&'a str, MalformedMessage> {
+    str::from_utf8(delimited(bytes, wire_type)?).map_err(|_| MalformedMessage)
 }
 
 /// Reads the payload of a length-delimited field.
-fn delimited<'a>(bytes: &mut &'a [u8], wire_type: WireType) -> Result<&'a [u8], Unreadable> {
+fn delimited<'a>(bytes: &mut &'a [u8], wire_type: WireType) -> Result<&'a [u8], MalformedMessage> {
     check_wire_type(WireType::LengthDelimited, wire_type)?;
-    let length = usize::try_from(decode_varint(bytes)?).map_err(|_| Unreadable)?;
-    let (content, rest) = bytes.split_at_checked(length).ok_or(Unreadable)?;
+    let length = usize::try_from(decode_varint(bytes)?).map_err(|_| MalformedMessage)?;
+    let (content, rest) = bytes.split_at_checked(length).ok_or(MalformedMessage)?;
     *bytes = rest;
     Ok(content)
 }

@@ -6,28 +6,28 @@ use proto::prost::encoding::{WireType, encode_varint, encoded_len_varint};
 use proto::to_wire_time;
 use proto::tonic::Status;
 use proto::tonic::codec::{EncodeBuf, Encoder};
-use service::Answer;
+use service::ServiceResponse;
 use types::{ApiError, ErrorCode};
 
 /// Name of the field that holds the log index of the state behind a response.
 const APPLIED_INDEX: &str = "AppliedIndex";
 
 /// A response that has been measured and is ready to encode.
-pub(crate) struct Answered {
+pub(crate) struct PreparedResponse {
     output: Box<dyn Output>,
     applied_index: u64,
     message: &'static Message,
     length: usize,
 }
 
-impl Answered {
+impl PreparedResponse {
     /// Pairs an output with its operation's response message and computes the encoded length.
     ///
     /// # Errors
     /// InternalService if a secret string is not UTF-8, which should be impossible because it was validated before it
     /// was stored.
-    pub(crate) fn new(answer: Answer<Box<dyn Output>>, message: &'static Message) -> Result<Self, ApiError> {
-        let Answer { output, applied_index, .. } = answer;
+    pub(crate) fn new(answer: ServiceResponse<Box<dyn Output>>, message: &'static Message) -> Result<Self, ApiError> {
+        let ServiceResponse { output, applied_index, .. } = answer;
         let mut answered = Self { output, applied_index, message, length: 0 };
         let mut counted = Protobuf::default();
         answered.write_to(&mut counted);
@@ -52,19 +52,19 @@ impl Answered {
         let mut fields = Fields { out, message: self.message };
         self.output.members(&mut fields);
         if self.message.fields.iter().any(|field| field.name == APPLIED_INDEX) {
-            fields.member(APPLIED_INDEX, Value::Whole(self.applied_index));
+            fields.member(APPLIED_INDEX, Value::Integer(self.applied_index));
         }
     }
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct AnswerEncoder;
+pub(crate) struct ResponseEncoder;
 
-impl Encoder for AnswerEncoder {
-    type Item = Answered;
+impl Encoder for ResponseEncoder {
+    type Item = PreparedResponse;
     type Error = Status;
 
-    fn encode(&mut self, answer: Answered, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, answer: PreparedResponse, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
         out.reserve(answer.length());
         answer.write(out);
         Ok(())
@@ -84,7 +84,9 @@ impl Protobuf<'_> {
     fn field(&mut self, field: &Field, value: Value<'_>) {
         match value {
             Value::Absent => {}
-            Value::List(list) if field.is_list && field.kind == Kind::Whole => self.numbers(field.number, list),
+            Value::List(list) if field.is_list && field.kind == Kind::Integer => {
+                self.packed_integers(field.number, list)
+            }
             Value::List(list) if field.is_list => list.each(&mut |entry| self.entry(field, entry)),
             Value::Map(pairs) if field.is_list => pairs.each(&mut |name, value| {
                 let entry = field.message.map_or(&[][..], |entry| entry.fields);
@@ -112,20 +114,20 @@ impl Protobuf<'_> {
                 Kind::Enumeration(names) => self.varint(field.number, number(text, names)),
                 _ => self.delimited(field.number, text.as_bytes()),
             },
-            Value::Shown(shown) => self.delimited(field.number, shown.to_string().as_bytes()),
+            Value::Formatted(shown) => self.delimited(field.number, shown.to_string().as_bytes()),
             Value::SecretText(secret) => {
                 self.has_failed |= str::from_utf8(secret.expose_secret()).is_err();
                 self.delimited(field.number, secret.expose_secret());
             }
             Value::SecretBlob(secret) => self.delimited(field.number, secret.expose_secret()),
             Value::Blob(bytes) => self.delimited(field.number, bytes),
-            Value::Flag(flag) => self.varint(field.number, u64::from(flag)),
-            Value::Whole(number) => self.varint(field.number, number),
+            Value::Bool(flag) => self.varint(field.number, u64::from(flag)),
+            Value::Integer(number) => self.varint(field.number, number),
             Value::Number(number) => {
                 self.key(field.number, WireType::SixtyFourBit);
                 self.raw(&number.to_le_bytes());
             }
-            Value::Moment(moment) => {
+            Value::Timestamp(moment) => {
                 let time = to_wire_time(moment);
                 self.message(field.number, &|out| {
                     let parts = [(1, time.seconds), (2, i64::from(time.nanos))];
@@ -145,13 +147,13 @@ impl Protobuf<'_> {
     }
 
     /// Writes a packed repeated field of integers.
-    fn numbers(&mut self, number: u32, list: &dyn List) {
+    fn packed_integers(&mut self, number: u32, list: &dyn List) {
         let mut is_empty = true;
         list.each(&mut |_| is_empty = false);
         if !is_empty {
             self.message(number, &|out| {
                 list.each(&mut |entry| {
-                    if let Value::Whole(entry) = entry {
+                    if let Value::Integer(entry) = entry {
                         out.raw_varint(entry);
                     }
                 });
@@ -234,8 +236,8 @@ fn is_empty(value: Value<'_>) -> bool {
         Value::Text(text) | Value::Document(text) => text.is_empty(),
         Value::SecretText(secret) | Value::SecretBlob(secret) => secret.is_empty(),
         Value::Blob(bytes) => bytes.is_empty(),
-        Value::Flag(flag) => !flag,
-        Value::Whole(number) => number == 0,
+        Value::Bool(flag) => !flag,
+        Value::Integer(number) => number == 0,
         _ => false,
     }
 }

@@ -4,11 +4,11 @@ use api::Message;
 use types::ApiError;
 
 /// The text that follows a field path in a constraint violation.
-const BEHIND_A_PATH: &str = "' failed to satisfy constraint: ";
+const CONSTRAINT_SUFFIX: &str = "' failed to satisfy constraint: ";
 
 /// Rewrites an error to use protobuf field names: `tags.2.member.key` becomes `tags[2].key`, and `ClientRequestToken`
 /// becomes `client_request_token`.
-pub(crate) fn in_proto(error: ApiError, request: &Message) -> ApiError {
+pub(crate) fn with_proto_field_names(error: ApiError, request: &Message) -> ApiError {
     let mut text = String::with_capacity(error.message.len());
     let (mut rest, mut before) = (&*error.message, "");
     while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
@@ -17,10 +17,10 @@ pub(crate) fn in_proto(error: ApiError, request: &Message) -> ApiError {
         // A full stop at the end of a sentence is not part of the name.
         let (word, behind) = word.split_at(word[..end].trim_end_matches('.').len());
         text.push_str(between);
-        if before == "at" && between == " '" && behind.starts_with(BEHIND_A_PATH) {
+        if before == "at" && between == " '" && behind.starts_with(CONSTRAINT_SUFFIX) {
             push_path(&mut text, word);
-        } else if is_member(word, request) {
-            text.push_str(&in_snake_case(word));
+        } else if is_field_name(word, request) {
+            text.push_str(&to_snake_case(word));
         } else {
             text.push_str(word);
         }
@@ -32,7 +32,7 @@ pub(crate) fn in_proto(error: ApiError, request: &Message) -> ApiError {
 
 /// Returns whether a word is unambiguously a field name. Single-word names are excluded, since most are also English
 /// words.
-fn is_member(word: &str, request: &Message) -> bool {
+fn is_field_name(word: &str, request: &Message) -> bool {
     word.chars().skip(1).any(char::is_uppercase) && request.fields.iter().any(|field| field.name == word)
 }
 
@@ -43,13 +43,13 @@ fn push_path(text: &mut String, path: &str) {
             text.extend(["[", part, "]"]);
         } else {
             let separator = if text.ends_with('\'') { "" } else { "." };
-            text.extend([separator, &in_snake_case(part)]);
+            text.extend([separator, &to_snake_case(part)]);
         }
     }
 }
 
 /// Converts an AWS field name to its protobuf name. A run of capitals counts as one word.
-fn in_snake_case(name: &str) -> String {
+fn to_snake_case(name: &str) -> String {
     let mut snake = String::with_capacity(name.len() + 4);
     let mut characters = name.chars().peekable();
     let mut before = None;
@@ -70,7 +70,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use api::OPERATIONS;
-    use proto::DECLARATIONS;
+    use proto::FILE_DESCRIPTOR_SET;
     use proto::prost::Message as _;
     use proto::prost_types::FileDescriptorSet;
     use types::ErrorCode;
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn snake_case_matches_every_proto_field() {
         let mut names = BTreeMap::new();
-        for file in FileDescriptorSet::decode(DECLARATIONS).unwrap().file {
+        for file in FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap().file {
             for message in &file.message_type {
                 for field in &message.field {
                     let place = (format!("{}.{}", file.package(), message.name()), field.number());
@@ -91,7 +91,7 @@ mod tests {
         for operation in OPERATIONS {
             for field in operation.request.fields.iter().filter(|field| field.number != 0) {
                 let place = (operation.request.name.to_owned(), i32::try_from(field.number).unwrap());
-                assert_eq!(names[&place], in_snake_case(field.name), "{}", operation.path);
+                assert_eq!(names[&place], to_snake_case(field.name), "{}", operation.path);
             }
         }
     }
@@ -99,7 +99,8 @@ mod tests {
     #[test]
     fn only_field_names_are_rewritten() {
         let create = OPERATIONS.iter().find(|operation| operation.name == "CreateSecret").unwrap().request;
-        let told = |text: &'static str| in_proto(ApiError::new(ErrorCode::Validation, text), create).message;
+        let told =
+            |text: &'static str| with_proto_field_names(ApiError::new(ErrorCode::Validation, text), create).message;
         for (aws, ours) in [
             ("You must provide a ClientRequestToken value.", "You must provide a client_request_token value."),
             ("Use SecretBinary.", "Use secret_binary."),

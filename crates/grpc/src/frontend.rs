@@ -3,7 +3,7 @@
 use api::Operation;
 use axum::body::Body;
 use http::{Request as HttpRequest, Response as HttpResponse};
-use proto::must_be_bounded;
+use proto::check_entry_limit;
 use proto::prost::bytes::Buf;
 use proto::tonic::body::Body as AnswerBody;
 use proto::tonic::codec::{Codec, DecodeBuf, Decoder};
@@ -15,7 +15,7 @@ use types::consistency::AGE_HEADER;
 use types::limits;
 
 use crate::call::Call;
-use crate::encode::{AnswerEncoder, Answered};
+use crate::encode::{PreparedResponse, ResponseEncoder};
 use crate::{decode, field_names};
 
 /// Handles a call to any operation. Unknown paths get `Unimplemented`.
@@ -23,21 +23,21 @@ pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body
     let Some(operation) = Operation::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };
-    let mut grpc = Grpc::new(OfOperation(operation)).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
-    grpc.unary(service_fn(|request| answer(use_cases, operation, request)), request).await
+    let mut grpc = Grpc::new(OperationCodec(operation)).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
+    grpc.unary(service_fn(|request| respond(use_cases, operation, request)), request).await
 }
 
-async fn answer<U: UseCases>(
+async fn respond<U: UseCases>(
     use_cases: &U,
     operation: &Operation,
     request: Request<service::Request>,
-) -> Result<Response<Answered>, Status> {
+) -> Result<Response<PreparedResponse>, Status> {
     let (call, request) = Call::begin(request, use_cases.regions())?;
     let answer = use_cases.call(&call.caller, request).await;
-    let answer = answer.map_err(|error| field_names::in_proto(error, operation.request));
+    let answer = answer.map_err(|error| field_names::with_proto_field_names(error, operation.request));
     let age = answer.as_ref().ok().and_then(|answer| answer.age);
-    let answered = answer.and_then(|answer| Answered::new(answer, operation.response));
-    let mut response = call.answer(answered, Answered::length)?;
+    let answered = answer.and_then(|answer| PreparedResponse::new(answer, operation.response));
+    let mut response = call.respond(answered, PreparedResponse::length)?;
     if let Some(age) = age {
         let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         response.metadata_mut().insert(AGE_HEADER, age_ms.into());
@@ -46,16 +46,16 @@ async fn answer<U: UseCases>(
 }
 
 #[derive(Clone, Copy)]
-struct OfOperation(&'static Operation);
+struct OperationCodec(&'static Operation);
 
-impl Codec for OfOperation {
-    type Encode = Answered;
+impl Codec for OperationCodec {
+    type Encode = PreparedResponse;
     type Decode = service::Request;
-    type Encoder = AnswerEncoder;
+    type Encoder = ResponseEncoder;
     type Decoder = Self;
 
-    fn encoder(&mut self) -> AnswerEncoder {
-        AnswerEncoder
+    fn encoder(&mut self) -> ResponseEncoder {
+        ResponseEncoder
     }
 
     fn decoder(&mut self) -> Self {
@@ -63,7 +63,7 @@ impl Codec for OfOperation {
     }
 }
 
-impl Decoder for OfOperation {
+impl Decoder for OperationCodec {
     type Item = service::Request;
     type Error = Status;
 
@@ -71,7 +71,7 @@ impl Decoder for OfOperation {
         let message = self.0.request;
         let mut request = service::Request::new(self.0);
         // tonic passes the whole message as one contiguous chunk.
-        must_be_bounded(message.name, bytes.chunk())?;
+        check_entry_limit(message.name, bytes.chunk())?;
         decode::read(bytes.chunk(), message, request.input()).map_err(|_| Status::internal("unreadable"))?;
         bytes.advance(bytes.remaining());
         Ok(Some(request))

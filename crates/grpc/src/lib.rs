@@ -43,8 +43,8 @@ use net::Handler;
 use proto::tonic::service::Routes;
 use service::Service;
 
-use crate::backup::BackedUp;
-use crate::watch::Watched;
+use crate::backup::BackupSource;
+use crate::watch::WatchSource;
 use middleware::Guard;
 
 /// Returns the gRPC handler for `service`. It responds on every path, so that an unknown method gets a gRPC error.
@@ -61,19 +61,19 @@ pub fn has_service(name: &str) -> bool {
     api::OPERATIONS.iter().any(|operation| is_of_it(operation.path))
 }
 
-fn handler_of<U: Watched + BackedUp>(use_cases: U) -> Handler {
-    let reflection = Handler::from(reflection::added_to(Routes::default()).into_axum_router());
-    let front = Arc::new(Front { use_cases, reflection });
-    Handler::new(move |request| Box::pin(front.clone().answer(request)))
+fn handler_of<U: WatchSource + BackupSource>(use_cases: U) -> Handler {
+    let reflection = Handler::from(reflection::add_services(Routes::default()).into_axum_router());
+    let front = Arc::new(GrpcFrontend { use_cases, reflection });
+    Handler::new(move |request| Box::pin(front.clone().serve(request)))
 }
 
-struct Front<U> {
+struct GrpcFrontend<U> {
     use_cases: U,
     reflection: Handler,
 }
 
-impl<U: Watched + BackedUp> Front<U> {
-    async fn answer(self: Arc<Self>, mut request: Request) -> Response {
+impl<U: WatchSource + BackupSource> GrpcFrontend<U> {
+    async fn serve(self: Arc<Self>, mut request: Request) -> Response {
         let use_cases = &self.use_cases;
         let mut guard = Guard::new(use_cases, &mut request);
         let response = match guard.admit(&mut request).await {
@@ -81,11 +81,11 @@ impl<U: Watched + BackedUp> Front<U> {
             Ok(()) => match request.uri().path() {
                 watch::PATH => Box::pin(watch::handle(use_cases, request)).await.map(Body::new),
                 backup::PATH => Box::pin(backup::handle(use_cases, request)).await.map(Body::new),
-                path if path.starts_with(reflection::PATHS) => self.reflection.answer(request).await,
+                path if path.starts_with(reflection::PATH_PREFIX) => self.reflection.handle(request).await,
                 _ => frontend::handle(use_cases, request).await.map(Body::new),
             },
-            Err(error) => guard.refuse(&error),
+            Err(error) => guard.reject(&error),
         };
-        guard.let_out(response)
+        guard.finish_response(response)
     }
 }

@@ -7,28 +7,28 @@ use types::ApiError;
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER, CONSISTENCY_HEADER};
 
 /// The two spellings of a metadata key.
-pub(crate) type Names = [&'static str; 2];
+pub(crate) type KeySpellings = [&'static str; 2];
 
-pub(crate) const REGION: Names = [REGION_METADATA, "x-conclave-region"];
+pub(crate) const REGION: KeySpellings = [REGION_METADATA, "x-conclave-region"];
 /// The session token of the call.
-pub(crate) const SESSION_TOKEN: Names = [SESSION_TOKEN_METADATA, "x-conclave-session-token"];
+pub(crate) const SESSION_TOKEN: KeySpellings = [SESSION_TOKEN_METADATA, "x-conclave-session-token"];
 /// The requested read consistency.
-pub(crate) const CONSISTENCY: Names = [CONSISTENCY_HEADER, "conclave-consistency"];
+pub(crate) const CONSISTENCY: KeySpellings = [CONSISTENCY_HEADER, "conclave-consistency"];
 
 /// Response metadata keys. A proxy may echo them in a request, where they are ignored.
-const OF_ANSWERS: [&str; 3] = [REQUEST_ID_METADATA, AGE_HEADER, APPLIED_INDEX_HEADER];
+const RESPONSE_KEYS: [&str; 3] = [REQUEST_ID_METADATA, AGE_HEADER, APPLIED_INDEX_HEADER];
 
 /// Returns all values of a key, under either spelling.
-pub(crate) fn values(metadata: &MetadataMap, names: Names) -> impl Iterator<Item = &MetadataValue<Ascii>> {
+pub(crate) fn values(metadata: &MetadataMap, names: KeySpellings) -> impl Iterator<Item = &MetadataValue<Ascii>> {
     names.into_iter().flat_map(move |name| metadata.get_all(name))
 }
 
 /// Rejects unknown `conclave-` metadata keys with a Validation error. Ignoring a misspelled region key would address a
 /// different secret.
-pub(crate) fn must_be_known(metadata: &MetadataMap) -> Result<(), ApiError> {
+pub(crate) fn reject_unknown_keys(metadata: &MetadataMap) -> Result<(), ApiError> {
     let is_known = |name: &str| {
         let is_ours = name.strip_prefix("x-").unwrap_or(name).starts_with("conclave-");
-        !is_ours || [REGION, SESSION_TOKEN, CONSISTENCY].as_flattened().contains(&name) || OF_ANSWERS.contains(&name)
+        !is_ours || [REGION, SESSION_TOKEN, CONSISTENCY].as_flattened().contains(&name) || RESPONSE_KEYS.contains(&name)
     };
     let mut names = metadata.keys().map(|key| match key {
         KeyRef::Ascii(key) => key.as_str(),

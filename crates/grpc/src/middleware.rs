@@ -13,20 +13,20 @@ use http::{HeaderName, HeaderValue, Uri};
 use net::{ClientIdentity, ConnectionInfo};
 use proto::tonic::{Code, Status};
 use proto::{REQUEST_ID_METADATA, to_wire_error};
-use service::{CallSignature, Held, TurnedAway, UseCases};
+use service::{CallSignature, IntakePermit, Rejected, UseCases};
 use types::{ApiError, ErrorCode, TlsDetails, limits};
 
 use crate::body::{self, BoundedBody};
-use crate::call::{RequestId, sender};
-use crate::timeout::AnswerBy;
+use crate::call::{RequestId, caller_from_headers};
+use crate::timeout::ResponseDeadline;
 
 const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a signature, and the call has neither.";
 /// The method for callers that have no credentials yet. Its message, which is small, carries the token.
-const FOR_ANYBODY: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
+const UNAUTHENTICATED_METHOD: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
 /// Methods that accept any client certificate, known or not. A sealed node cannot map a certificate to a principal.
 /// Cluster status is needed during outages, so its use case authenticates the caller itself, even without a quorum. The
 /// messages of these methods are small.
-const FOR_ANY_CERTIFICATE: [&str; 4] = [
+const ANY_CERTIFICATE_METHODS: [&str; 4] = [
     "/conclave.cluster.v1.Cluster/Status",
     "/conclave.cluster.v1.Seal/SealStatus",
     "/conclave.cluster.v1.Seal/Seal",
@@ -38,9 +38,9 @@ const REQUEST_ID: HeaderName = HeaderName::from_static(REQUEST_ID_METADATA);
 pub(crate) struct Guard<'a, U> {
     use_cases: &'a U,
     id: RequestId,
-    sender: Sender,
+    sender: RequestOrigin,
     /// The body's memory reservation. It is held until the response, because the decoded message is just as large.
-    held: Option<Held>,
+    held: Option<IntakePermit>,
 }
 
 impl<'a, U: UseCases> Guard<'a, U> {
@@ -48,10 +48,10 @@ impl<'a, U: UseCases> Guard<'a, U> {
     pub(crate) fn new(use_cases: &'a U, request: &mut Request) -> Self {
         let id = RequestId::new();
         request.extensions_mut().insert(id.clone());
-        if let Some(moment) = AnswerBy::told(request.headers()) {
+        if let Some(moment) = ResponseDeadline::from_headers(request.headers()) {
             request.extensions_mut().insert(moment);
         }
-        Self { use_cases, id, sender: Sender::of(request), held: None }
+        Self { use_cases, id, sender: RequestOrigin::of(request), held: None }
     }
 
     /// Admits the request and limits its body.
@@ -67,19 +67,19 @@ impl<'a, U: UseCases> Guard<'a, U> {
     }
 
     /// Audits the rejection of the request and builds its error response.
-    pub(crate) fn refuse(&self, error: &ApiError) -> Response {
-        self.use_cases.turned_away(&self.sender.turned_away(&self.id), error);
+    pub(crate) fn reject(&self, error: &ApiError) -> Response {
+        self.use_cases.record_rejected(&self.sender.to_rejected(&self.id), error);
         to_wire_error(error, self.id.as_str()).into_http()
     }
 
     /// Adds the request ID to the response, and error details to an error that lacks them.
-    pub(crate) fn let_out(self, mut response: Response) -> Response {
+    pub(crate) fn finish_response(self, mut response: Response) -> Response {
         if let Some(status) = Status::from_header_map(response.headers())
             && status.code() != Code::Ok
         {
             tracing::debug!(request_id = self.id.as_str(), status = ?status.code(), "request refused");
             if status.details().is_empty() {
-                response = self.refuse(&explained(&status));
+                response = self.reject(&to_api_error(&status));
             }
         }
         if let Ok(mut id) = HeaderValue::from_str(self.id.as_str()) {
@@ -92,7 +92,7 @@ impl<'a, U: UseCases> Guard<'a, U> {
 }
 
 /// The request metadata needed to audit a rejection. The values are cheap, reference-counted clones.
-struct Sender {
+struct RequestOrigin {
     uri: Uri,
     user_agent: Option<HeaderValue>,
     peer: Option<IpAddr>,
@@ -101,7 +101,7 @@ struct Sender {
     signature: Option<CallSignature>,
 }
 
-impl Sender {
+impl RequestOrigin {
     fn of(request: &Request) -> Self {
         let connection = request.extensions().get::<ConnectionInfo>();
         Self {
@@ -114,9 +114,9 @@ impl Sender {
         }
     }
 
-    fn turned_away<'a>(&'a self, id: &'a RequestId) -> TurnedAway<'a> {
+    fn to_rejected<'a>(&'a self, id: &'a RequestId) -> Rejected<'a> {
         let signature = self.signature.as_ref().and_then(|CallSignature(signature)| signature.as_ref().ok());
-        TurnedAway {
+        Rejected {
             operation: Operation::of_path(self.uri.path()),
             request_id: id.as_str(),
             peer: self.peer,
@@ -131,7 +131,7 @@ impl Sender {
 
 /// A request that is allowed to send its message.
 struct Admitted {
-    held: Held,
+    held: IntakePermit,
     /// Maximum message size, in bytes.
     most: usize,
 }
@@ -139,7 +139,7 @@ struct Admitted {
 /// Admits a request if the node has memory for it and its certificate or signature authenticates a principal. Until
 /// then, no part of the message is read, except to verify a signature.
 async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId) -> Result<Admitted, ApiError> {
-    let is_for_anybody = request.uri().path() == FOR_ANYBODY;
+    let is_for_anybody = request.uri().path() == UNAUTHENTICATED_METHOD;
     if is_for_anybody {
         // Expired or revoked credentials must not prevent a client from getting new ones.
         request.extensions_mut().remove::<CallSignature>();
@@ -153,19 +153,19 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
         Some(CallSignature(Err(error))) => return Err(error.clone()),
         None => {
             let error = ApiError::new(ErrorCode::MissingAuthenticationToken, NO_CERTIFICATE);
-            return Err(use_cases.nameless(peer, error));
+            return Err(use_cases.reject_anonymous(peer, error));
         }
     }
     let held = use_cases.intake().begin(peer, request.body().size_hint().lower())?;
-    if is_for_anybody || is_certified && FOR_ANY_CERTIFICATE.contains(&request.uri().path()) {
-        return Ok(Admitted { held, most: limits::UNPROVED_BODY_BYTES });
+    if is_for_anybody || is_certified && ANY_CERTIFICATE_METHODS.contains(&request.uri().path()) {
+        return Ok(Admitted { held, most: limits::UNSIGNED_BODY_BYTES });
     }
-    use_cases.prove(None, &sender(request, use_cases.regions(), id)?).await?;
+    use_cases.preauthenticate(None, &caller_from_headers(request, use_cases.regions(), id)?).await?;
     Ok(Admitted { held, most: limits::REQUEST_BODY_BYTES })
 }
 
 /// Maps a status that tonic generated, for an unknown method or a bad message frame, to an API error.
-fn explained(status: &Status) -> ApiError {
+fn to_api_error(status: &Status) -> ApiError {
     match status.code() {
         Code::Unimplemented => ApiError::new(ErrorCode::UnknownOperation, "The service has no such method."),
         Code::OutOfRange => body::too_large(limits::REQUEST_BODY_BYTES),

@@ -1,17 +1,17 @@
 //! gRPC server reflection, which lets tools such as `grpcurl` discover the API. The guard admits only authenticated
 //! callers.
 
-use proto::DECLARATIONS;
+use proto::FILE_DESCRIPTOR_SET;
 use proto::tonic::service::Routes;
 use tonic_reflection::server::{Builder, Error};
 
 /// Path prefix of both versions of the service.
-pub(crate) const PATHS: &str = "/grpc.reflection.";
+pub(crate) const PATH_PREFIX: &str = "/grpc.reflection.";
 
 /// Adds both versions of the reflection service, since older tools support only v1alpha.
-pub(crate) fn added_to(routes: Routes) -> Routes {
+pub(crate) fn add_services(routes: Routes) -> Routes {
     let added = || -> Result<Routes, Error> {
-        let builder = || Builder::configure().register_encoded_file_descriptor_set(DECLARATIONS);
+        let builder = || Builder::configure().register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET);
         Ok(routes.clone().add_service(builder().build_v1()?).add_service(builder().build_v1alpha()?))
     };
     added().unwrap_or_else(|error| {

@@ -9,32 +9,32 @@ use http::HeaderMap;
 
 const HEADER: &str = "grpc-timeout";
 /// The timeout is divided by this to get the margin reserved for the response's transit.
-const WAY: u32 = 10;
+const MARGIN_DIVISOR: u32 = 10;
 /// Upper bound on that margin.
-const LONGEST_WAY: Duration = Duration::from_millis(250);
+const MAX_MARGIN: Duration = Duration::from_millis(250);
 /// Maximum number of digits in the header, per the gRPC over HTTP/2 specification.
-const DIGITS: usize = 8;
+const MAX_DIGITS: usize = 8;
 
 /// The time by which the response must be sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct AnswerBy(Instant);
+pub(crate) struct ResponseDeadline(Instant);
 
-impl AnswerBy {
+impl ResponseDeadline {
     /// Computes the deadline of a request that has just arrived. Returns `None` if the header is missing or invalid.
-    pub(crate) fn told(headers: &HeaderMap) -> Option<Self> {
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let time = parse(headers.get(HEADER)?.to_str().ok()?)?;
-        let way = (time / WAY).min(LONGEST_WAY);
+        let way = (time / MARGIN_DIVISOR).min(MAX_MARGIN);
         Instant::now().checked_add(time.saturating_sub(way)).map(Self)
     }
 
-    pub(crate) fn left(self) -> Duration {
+    pub(crate) fn remaining(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }
 }
 
 fn parse(text: &str) -> Option<Duration> {
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let is_number = (1..=DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit());
+    let is_number = (1..=MAX_DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit());
     let number: u64 = number.parse().ok().filter(|_| is_number)?;
     match unit {
         "H" => Some(Duration::from_hours(number)),
@@ -72,12 +72,12 @@ mod tests {
     fn deadline_precedes_client_timeout() {
         let left = |text: &str| {
             let headers = HeaderMap::from_iter([(http::HeaderName::from_static(HEADER), text.parse().unwrap())]);
-            AnswerBy::told(&headers).map(AnswerBy::left)
+            ResponseDeadline::from_headers(&headers).map(ResponseDeadline::remaining)
         };
         let (short, long) = (left("1S").unwrap(), left("10S").unwrap());
         assert!(short > Duration::from_millis(800) && short <= Duration::from_millis(900), "{short:?}");
         assert!(long > Duration::from_millis(9_650) && long <= Duration::from_millis(9_750), "{long:?}");
         assert_eq!(left("soon"), None);
-        assert_eq!(AnswerBy::told(&HeaderMap::new()).map(AnswerBy::left), None);
+        assert_eq!(ResponseDeadline::from_headers(&HeaderMap::new()).map(ResponseDeadline::remaining), None);
     }
 }

@@ -8,7 +8,7 @@ use axum::body::Body;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, once};
 use http::{Request as HttpRequest, Response as HttpResponse};
-use net::{ConnectionInfo, Endless};
+use net::{ConnectionInfo, UnboundedResponse};
 use proto::prost::Message;
 use proto::prost::bytes::Buf;
 use proto::secrets::v1 as pb;
@@ -16,45 +16,45 @@ use proto::tonic::body::Body as AnswerBody;
 use proto::tonic::codec::{Codec, DecodeBuf, Decoder};
 use proto::tonic::server::Grpc;
 use proto::tonic::{Request, Response, Status};
-use proto::{must_be_bounded, to_wire_error};
+use proto::{check_entry_limit, to_wire_error};
 use service::api::{WatchMessage, WatchSecretsInput};
-use service::{Answer, Caller, Service, UseCases, Watching};
+use service::{Caller, Service, ServiceResponse, UseCases, WatchStream};
 use tower::service_fn;
 use types::{ApiError, ErrorCode, limits};
 
 use crate::call::Call;
-use crate::encode::{AnswerEncoder, Answered};
+use crate::encode::{PreparedResponse, ResponseEncoder};
 use crate::field_names;
 
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
-const LEAVING: &str = "The node is closing this connection. Resume the watch on a new connection.";
+const CONNECTION_DRAINING: &str = "The node is closing this connection. Resume the watch on a new connection.";
 
 /// The part of the service that serves watches.
-pub(crate) trait Watched: UseCases {
+pub(crate) trait WatchSource: UseCases {
     fn watch(
         &self,
         caller: Caller,
         input: WatchSecretsInput,
-    ) -> impl Future<Output = Result<Watching, ApiError>> + Send;
+    ) -> impl Future<Output = Result<WatchStream, ApiError>> + Send;
 }
 
-impl Watched for Service {
-    async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<Watching, ApiError> {
+impl WatchSource for Service {
+    async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<WatchStream, ApiError> {
         self.watch(caller, input).await
     }
 }
 
-type Messages = BoxStream<'static, Result<Answered, Status>>;
+type Messages = BoxStream<'static, Result<PreparedResponse, Status>>;
 
-pub(crate) async fn handle<U: Watched>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
+pub(crate) async fn handle<U: WatchSource>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let Some(stream) = Stream::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
     };
-    let mut grpc = Grpc::new(OfWatch).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
-    grpc.server_streaming(service_fn(|request| answer(use_cases, stream, request)), request).await
+    let mut grpc = Grpc::new(WatchCodec).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
+    grpc.server_streaming(service_fn(|request| respond(use_cases, stream, request)), request).await
 }
 
-async fn answer<U: Watched>(
+async fn respond<U: WatchSource>(
     use_cases: &U,
     stream: &'static Stream,
     request: Request<pb::WatchSecretsRequest>,
@@ -63,14 +63,15 @@ async fn answer<U: Watched>(
     let leaving = connection.map(|connection| connection.leaving.clone()).unwrap_or_default();
     let (Call { caller }, message) = Call::begin(request, use_cases.regions())?;
     let id = caller.request_id.clone();
-    let refused = move |error: ApiError| to_wire_error(&field_names::in_proto(error, stream.request), &id);
+    let refused =
+        move |error: ApiError| to_wire_error(&field_names::with_proto_field_names(error, stream.request), &id);
     let messages = use_cases.watch(caller, input(message)).await.map_err(&refused)?;
-    let left = refused(ApiError::new(ErrorCode::ServiceUnavailable, LEAVING));
+    let left = refused(ApiError::new(ErrorCode::ServiceUnavailable, CONNECTION_DRAINING));
     let messages = messages.map(move |message| message.and_then(|message| encoded(message, stream)).map_err(&refused));
     // A watch ends only with an error, after which the stream is not polled again.
-    let messages = messages.take_until(leaving.asked()).chain(once(async move { Err(left) }));
+    let messages = messages.take_until(leaving.draining()).chain(once(async move { Err(left) }));
     let mut response = Response::new(messages.boxed());
-    response.extensions_mut().insert(Endless);
+    response.extensions_mut().insert(UnboundedResponse);
     Ok(response)
 }
 
@@ -85,21 +86,21 @@ fn input(message: pb::WatchSecretsRequest) -> WatchSecretsInput {
     }
 }
 
-fn encoded(message: WatchMessage, stream: &'static Stream) -> Result<Answered, ApiError> {
-    Answered::new(Answer { output: Box::new(message), applied_index: 0, age: None }, stream.response)
+fn encoded(message: WatchMessage, stream: &'static Stream) -> Result<PreparedResponse, ApiError> {
+    PreparedResponse::new(ServiceResponse { output: Box::new(message), applied_index: 0, age: None }, stream.response)
 }
 
 #[derive(Clone, Copy)]
-struct OfWatch;
+struct WatchCodec;
 
-impl Codec for OfWatch {
-    type Encode = Answered;
+impl Codec for WatchCodec {
+    type Encode = PreparedResponse;
     type Decode = pb::WatchSecretsRequest;
-    type Encoder = AnswerEncoder;
+    type Encoder = ResponseEncoder;
     type Decoder = Self;
 
-    fn encoder(&mut self) -> AnswerEncoder {
-        AnswerEncoder
+    fn encoder(&mut self) -> ResponseEncoder {
+        ResponseEncoder
     }
 
     fn decoder(&mut self) -> Self {
@@ -107,13 +108,13 @@ impl Codec for OfWatch {
     }
 }
 
-impl Decoder for OfWatch {
+impl Decoder for WatchCodec {
     type Item = pb::WatchSecretsRequest;
     type Error = Status;
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<pb::WatchSecretsRequest>, Status> {
         // tonic passes the whole message as one contiguous chunk.
-        must_be_bounded("conclave.secrets.v1.WatchSecretsRequest", bytes.chunk())?;
+        check_entry_limit("conclave.secrets.v1.WatchSecretsRequest", bytes.chunk())?;
         pb::WatchSecretsRequest::decode(bytes).map(Some).map_err(|_| Status::internal("unreadable"))
     }
 }

@@ -57,7 +57,7 @@ pub enum SealedKind {
     MfaSeed = 24,
     /// A proposal that a follower forwards to the leader.
     ForwardedProposal = 25,
-    /// Node-local barrier key terms. See [`Barrier::seal_own`].
+    /// Node-local barrier key terms. See [`Barrier::seal_local`].
     OwnTerms = 30,
     /// A run of consecutive audit records.
     AuditRun = 31,
@@ -66,7 +66,7 @@ pub enum SealedKind {
     /// The block table of an audit archive file.
     AuditTable = 33,
     /// Intent records: requests that have started but whose audit records are not written yet.
-    AuditBeginnings = 34,
+    AuditIntents = 34,
     /// The credential for the API server that reviews an identity provider's tokens.
     ReviewCredential = 40,
     /// The private key of a CA.
@@ -123,10 +123,10 @@ impl Barrier {
     }
 
     pub(crate) fn from_first_term(cluster: ClusterId, number: u32, key: &LockedKey) -> Self {
-        Self::of_term(cluster, Term::new(number, key))
+        Self::from_term(cluster, Term::new(number, key))
     }
 
-    pub(crate) fn of_term(cluster: ClusterId, term: Term) -> Self {
+    pub(crate) fn from_term(cluster: ClusterId, term: Term) -> Self {
         Self { cluster, terms: ArcSwap::from_pointee(vec![Arc::new(term)]) }
     }
 
@@ -166,13 +166,13 @@ impl Barrier {
     }
 
     /// Returns how many records were sealed under the active term, including those of earlier processes as reported to
-    /// [`Self::count_from`]. See [`crate::TermBounds`].
+    /// [`Self::add_sealed_count`]. See [`crate::TermBounds`].
     pub fn sealed_by_active_term(&self) -> u64 {
         self.active().sealed.load(Ordering::Relaxed)
     }
 
     /// Adds the `records` that earlier processes sealed under term `number` to its count.
-    pub fn count_from(&self, number: u32, records: u64) {
+    pub fn add_sealed_count(&self, number: u32, records: u64) {
         if let Some(term) = self.term(number) {
             term.sealed.fetch_add(records, Ordering::Relaxed);
         }
@@ -184,7 +184,7 @@ impl Barrier {
     /// # Errors
     /// [`OpenError::UnknownTerm`] if this barrier does not hold `newest`.
     pub fn up_to(&self, newest: u32) -> Result<Self, OpenError> {
-        let held = self.held();
+        let held = self.term_snapshot();
         let terms: Vec<Arc<Term>> = held.iter().filter(|term| term.number <= newest).cloned().collect();
         if terms.last().is_none_or(|last| last.number != newest) {
             return Err(OpenError::UnknownTerm(newest));
@@ -249,13 +249,13 @@ impl Barrier {
     /// # Correctness
     /// As for [`Self::admit_successor`], a keyring that contains the terms must already be durable.
     pub fn adopt(&self, other: &Self) {
-        for term in other.held().iter() {
+        for term in other.term_snapshot().iter() {
             self.insert(term.clone());
         }
     }
 
     /// Returns whether a successor chain ends in a term that this barrier does not hold.
-    pub fn lacks(&self, chain: &[u8]) -> Result<bool, OpenError> {
+    pub fn lacks_chain_tip(&self, chain: &[u8]) -> Result<bool, OpenError> {
         let Some(last) = successors(chain)?.pop() else { return Ok(false) };
         let number = last.first_chunk::<4>().ok_or(OpenError::TooShort)?;
         Ok(self.term(u32::from_le_bytes(*number)).is_none())
@@ -292,7 +292,7 @@ impl Barrier {
     }
 
     /// Removes the links that are encrypted under terms before `oldest`, which no node needs any more.
-    pub fn cut_chain(chain: &[u8], oldest: u32) -> Result<Vec<u8>, OpenError> {
+    pub fn trim_chain(chain: &[u8], oldest: u32) -> Result<Vec<u8>, OpenError> {
         let mut cut = Vec::with_capacity(chain.len());
         for successor in successors(chain)? {
             let sealed = successor.get(4..).ok_or(OpenError::TooShort)?;
@@ -303,7 +303,7 @@ impl Barrier {
         Ok(cut)
     }
 
-    pub(crate) fn held(&self) -> Arc<Vec<Arc<Term>>> {
+    pub(crate) fn term_snapshot(&self) -> Arc<Vec<Arc<Term>>> {
         self.terms.load_full()
     }
 
@@ -316,11 +316,11 @@ impl Barrier {
     /// # Panics
     /// If the OS random number generator fails, or `key` is 4 GiB or longer.
     pub fn seal(&self, kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
-        self.seal_behind(&[], kind, key, plaintext)
+        self.seal_with_prefix(&[], kind, key, plaintext)
     }
 
     /// Like [`Self::seal`], but prepends `front` to the result unchanged.
-    pub fn seal_behind(&self, front: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
+    pub fn seal_with_prefix(&self, front: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
         self.seal_under(&self.active(), &random::bytes(), front, kind, key, plaintext)
     }
 
@@ -428,7 +428,7 @@ impl Term {
     pub(crate) fn from_subkeys(number: u32, subkeys: &[u8; SUBKEYS_BYTES]) -> Self {
         let (records, keys) = subkeys.split_at(SUBKEYS_BYTES / 2);
         let copy = |half: &[u8]| {
-            LockedKey::born(|key| {
+            LockedKey::try_init_with(|key| {
                 key.copy_from_slice(half);
                 Ok::<(), Infallible>(())
             })
@@ -448,7 +448,7 @@ impl Term {
 
 fn subkey(key: &LockedKey, label: &[u8]) -> LockedKey {
     let term = Hkdf::<Sha256>::from_prk(key.expose_secret()).expect("32 bytes is a valid PRK length");
-    LockedKey::born(|out| term.expand(label, out)).expect("32 bytes is a valid HKDF output length")
+    LockedKey::try_init_with(|out| term.expand(label, out)).expect("32 bytes is a valid HKDF output length")
 }
 
 impl fmt::Debug for Barrier {
@@ -481,7 +481,7 @@ mod tests {
         SealedKind::AuditRun,
         SealedKind::AuditBlock,
         SealedKind::AuditTable,
-        SealedKind::AuditBeginnings,
+        SealedKind::AuditIntents,
         SealedKind::ReviewCredential,
         SealedKind::AuthorityKey,
         SealedKind::BackupProof,
@@ -611,9 +611,9 @@ mod tests {
         let chain = second.extend_chain(&old().extend_chain(b"", &second), &third);
         assert_eq!(third.extend_chain(&chain, &third), chain);
         let climber = old();
-        assert_eq!((climber.lacks(&chain), climber.lacks(b"")), (Ok(true), Ok(false)));
+        assert_eq!((climber.lacks_chain_tip(&chain), climber.lacks_chain_tip(b"")), (Ok(true), Ok(false)));
         climber.admit_chain(&chain).unwrap();
-        assert_eq!((climber.terms(), climber.lacks(&chain)), (vec![1, 2, 3], Ok(false)));
+        assert_eq!((climber.terms(), climber.lacks_chain_tip(&chain)), (vec![1, 2, 3], Ok(false)));
         assert_eq!(climber.admit_chain(&chain[1..]), Err(OpenError::Malformed));
 
         let stranger = Barrier::ephemeral(golden::CLUSTER);
@@ -627,8 +627,8 @@ mod tests {
     fn seal_count_includes_earlier_processes() {
         let barrier = barrier();
         barrier.seal(SealedKind::LogPayload, b"", b"text");
-        barrier.count_from(1, 7);
-        barrier.count_from(2, 100);
+        barrier.add_sealed_count(1, 7);
+        barrier.add_sealed_count(2, 100);
         assert_eq!(barrier.sealed_by_active_term(), 8);
     }
 
@@ -683,18 +683,18 @@ mod tests {
             .collect();
         let chain = barriers[0].extend_chain(b"", &barriers[1]);
         let chain = barriers[1].extend_chain(&chain, &barriers[2]);
-        assert_eq!(Barrier::cut_chain(&chain, 1).unwrap(), chain);
-        let cut = Barrier::cut_chain(&chain, 2).unwrap();
+        assert_eq!(Barrier::trim_chain(&chain, 1).unwrap(), chain);
+        let cut = Barrier::trim_chain(&chain, 2).unwrap();
         assert!(!cut.is_empty() && cut.len() < chain.len());
         barriers[1].admit_chain(&cut).unwrap();
         assert_eq!(barriers[1].terms(), [1, 2, 3]);
         assert_eq!(barriers[0].admit_chain(&cut), Err(OpenError::UnknownTerm(2)));
-        assert_eq!(Barrier::cut_chain(&chain, 3), Ok(Vec::new()));
+        assert_eq!(Barrier::trim_chain(&chain, 3), Ok(Vec::new()));
         // Replaying the log supplies the chain of an older keyring.
         barriers[2].retire_before(3);
         barriers[2].admit_chain(&chain).unwrap();
         assert_eq!(barriers[2].terms(), [3]);
-        assert_eq!(Barrier::cut_chain(&chain[1..], 3), Err(OpenError::Malformed));
+        assert_eq!(Barrier::trim_chain(&chain[1..], 3), Err(OpenError::Malformed));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 
 use types::{AccountId, KeyId, Plaintext};
 
-use crate::committing_aead::{self, Cause, KeyKind, Refused, SALT_BYTES, SealingKey};
+use crate::committing_aead::{self, Cause, DecryptionError, KeyKind, SALT_BYTES, SealingKey};
 use crate::context::EncryptionContext;
 use crate::encoding::Reader;
 use crate::key_material::KeyMaterial;
@@ -33,9 +33,9 @@ impl BlobHeader {
     /// Parses the header of a blob.
     ///
     /// # Errors
-    /// [`Refused`] if the blob was not encrypted under key material or has an invalid length.
-    pub fn parse(blob: &[u8]) -> Result<Self, Refused> {
-        const NOT_ONE: Refused = Refused(Cause::Format);
+    /// [`DecryptionError`] if the blob was not encrypted under key material or has an invalid length.
+    pub fn parse(blob: &[u8]) -> Result<Self, DecryptionError> {
+        const NOT_ONE: DecryptionError = DecryptionError(Cause::Format);
         if !(OVERHEAD_BYTES + 1..=MAX_BYTES).contains(&blob.len()) {
             return Err(NOT_ONE);
         }
@@ -53,11 +53,11 @@ impl KeyMaterial {
     /// Encrypts `plaintext`. Decryption requires the same context.
     ///
     /// # Errors
-    /// [`Refused`] if `plaintext` is empty or longer than `MAX_BYTES - OVERHEAD_BYTES`.
+    /// [`DecryptionError`] if `plaintext` is empty or longer than `MAX_BYTES - OVERHEAD_BYTES`.
     ///
     /// # Panics
     /// If the OS random number generator fails.
-    pub fn encrypt(&self, context: &EncryptionContext, plaintext: &Plaintext) -> Result<Vec<u8>, Refused> {
+    pub fn encrypt(&self, context: &EncryptionContext, plaintext: &Plaintext) -> Result<Vec<u8>, DecryptionError> {
         self.encrypt_with(&random::bytes(), context, plaintext)
     }
 
@@ -66,19 +66,19 @@ impl KeyMaterial {
         salt: &[u8; SALT_BYTES],
         context: &EncryptionContext,
         plaintext: &Plaintext,
-    ) -> Result<Vec<u8>, Refused> {
+    ) -> Result<Vec<u8>, DecryptionError> {
         let plaintext = plaintext.expose_secret();
         if !(1..=MAX_BYTES - OVERHEAD_BYTES).contains(&plaintext.len()) {
-            return Err(Refused(Cause::Format));
+            return Err(DecryptionError(Cause::Format));
         }
         Ok(committing_aead::seal_blob(salt, &self.name(), self.secret(), context.canonical(), plaintext))
     }
 
     /// Decrypts a blob from [`Self::encrypt`]. The error does not reveal whether the key, the context or the ciphertext
     /// was wrong.
-    pub fn decrypt(&self, context: &EncryptionContext, blob: &[u8]) -> Result<Plaintext, Refused> {
+    pub fn decrypt(&self, context: &EncryptionContext, blob: &[u8]) -> Result<Plaintext, DecryptionError> {
         if !(OVERHEAD_BYTES + 1..=MAX_BYTES).contains(&blob.len()) {
-            return Err(Refused(Cause::Format));
+            return Err(DecryptionError(Cause::Format));
         }
         let mut opened = committing_aead::open_blob(&self.name(), self.secret(), context.canonical(), blob)?;
         Ok(Plaintext::new(std::mem::take(&mut *opened)))
@@ -133,13 +133,13 @@ mod tests {
                 PREFIX_BYTES..101 => Cause::Commitment,
                 _ => Cause::Tag,
             };
-            assert_eq!(refused, Refused(cause), "bit {bit}");
+            assert_eq!(refused, DecryptionError(cause), "bit {bit}");
         }
         for bit in 0..context.canonical().len() * 8 {
             let by = material.name();
             let changed = flipped(context.canonical(), bit);
             let refused = committing_aead::open_blob(&by, material.secret(), &changed, &blob).unwrap_err();
-            assert_eq!(refused, Refused(Cause::Commitment), "bit {bit} of the context");
+            assert_eq!(refused, DecryptionError(Cause::Commitment), "bit {bit} of the context");
         }
     }
 
@@ -162,16 +162,16 @@ mod tests {
             EncryptionContext::new(&[("app", "orders"), ("stage", "Prod")]).unwrap(),
             EncryptionContext::new(&[("app", "orders"), ("stage", "prod"), ("x", "")]).unwrap(),
         ] {
-            assert_eq!(material.decrypt(&other, &blob).unwrap_err(), Refused(Cause::Commitment));
+            assert_eq!(material.decrypt(&other, &blob).unwrap_err(), DecryptionError(Cause::Commitment));
         }
         let same_name = KeyMaterial::generate(golden::account(), golden::KEY, 3);
-        assert_eq!(same_name.decrypt(&context(), &blob).unwrap_err(), Refused(Cause::Commitment));
+        assert_eq!(same_name.decrypt(&context(), &blob).unwrap_err(), DecryptionError(Cause::Commitment));
         for other in [
             KeyMaterial::generate(golden::account(), golden::KEY, 4),
             KeyMaterial::generate(golden::account(), KeyId([9; 16]), 3),
             KeyMaterial::generate(AccountId::from_number(43).unwrap(), golden::KEY, 3),
         ] {
-            assert_eq!(other.decrypt(&context(), &blob).unwrap_err(), Refused(Cause::OtherKey));
+            assert_eq!(other.decrypt(&context(), &blob).unwrap_err(), DecryptionError(Cause::OtherKey));
         }
     }
 
@@ -190,12 +190,12 @@ mod tests {
         }
         let blob = material.encrypt(&context(), &Plaintext::new(vec![7; 1])).unwrap();
         for length in 0..blob.len() {
-            assert_eq!(BlobHeader::parse(&blob[..length]), Err(Refused(Cause::Format)), "{length} bytes");
+            assert_eq!(BlobHeader::parse(&blob[..length]), Err(DecryptionError(Cause::Format)), "{length} bytes");
             assert!(material.decrypt(&context(), &blob[..length]).is_err(), "{length} bytes");
         }
         let mut long = blob;
         long.resize(MAX_BYTES + 1, 0);
-        assert_eq!(BlobHeader::parse(&long), Err(Refused(Cause::Format)));
+        assert_eq!(BlobHeader::parse(&long), Err(DecryptionError(Cause::Format)));
         assert!(material.decrypt(&context(), &long).is_err());
     }
 
@@ -203,7 +203,7 @@ mod tests {
     fn blobs_of_other_layers_are_rejected() {
         let material = material();
         let sealed = material.seal(&crate::Barrier::ephemeral(golden::CLUSTER));
-        assert_eq!(BlobHeader::parse(&sealed), Err(Refused(Cause::Format)));
+        assert_eq!(BlobHeader::parse(&sealed), Err(DecryptionError(Cause::Format)));
         let (_, wrapped) = material.generate_data_key(&context());
         assert!(BlobHeader::parse(&wrapped).is_ok(), "a data key is a blob of key material");
     }

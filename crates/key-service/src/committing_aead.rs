@@ -45,7 +45,7 @@ const VALUE_PREFIX: &[u8; 2] = &[VERSION, SUITE];
 /// API callers learn nothing more. The cause is for operators and tests, and appears only in `Debug`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid ciphertext")]
-pub struct Refused(pub(crate) Cause);
+pub struct DecryptionError(pub(crate) Cause);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
@@ -127,10 +127,10 @@ pub(crate) fn account_digits(mut number: u64) -> [u8; 12] {
 }
 
 /// Returns the `number` field of a key blob's header, without authenticating it.
-pub(crate) fn sealing_number(blob: &[u8]) -> Result<u32, Refused> {
+pub(crate) fn sealing_number(blob: &[u8]) -> Result<u32, DecryptionError> {
     let mut reader = Reader::new(blob);
-    reader.take(KEY_PREFIX_BYTES - 4).ok_or(Refused(Cause::Format))?;
-    reader.u32().ok_or(Refused(Cause::Format))
+    reader.take(KEY_PREFIX_BYTES - 4).ok_or(DecryptionError(Cause::Format))?;
+    reader.u32().ok_or(DecryptionError(Cause::Format))
 }
 
 /// Wraps a 32-byte key under `key`. `by` identifies `key` in the header.
@@ -145,12 +145,17 @@ pub(crate) fn wrap_key(
 }
 
 /// Unwraps a key from [`wrap_key`]. The header must match `by`.
-pub(crate) fn unwrap_key(by: &SealingKey, key: &LockedKey, aad: &[u8], blob: &[u8]) -> Result<LockedKey, Refused> {
+pub(crate) fn unwrap_key(
+    by: &SealingKey,
+    key: &LockedKey,
+    aad: &[u8],
+    blob: &[u8],
+) -> Result<LockedKey, DecryptionError> {
     let parts = split(&by.prefix(), blob)?;
     if parts.ciphertext.len() != 32 {
-        return Err(Refused(Cause::Format));
+        return Err(DecryptionError(Cause::Format));
     }
-    LockedKey::born(|out| open_into(&parts, key, aad, out))
+    LockedKey::try_init_with(|out| open_into(&parts, key, aad, out))
 }
 
 /// Encrypts a short plaintext under a long-lived key. `by` identifies `key` in the header.
@@ -170,7 +175,7 @@ pub(crate) fn open_blob(
     key: &LockedKey,
     aad: &[u8],
     blob: &[u8],
-) -> Result<Zeroizing<Vec<u8>>, Refused> {
+) -> Result<Zeroizing<Vec<u8>>, DecryptionError> {
     let parts = split(&by.prefix(), blob)?;
     let mut plaintext = Zeroizing::new(vec![0; parts.ciphertext.len()]);
     open_into(&parts, key, aad, &mut plaintext)?;
@@ -183,7 +188,7 @@ pub(crate) fn seal_value(salt: &[u8; SALT_BYTES], key: &LockedKey, aad: &[u8], v
 }
 
 /// Decrypts a blob from [`seal_value`].
-pub(crate) fn open_value(key: &LockedKey, aad: &[u8], blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, Refused> {
+pub(crate) fn open_value(key: &LockedKey, aad: &[u8], blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptionError> {
     let parts = split(VALUE_PREFIX, blob)?;
     let mut value = Zeroizing::new(vec![0; parts.ciphertext.len()]);
     open_into(&parts, key, aad, &mut value)?;
@@ -213,27 +218,27 @@ struct Parts<'a> {
     tag: &'a [u8; TAG_BYTES],
 }
 
-fn split<'a>(prefix: &[u8], blob: &'a [u8]) -> Result<Parts<'a>, Refused> {
+fn split<'a>(prefix: &[u8], blob: &'a [u8]) -> Result<Parts<'a>, DecryptionError> {
     let mut reader = Reader::new(blob);
-    let found = reader.take(prefix.len()).ok_or(Refused(Cause::Format))?;
+    let found = reader.take(prefix.len()).ok_or(DecryptionError(Cause::Format))?;
     if found != prefix {
-        return Err(Refused(Cause::OtherKey));
+        return Err(DecryptionError(Cause::OtherKey));
     }
     let (Some(salt), Some(commitment)) = (reader.array(), reader.array()) else {
-        return Err(Refused(Cause::Format));
+        return Err(DecryptionError(Cause::Format));
     };
-    let (ciphertext, tag) = reader.rest().split_last_chunk().ok_or(Refused(Cause::Format))?;
+    let (ciphertext, tag) = reader.rest().split_last_chunk().ok_or(DecryptionError(Cause::Format))?;
     let header = &blob[..prefix.len() + SALT_BYTES + COMMITMENT_BYTES];
     Ok(Parts { header, salt, commitment, ciphertext, tag })
 }
 
-fn open_into(parts: &Parts<'_>, key: &LockedKey, aad: &[u8], out: &mut [u8]) -> Result<(), Refused> {
+fn open_into(parts: &Parts<'_>, key: &LockedKey, aad: &[u8], out: &mut [u8]) -> Result<(), DecryptionError> {
     let derived = Derived::new(key, parts.salt, aad);
     if !bool::from(derived.commitment().ct_eq(parts.commitment)) {
-        return Err(Refused(Cause::Commitment));
+        return Err(DecryptionError(Cause::Commitment));
     }
     xchacha::decrypt(derived.key(), derived.nonce(), parts.header, parts.ciphertext, parts.tag, out)
-        .map_err(|_| Refused(Cause::Tag))
+        .map_err(|_| DecryptionError(Cause::Tag))
 }
 
 /// `encryption key 32 | nonce 24 | commitment 32`.
@@ -271,7 +276,7 @@ impl Derived {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::poly1305_collision::one_ciphertext_for_two;
+    use crate::poly1305_collision::colliding_ciphertext;
 
     const BY: SealingKey = SealingKey { kind: KeyKind::Material, account: None, id: *b"0123456789abcdef", number: 3 };
     const SALT: [u8; SALT_BYTES] = [7; SALT_BYTES];
@@ -296,7 +301,7 @@ mod tests {
         }
         for bit in 0..aad.len() * 8 {
             let refused = unwrap_key(&BY, &key, &flipped(aad, bit), &blob).unwrap_err();
-            assert_eq!(refused, Refused(Cause::Commitment), "bit {bit} of the aad");
+            assert_eq!(refused, DecryptionError(Cause::Commitment), "bit {bit} of the aad");
         }
     }
 
@@ -317,12 +322,12 @@ mod tests {
     fn commitment_is_checked_before_tag() {
         let blob = seal_value(&SALT, &key(1), b"aad", b"value");
         let opened = |key: &LockedKey, aad: &[u8], blob: &[u8]| open_value(key, aad, blob).map(drop);
-        assert_eq!(opened(&key(2), b"aad", &blob), Err(Refused(Cause::Commitment)));
-        assert_eq!(opened(&key(1), b"aae", &blob), Err(Refused(Cause::Commitment)));
+        assert_eq!(opened(&key(2), b"aad", &blob), Err(DecryptionError(Cause::Commitment)));
+        assert_eq!(opened(&key(1), b"aae", &blob), Err(DecryptionError(Cause::Commitment)));
         let salt_bit = VALUE_PREFIX.len() * 8;
-        assert_eq!(opened(&key(1), b"aad", &flipped(&blob, salt_bit)), Err(Refused(Cause::Commitment)));
+        assert_eq!(opened(&key(1), b"aad", &flipped(&blob, salt_bit)), Err(DecryptionError(Cause::Commitment)));
         let last_bit = blob.len() * 8 - 1;
-        assert_eq!(opened(&key(1), b"aad", &flipped(&blob, last_bit)), Err(Refused(Cause::Tag)));
+        assert_eq!(opened(&key(1), b"aad", &flipped(&blob, last_bit)), Err(DecryptionError(Cause::Tag)));
     }
 
     #[test]
@@ -350,7 +355,7 @@ mod tests {
             SealingKey { number: 4, ..BY },
         ] {
             let refused = unwrap_key(&other, &key, b"", &blob).unwrap_err();
-            assert_eq!(refused, Refused(Cause::OtherKey), "{other:?}");
+            assert_eq!(refused, DecryptionError(Cause::OtherKey), "{other:?}");
         }
     }
 
@@ -369,7 +374,7 @@ mod tests {
         let (derived, other) = (Derived::new(&mine, &SALT, b"aad"), Derived::new(&theirs, &SALT, b"aad"));
         let mut blob = [VALUE_PREFIX.as_slice(), &SALT, derived.commitment()].concat();
         let (ciphertext, tag) =
-            one_ciphertext_for_two(&blob, (derived.key(), derived.nonce()), (other.key(), other.nonce()));
+            colliding_ciphertext(&blob, (derived.key(), derived.nonce()), (other.key(), other.nonce()));
 
         let mut out = [0; 32];
         xchacha::decrypt(derived.key(), derived.nonce(), &blob, &ciphertext, &tag, &mut out).unwrap();
@@ -378,7 +383,7 @@ mod tests {
         blob.extend_from_slice(&ciphertext);
         blob.extend_from_slice(&tag);
         open_value(&mine, b"aad", &blob).unwrap();
-        assert_eq!(open_value(&theirs, b"aad", &blob).unwrap_err(), Refused(Cause::Commitment));
+        assert_eq!(open_value(&theirs, b"aad", &blob).unwrap_err(), DecryptionError(Cause::Commitment));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use types::{Plaintext, SecretArn, ValueKind, VersionId};
 
-use crate::committing_aead::{self, Refused, SALT_BYTES, SUITE};
+use crate::committing_aead::{self, DecryptionError, SALT_BYTES, SUITE};
 use crate::context::value_aad;
 use crate::memory::LockedKey;
 use crate::random;
@@ -52,7 +52,7 @@ impl DataKey {
         version: &VersionId,
         kind: ValueKind,
         ciphertext: &[u8],
-    ) -> Result<Plaintext, Refused> {
+    ) -> Result<Plaintext, DecryptionError> {
         let aad = value_aad(SUITE, arn, version, kind_number(kind));
         let mut value = committing_aead::open_value(&self.0, &aad, ciphertext)?;
         Ok(Plaintext::new(std::mem::take(&mut *value)))

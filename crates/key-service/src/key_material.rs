@@ -5,7 +5,7 @@ use std::fmt;
 use types::{AccountId, KeyId};
 
 use crate::barrier::Barrier;
-use crate::committing_aead::{self, Cause, KeyKind, Refused, SALT_BYTES, SealingKey};
+use crate::committing_aead::{self, Cause, DecryptionError, KeyKind, SALT_BYTES, SealingKey};
 use crate::context::EncryptionContext;
 use crate::data_key::DataKey;
 use crate::memory::LockedKey;
@@ -68,9 +68,9 @@ impl KeyMaterial {
         key: KeyId,
         number: u32,
         sealed: &[u8],
-    ) -> Result<Self, Refused> {
+    ) -> Result<Self, DecryptionError> {
         let term = committing_aead::sealing_number(sealed)?;
-        let sealing = barrier.term(term).ok_or(Refused(Cause::OtherKey))?;
+        let sealing = barrier.term(term).ok_or(DecryptionError(Cause::OtherKey))?;
         let aad = material_aad(account, key, number);
         let secret = committing_aead::unwrap_key(&term_name(barrier, term), &sealing.keys, &aad, sealed)?;
         Ok(Self { account, key, number, secret })
@@ -110,7 +110,7 @@ impl KeyMaterial {
 
     /// Unwraps a data key that this material wrapped with the same context. The error does not reveal whether the key,
     /// the context or the ciphertext was wrong.
-    pub fn unwrap_data_key(&self, wrapped: &[u8], context: &EncryptionContext) -> Result<DataKey, Refused> {
+    pub fn unwrap_data_key(&self, wrapped: &[u8], context: &EncryptionContext) -> Result<DataKey, DecryptionError> {
         committing_aead::unwrap_key(&self.name(), &self.secret, context.canonical(), wrapped).map(DataKey::from_secret)
     }
 
@@ -184,10 +184,10 @@ mod tests {
         let (account, key) = (golden::account(), golden::KEY);
         let open = |account, key, number| KeyMaterial::open(&barrier, account, key, number, &sealed).map(drop);
         assert_eq!(open(account, key, 3), Ok(()));
-        assert_eq!(open(account, key, 4), Err(Refused(Cause::Commitment)));
-        assert_eq!(open(account, KeyId([0; 16]), 3), Err(Refused(Cause::Commitment)));
+        assert_eq!(open(account, key, 4), Err(DecryptionError(Cause::Commitment)));
+        assert_eq!(open(account, KeyId([0; 16]), 3), Err(DecryptionError(Cause::Commitment)));
         let other_account = AccountId::from_number(43).unwrap();
-        assert_eq!(open(other_account, key, 3), Err(Refused(Cause::Commitment)));
+        assert_eq!(open(other_account, key, 3), Err(DecryptionError(Cause::Commitment)));
     }
 
     #[test]
@@ -200,7 +200,7 @@ mod tests {
             Barrier::from_first_term(ClusterId([1; 16]), 2, &term),
         ] {
             let refused = KeyMaterial::open(&other, golden::account(), golden::KEY, 3, &sealed).unwrap_err();
-            assert_eq!(refused, Refused(Cause::OtherKey), "{other:?}");
+            assert_eq!(refused, DecryptionError(Cause::OtherKey), "{other:?}");
         }
         assert_eq!(KeyMaterial::open(&barrier, golden::account(), golden::KEY, 3, b"KS").unwrap_err().0, Cause::Format);
     }
@@ -214,12 +214,15 @@ mod tests {
 
         let version = types::VersionId::parse(&"v".repeat(32)).unwrap();
         for other in [secret_context(&golden::arn(), &version), EncryptionContext::default()] {
-            assert_eq!(material.unwrap_data_key(&wrapped, &other).unwrap_err(), Refused(Cause::Commitment));
+            assert_eq!(material.unwrap_data_key(&wrapped, &other).unwrap_err(), DecryptionError(Cause::Commitment));
         }
         let same_name = KeyMaterial::generate(golden::account(), golden::KEY, 3);
-        assert_eq!(same_name.unwrap_data_key(&wrapped, &golden_context()).unwrap_err(), Refused(Cause::Commitment));
+        assert_eq!(
+            same_name.unwrap_data_key(&wrapped, &golden_context()).unwrap_err(),
+            DecryptionError(Cause::Commitment)
+        );
         let next = KeyMaterial::generate(golden::account(), golden::KEY, 4);
-        assert_eq!(next.unwrap_data_key(&wrapped, &golden_context()).unwrap_err(), Refused(Cause::OtherKey));
+        assert_eq!(next.unwrap_data_key(&wrapped, &golden_context()).unwrap_err(), DecryptionError(Cause::OtherKey));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use hkdf::Hkdf;
 use rustix::fs::{FileType, Mode, OFlags};
 use sha2::Sha256;
-use types::text::{self, NotText};
+use types::text::{self, TextDecodeError};
 use zeroize::Zeroizing;
 
 use crate::atomic_file;
@@ -27,9 +27,9 @@ const NAME: SealingKey = SealingKey { kind: KeyKind::Provider, account: None, id
 
 /// The ownership and permissions required of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rule {
+pub(crate) enum FilePolicy {
     /// Owned by the process's user and accessible only to that user.
-    Own,
+    OwnerOnly,
     /// May also be owned by root and be group-readable.
     Credential,
 }
@@ -42,14 +42,14 @@ pub(crate) enum Rule {
 /// The provider ID is a fingerprint of the key, so a wrong file is reported as such instead of being tried.
 pub struct Keyfile {
     path: PathBuf,
-    rule: Rule,
+    rule: FilePolicy,
     id: String,
 }
 
 impl Keyfile {
     /// Opens the keyfile at `path` and checks its permissions and content.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, ProviderError> {
-        Self::open_by(path.into(), Rule::Own)
+        Self::open_with_policy(path.into(), FilePolicy::OwnerOnly)
     }
 
     /// Opens a keyfile in the systemd credentials directory (`CREDENTIALS_DIRECTORY`).
@@ -61,10 +61,10 @@ impl Keyfile {
         if path.parent() != Some(directory) || path.file_name() != Some(name.as_ref()) {
             return Err(ProviderError::Unsafe { path, why: "is not a file name in the credentials directory" });
         }
-        Self::open_by(path, Rule::Credential)
+        Self::open_with_policy(path, FilePolicy::Credential)
     }
 
-    fn open_by(path: PathBuf, rule: Rule) -> Result<Self, ProviderError> {
+    fn open_with_policy(path: PathBuf, rule: FilePolicy) -> Result<Self, ProviderError> {
         let id = fingerprint(&read_key(&path, rule)?);
         Ok(Self { path, rule, id })
     }
@@ -132,7 +132,7 @@ fn fingerprint(key: &LockedKey) -> String {
     format!("keyfile-{}", hex::encode(id))
 }
 
-fn read_key(path: &Path, rule: Rule) -> Result<LockedKey, ProviderError> {
+fn read_key(path: &Path, rule: FilePolicy) -> Result<LockedKey, ProviderError> {
     let mut file = open_checked(path, rule)?;
     let mut buffer = Zeroizing::new([0; MAX_FILE_BYTES + 1]);
     let mut filled = 0;
@@ -156,7 +156,7 @@ fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
         return Err(format!("it is larger than {MAX_FILE_BYTES} bytes"));
     }
     let text = Zeroizing::new(text::decode(content.to_vec()).map_err(|error| match error {
-        NotText::Nul(_) if content.len() >= 2 * KEY_DIGITS => error.to_string(),
+        TextDecodeError::Nul(_) if content.len() >= 2 * KEY_DIGITS => error.to_string(),
         _ => format!("it has {} bytes that are not text", content.len()),
     })?);
     let digits = text.trim();
@@ -169,11 +169,12 @@ fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
     if let Some(index) = digits.chars().position(|c| !c.is_ascii_hexdigit()) {
         return Err(format!("character {} is not a hexadecimal digit", index + 1));
     }
-    LockedKey::born(|key| hex::decode_to_slice(digits, key)).map_err(|_| format!("it has {} digits", digits.len()))
+    LockedKey::try_init_with(|key| hex::decode_to_slice(digits, key))
+        .map_err(|_| format!("it has {} digits", digits.len()))
 }
 
 /// Opens the file, then checks the open descriptor rather than the path, to avoid a race.
-pub(crate) fn open_checked(path: &Path, rule: Rule) -> Result<File, ProviderError> {
+pub(crate) fn open_checked(path: &Path, rule: FilePolicy) -> Result<File, ProviderError> {
     let refuse = |why| ProviderError::Unsafe { path: path.to_owned(), why };
     // NONBLOCK keeps opening a FIFO from blocking until it has a writer.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -188,8 +189,8 @@ pub(crate) fn open_checked(path: &Path, rule: Rule) -> Result<File, ProviderErro
     }
     let own = stat.st_uid == rustix::process::geteuid().as_raw();
     let (may_own, forbidden) = match rule {
-        Rule::Own => (own, 0o077),
-        Rule::Credential => (own || stat.st_uid == 0, 0o037),
+        FilePolicy::OwnerOnly => (own, 0o077),
+        FilePolicy::Credential => (own || stat.st_uid == 0, 0o037),
     };
     if !may_own {
         return Err(refuse("is not owned by the user that runs this process"));

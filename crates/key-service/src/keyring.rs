@@ -101,7 +101,7 @@ pub enum UnsealError {
         configured: Vec<ProviderName>,
     },
     /// Every provider that has a wrap failed.
-    #[error("{}", told(.0))]
+    #[error("{}", describe_failures(.0))]
     Providers(Vec<ProviderFailure>),
     /// The root key was unwrapped but does not decrypt a term.
     #[error("the root key does not decrypt barrier term {0}")]
@@ -191,7 +191,7 @@ impl Keyring {
     pub fn unseal(&self, providers: &[&dyn RootKeyProvider]) -> Result<Unsealed, UnsealError> {
         let mut failures = Vec::new();
         for provider in providers {
-            let Some(wrap) = self.wrap_of(*provider) else { continue };
+            let Some(wrap) = self.find_wrap(*provider) else { continue };
             match wrap.open(self.cluster, *provider) {
                 Ok(root) => {
                     let (barrier, opened_by) = (self.open_terms(&root)?, wrap.name.clone());
@@ -212,8 +212,8 @@ impl Keyring {
         self.wraps.iter().find(|wrap| wrap.name == *name).map(|wrap| wrap.wrapped.as_slice())
     }
 
-    fn wrap_of(&self, provider: &dyn RootKeyProvider) -> Option<&Wrap> {
-        self.wraps.iter().find(|wrap| wrap.name.is_of(provider))
+    fn find_wrap(&self, provider: &dyn RootKeyProvider) -> Option<&Wrap> {
+        self.wraps.iter().find(|wrap| wrap.name.identifies(provider))
     }
 
     fn open_terms(&self, root: &RootKey) -> Result<Barrier, UnsealError> {
@@ -250,7 +250,7 @@ impl Wrap {
     ) -> Result<Self, ProviderFailure> {
         // The file format uses zero for an unknown time, so treat the Unix epoch as unknown.
         let added = Some(now).filter(|now| now.as_millis() > 0);
-        Self::made(cluster, provider, root, added, |aad| provider.wrap(root, aad))
+        Self::wrap_and_verify(cluster, provider, root, added, |aad| provider.wrap(root, aad))
     }
 
     /// Wraps a new root key with the provider of `old` and verifies that it unwraps.
@@ -260,10 +260,10 @@ impl Wrap {
         provider: &dyn RootKeyProvider,
         root: &RootKey,
     ) -> Result<Self, ProviderFailure> {
-        Self::made(cluster, provider, root, old.added, |aad| provider.rewrap(&old.wrapped, root, aad))
+        Self::wrap_and_verify(cluster, provider, root, old.added, |aad| provider.rewrap(&old.wrapped, root, aad))
     }
 
-    fn made(
+    fn wrap_and_verify(
         cluster: ClusterId,
         provider: &dyn RootKeyProvider,
         root: &RootKey,
@@ -350,7 +350,7 @@ fn list<T: fmt::Display>(items: &[T]) -> String {
 }
 
 /// An error has only one source, so the causes of several failures go into the message.
-fn told(failures: &[ProviderFailure]) -> String {
+fn describe_failures(failures: &[ProviderFailure]) -> String {
     if failures.iter().all(|failure| matches!(failure.source, ProviderError::WrongPassphrase)) {
         return ProviderError::WrongPassphrase.to_string();
     }

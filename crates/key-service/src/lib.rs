@@ -53,7 +53,7 @@ mod xchacha;
 
 pub use crate::barrier::{Barrier, OpenError, SealedKind, record_term};
 pub use crate::blob::BlobHeader;
-pub use crate::committing_aead::Refused;
+pub use crate::committing_aead::DecryptionError;
 pub use crate::context::{CONTEXT_BYTES, ContextError, EncryptionContext, secret_context};
 pub use crate::data_key::DataKey;
 pub use crate::idempotency::IdempotencyKey;

@@ -17,7 +17,7 @@ impl Barrier {
     /// # Panics
     /// If the OS random number generator fails.
     #[must_use]
-    pub fn begin_own(&self) -> Self {
+    pub fn create_local(&self) -> Self {
         Self::from_first_term(self.cluster(), 1, &random::key())
     }
 
@@ -36,8 +36,8 @@ impl Barrier {
     ///
     /// # Panics
     /// As for [`Self::seal`].
-    pub fn seal_own(&self, name: &[u8], own: &Self) -> Vec<u8> {
-        let held = own.held();
+    pub fn seal_local(&self, name: &[u8], own: &Self) -> Vec<u8> {
+        let held = own.term_snapshot();
         // Preallocate, so that no reallocation leaves a copy of the keys behind.
         let mut terms = Zeroizing::new(Vec::with_capacity(held.len() * TERM_BYTES));
         for term in held.iter() {
@@ -47,8 +47,8 @@ impl Barrier {
         self.seal(SealedKind::OwnTerms, name, &terms)
     }
 
-    /// Decrypts a node-local barrier from [`Self::seal_own`].
-    pub fn open_own(&self, name: &[u8], sealed: &[u8]) -> Result<Self, OpenError> {
+    /// Decrypts a node-local barrier from [`Self::seal_local`].
+    pub fn open_local(&self, name: &[u8], sealed: &[u8]) -> Result<Self, OpenError> {
         let opened = self.open(SealedKind::OwnTerms, name, sealed)?;
         let (terms, []) = opened.as_chunks::<TERM_BYTES>() else { return Err(OpenError::Malformed) };
         let mut own: Option<Self> = None;
@@ -57,7 +57,7 @@ impl Barrier {
             let subkeys = subkeys.first_chunk::<SUBKEYS_BYTES>().ok_or(OpenError::Malformed)?;
             let term = Term::from_subkeys(u32::from_le_bytes(*number), subkeys);
             match &own {
-                None => own = Some(Self::of_term(self.cluster(), term)),
+                None => own = Some(Self::from_term(self.cluster(), term)),
                 Some(own) => own.insert(term.into()),
             }
         }
@@ -74,14 +74,14 @@ mod tests {
     #[test]
     fn local_terms_outlive_cluster_terms() {
         let cluster = Barrier::ephemeral(ClusterId([1; 16]));
-        let first = cluster.begin_own();
+        let first = cluster.create_local();
         let old = first.seal(SealedKind::AuditRun, b"place", b"old");
         let both = first.with_new_term();
         assert_eq!((first.terms(), both.terms()), (vec![1], vec![1, 2]));
         let new = both.seal(SealedKind::AuditRun, b"place", b"new");
 
-        let sealed = cluster.seal_own(b"node 1", &both);
-        let opened = cluster.open_own(b"node 1", &sealed).unwrap();
+        let sealed = cluster.seal_local(b"node 1", &both);
+        let opened = cluster.open_local(b"node 1", &sealed).unwrap();
         assert_eq!((opened.terms(), opened.cluster()), (vec![1, 2], cluster.cluster()));
         assert_eq!(opened.open(SealedKind::AuditRun, b"place", &old).unwrap().as_slice(), b"old");
         assert_eq!(opened.open(SealedKind::AuditRun, b"place", &new).unwrap().as_slice(), b"new");
@@ -91,11 +91,11 @@ mod tests {
     #[test]
     fn local_terms_require_matching_name_and_format() {
         let cluster = Barrier::ephemeral(ClusterId([1; 16]));
-        let sealed = cluster.seal_own(b"node 1", &cluster.begin_own());
-        assert_eq!(cluster.open_own(b"node 2", &sealed).unwrap_err(), OpenError::NotAuthentic);
+        let sealed = cluster.seal_local(b"node 1", &cluster.create_local());
+        assert_eq!(cluster.open_local(b"node 2", &sealed).unwrap_err(), OpenError::NotAuthentic);
         for length in [0, TERM_BYTES - 1, TERM_BYTES + 1] {
             let sealed = cluster.seal(SealedKind::OwnTerms, b"node 1", &vec![0; length]);
-            assert_eq!(cluster.open_own(b"node 1", &sealed).unwrap_err(), OpenError::Malformed);
+            assert_eq!(cluster.open_local(b"node 1", &sealed).unwrap_err(), OpenError::Malformed);
         }
     }
 }

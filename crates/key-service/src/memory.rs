@@ -3,7 +3,7 @@
 //! Many machines allow little locked memory, so keys share pages: a slab is mapped, locked and divided into reusable
 //! 32-byte slots. Slabs are never unmapped, so memory use follows the peak number of keys.
 //!
-//! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_refused`] and is
+//! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_lock_failure`] and is
 //! visible in [`status`], but no request fails.
 
 use std::fmt;
@@ -21,7 +21,7 @@ const SLAB_BYTES: usize = 16 << 10;
 
 type Slot = &'static mut [u8; KEY_BYTES];
 
-static POOL: Mutex<Pool> = Mutex::new(Pool { free: Vec::new(), refusal: Refusal::None });
+static POOL: Mutex<Pool> = Mutex::new(Pool { free: Vec::new(), refusal: LockFailure::None });
 static LOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
 static UNLOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
 
@@ -40,7 +40,7 @@ impl LockedKey {
     }
 
     /// Creates a key by calling `fill` on its slot, so that no copy is left on the stack.
-    pub fn born<E>(fill: impl FnOnce(&mut [u8; KEY_BYTES]) -> Result<(), E>) -> Result<Self, E> {
+    pub fn try_init_with<E>(fill: impl FnOnce(&mut [u8; KEY_BYTES]) -> Result<(), E>) -> Result<Self, E> {
         let mut key = Self::zero();
         fill(key.slot())?;
         Ok(key)
@@ -95,26 +95,26 @@ pub fn status() -> MemoryStatus {
 }
 
 /// Registers a callback for the first failure to lock memory. Calls it immediately if that has already happened.
-pub fn on_refused(report: fn(&io::Error)) {
+pub fn on_lock_failure(report: fn(&io::Error)) {
     let mut pool = pool();
-    match std::mem::replace(&mut pool.refusal, Refusal::None) {
-        Refusal::None | Refusal::Awaited(_) => pool.refusal = Refusal::Awaited(report),
-        Refusal::Happened(error) => {
-            pool.refusal = Refusal::Reported;
+    match std::mem::replace(&mut pool.refusal, LockFailure::None) {
+        LockFailure::None | LockFailure::Awaited(_) => pool.refusal = LockFailure::Awaited(report),
+        LockFailure::Happened(error) => {
+            pool.refusal = LockFailure::Reported;
             drop(pool);
             report(&error);
         }
-        Refusal::Reported => pool.refusal = Refusal::Reported,
+        LockFailure::Reported => pool.refusal = LockFailure::Reported,
     }
 }
 
 struct Pool {
     /// Every free slot is zeroed.
     free: Vec<Slot>,
-    refusal: Refusal,
+    refusal: LockFailure,
 }
 
-enum Refusal {
+enum LockFailure {
     None,
     Awaited(fn(&io::Error)),
     Happened(io::Error),
@@ -146,21 +146,21 @@ impl Pool {
         match slab.lock() {
             Ok(()) => LOCKED_BYTES.fetch_add(SLAB_BYTES as u64, Ordering::Relaxed),
             Err(error) => {
-                self.refused(error);
+                self.record_lock_failure(error);
                 UNLOCKED_BYTES.fetch_add(SLAB_BYTES as u64, Ordering::Relaxed)
             }
         };
         &mut Box::leak(Box::new(slab))[..]
     }
 
-    fn refused(&mut self, error: io::Error) {
+    fn record_lock_failure(&mut self, error: io::Error) {
         match self.refusal {
-            Refusal::None => self.refusal = Refusal::Happened(error),
-            Refusal::Awaited(report) => {
-                self.refusal = Refusal::Reported;
+            LockFailure::None => self.refusal = LockFailure::Happened(error),
+            LockFailure::Awaited(report) => {
+                self.refusal = LockFailure::Reported;
                 report(&error);
             }
-            Refusal::Happened(_) | Refusal::Reported => {}
+            LockFailure::Happened(_) | LockFailure::Reported => {}
         }
     }
 }
@@ -219,7 +219,7 @@ mod tests {
         let key = LockedKey::copy_from(&[0xaa; KEY_BYTES]);
         drop(key);
         assert!(pool().free.iter().all(|slot| **slot == [0; KEY_BYTES]));
-        let failed: Result<LockedKey, &str> = LockedKey::born(|key| {
+        let failed: Result<LockedKey, &str> = LockedKey::try_init_with(|key| {
             key.fill(0xbb);
             Err("no key")
         });
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn no_two_keys_share_a_slot() {
         let fill = |byte: u8| {
-            LockedKey::born(|key| {
+            LockedKey::try_init_with(|key| {
                 key.fill(byte);
                 Ok::<(), Infallible>(())
             })
@@ -257,13 +257,13 @@ mod tests {
             REPORTS.fetch_add(1, Ordering::Relaxed);
         }
         let refusal = || io::Error::from(io::ErrorKind::PermissionDenied);
-        let mut pool = Pool { free: Vec::new(), refusal: Refusal::Awaited(report) };
-        pool.refused(refusal());
-        pool.refused(refusal());
+        let mut pool = Pool { free: Vec::new(), refusal: LockFailure::Awaited(report) };
+        pool.record_lock_failure(refusal());
+        pool.record_lock_failure(refusal());
         assert_eq!(REPORTS.load(Ordering::Relaxed), 1);
-        let mut early = Pool { free: Vec::new(), refusal: Refusal::None };
-        early.refused(refusal());
-        assert!(matches!(early.refusal, Refusal::Happened(_)));
+        let mut early = Pool { free: Vec::new(), refusal: LockFailure::None };
+        early.record_lock_failure(refusal());
+        assert!(matches!(early.refusal, LockFailure::Happened(_)));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::random;
 
 const VERSION: u8 = 1;
 const SALT_BYTES: usize = 16;
-const HEAD_BYTES: usize = 1 + 3 * 4 + SALT_BYTES;
+const HEADER_BYTES: usize = 1 + 3 * 4 + SALT_BYTES;
 pub(crate) const MAX_PASSPHRASE_BYTES: usize = 1024;
 /// Minimum length of a passphrase for new wraps.
 pub(crate) const MIN_PASSPHRASE_BYTES: usize = 12;
@@ -126,7 +126,7 @@ impl Passphrase {
     ///
     /// # Panics
     /// If the OS random number generator fails.
-    pub fn draw_id() -> String {
+    pub fn generate_id() -> String {
         format!("passphrase-{}", hex::encode(random::bytes::<8>()))
     }
 
@@ -168,7 +168,7 @@ fn derive(passphrase: &[u8], cost: PassphraseCost, salt: &[u8; SALT_BYTES]) -> R
     let failed = |error: argon2::Error| ProviderError::Unavailable(format!("Argon2id: {error}"));
     let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, Some(KEY_BYTES)).map_err(failed)?;
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
-    LockedKey::born(|key| argon2.hash_password_into(passphrase, salt, key)).map_err(failed)
+    LockedKey::try_init_with(|key| argon2.hash_password_into(passphrase, salt, key)).map_err(failed)
 }
 
 impl RootKeyProvider for Passphrase {
@@ -189,13 +189,13 @@ impl RootKeyProvider for Passphrase {
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         // Unwrapping the old wrap selects the correct candidate.
         drop(self.unwrap(old, aad)?);
-        let (cost, _) = parse_head(old)?;
+        let (cost, _) = parse_header(old)?;
         self.wrap_with(cost, &random::bytes(), &random::bytes(), root, aad)
     }
 
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError> {
-        let (cost, salt) = parse_head(wrapped)?;
-        let (head, blob) = wrapped.split_at(HEAD_BYTES);
+        let (cost, salt) = parse_header(wrapped)?;
+        let (head, blob) = wrapped.split_at(HEADER_BYTES);
         let aad = [aad, head].concat();
         for place in self.order() {
             let key = derive(&self.candidates[place], cost, salt)?;
@@ -220,7 +220,7 @@ impl fmt::Debug for Passphrase {
     }
 }
 
-fn parse_head(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), ProviderError> {
+fn parse_header(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), ProviderError> {
     const SHORT: ProviderError = ProviderError::Form("too few bytes");
     let mut reader = Reader::new(wrapped);
     if reader.u8().ok_or(SHORT)? != VERSION {
@@ -270,7 +270,7 @@ mod tests {
         assert!(matches!(provider.unwrap(&wrap, b"other"), Err(ProviderError::WrongPassphrase)));
         assert!(matches!(passphrase("correct horse baTtery").unwrap(&wrap, aad), Err(ProviderError::WrongPassphrase)));
         // Derivation is slow, so flip only one bit per field: the salt, then the parts of the blob.
-        for byte in [13, 28, 29, HEAD_BYTES + 70, wrap.len() - 1] {
+        for byte in [13, 28, 29, HEADER_BYTES + 70, wrap.len() - 1] {
             let mut changed = wrap.clone();
             changed[byte] ^= 1;
             assert!(matches!(provider.unwrap(&changed, aad), Err(ProviderError::WrongPassphrase)), "byte {byte}");
@@ -329,7 +329,7 @@ mod tests {
 
         let new = RootKey::generate();
         let again = given.rewrap(&wrap, &new, b"aad").unwrap();
-        assert_eq!(parse_head(&again).unwrap().0, PassphraseCost::FLOOR);
+        assert_eq!(parse_header(&again).unwrap().0, PassphraseCost::FLOOR);
         assert!(right.unwrap(&again, b"aad").unwrap().expose_secret().ct_eq(new.expose_secret()));
 
         let wrong = several(&["incorrect horse battery"]).unwrap();
@@ -359,7 +359,7 @@ mod tests {
     proptest! {
         #[test]
         fn parser_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            if let Ok((cost, _)) = parse_head(&bytes) {
+            if let Ok((cost, _)) = parse_header(&bytes) {
                 prop_assert!(PassphraseCost::new(cost.memory_kib, cost.passes, cost.lanes).is_some());
             }
         }

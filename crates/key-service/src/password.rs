@@ -6,7 +6,7 @@
 use argon2::{Algorithm, Argon2, Params, Version};
 use subtle::ConstantTimeEq;
 
-const FORM: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 const SALT_BYTES: usize = 16;
 const MEMORY_KIB: u32 = 64 << 10;
 const PASSES: u32 = 3;
@@ -25,7 +25,7 @@ pub fn verify(password: &[u8], hash: Option<&[u8]>) -> bool {
 fn with_salt(password: &[u8], salt: &[u8; SALT_BYTES]) -> Option<Vec<u8>> {
     let (params, mut output) = (Params::new(MEMORY_KIB, PASSES, 1, None).ok()?, [0; 32]);
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(password, salt, &mut output).ok()?;
-    Some([&[FORM], &salt[..], &output].concat())
+    Some([&[FORMAT_VERSION], &salt[..], &output].concat())
 }
 
 #[cfg(test)]

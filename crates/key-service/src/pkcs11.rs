@@ -32,8 +32,8 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use self::pin_guard::{PinOf, PinState, REFUSALS};
-use self::protocol::{Answer, Request};
+use self::pin_guard::{PinId, PinState, REJECTED_PINS};
+use self::protocol::{HelperResponse, Request};
 use crate::committing_aead::{self, KeyKind, SealingKey};
 use crate::encoding::{Reader, put_prefixed};
 use crate::keyfile;
@@ -87,7 +87,7 @@ pub struct Pkcs11 {
 
 #[derive(Default)]
 struct Link {
-    child: Option<Child>,
+    child: Option<HelperProcess>,
 }
 
 impl Pkcs11 {
@@ -121,18 +121,18 @@ impl Pkcs11 {
         self.link().child.as_ref().map(|child| child.process.id())
     }
 
-    fn ask(&self, request: &Request<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+    fn call(&self, request: &Request<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
         let mut link = self.link();
-        if link.child.as_mut().is_none_or(Child::has_ended) {
+        if link.child.as_mut().is_none_or(HelperProcess::has_exited) {
             link.child = None;
             link.child = Some(self.start(false)?);
         }
         let Some(child) = link.child.as_mut() else { return Err(unavailable("its helper process is not running")) };
         // If the token was removed and reinserted, the helper logs in again with the current content of the PIN file.
         let state = self.pin_state();
-        let answered = match child.ask(request, self.config.timeout) {
-            Ok(Answer::PinRefused) => Err(self.note_refusal(state?)),
-            Ok(answer) => self.judge(answer),
+        let answered = match child.call(request, self.config.timeout) {
+            Ok(HelperResponse::PinRefused) => Err(self.record_pin_rejection(state?)),
+            Ok(answer) => self.interpret_response(answer),
             Err(error) => Err(error),
         };
         // After any helper failure, the next use starts a new helper.
@@ -143,13 +143,13 @@ impl Pkcs11 {
     }
 
     /// Starts a helper and makes it open or create the key.
-    fn start(&self, create: bool) -> Result<Child, ProviderError> {
+    fn start(&self, create: bool) -> Result<HelperProcess, ProviderError> {
         let config = &self.config;
         let (pin, state, note) = (self.pin(), self.pin_state()?, config.refused_pin_note.as_deref());
-        if REFUSALS.contain(&pin, &state, note) {
-            return Err(self.pin_refused());
+        if REJECTED_PINS.contains(&pin, &state, note) {
+            return Err(self.pin_rejected_error());
         }
-        let mut child = Child::start(config)?;
+        let mut child = HelperProcess::start(config)?;
         let request = Request::Open {
             module: config.module.as_os_str().as_encoded_bytes(),
             token: config.token.as_bytes(),
@@ -157,42 +157,42 @@ impl Pkcs11 {
             pin_file: config.pin_file.as_os_str().as_encoded_bytes(),
             create,
         };
-        match child.ask(&request, config.timeout)? {
-            Answer::PinRefused => Err(self.note_refusal(state)),
+        match child.call(&request, config.timeout)? {
+            HelperResponse::PinRefused => Err(self.record_pin_rejection(state)),
             answer => {
-                self.judge(answer)?;
-                REFUSALS.remove(&pin, note);
+                self.interpret_response(answer)?;
+                REJECTED_PINS.remove(&pin, note);
                 Ok(child)
             }
         }
     }
 
-    fn judge(&self, answer: Answer) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+    fn interpret_response(&self, answer: HelperResponse) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
         match answer {
-            Answer::Done(body) => Ok(body),
-            Answer::Refused => Err(ProviderError::Refused),
-            Answer::PinRefused => Err(self.pin_refused()),
-            Answer::NoKey => {
+            HelperResponse::Done(body) => Ok(body),
+            HelperResponse::Refused => Err(ProviderError::Refused),
+            HelperResponse::PinRefused => Err(self.pin_rejected_error()),
+            HelperResponse::NoKey => {
                 Err(ProviderError::NoKey { token: self.config.token.clone(), key: self.config.key.clone() })
             }
-            Answer::Failed(why) => Err(ProviderError::Unavailable(why)),
+            HelperResponse::Failed(why) => Err(ProviderError::Unavailable(why)),
         }
     }
 
-    fn pin(&self) -> PinOf {
-        PinOf { token: self.config.token.clone(), file: self.config.pin_file.clone() }
+    fn pin(&self) -> PinId {
+        PinId { token: self.config.token.clone(), file: self.config.pin_file.clone() }
     }
 
     fn pin_state(&self) -> Result<PinState, ProviderError> {
         let path = &self.config.pin_file;
-        let file = keyfile::open_checked(path, keyfile::Rule::Own)?;
+        let file = keyfile::open_checked(path, keyfile::FilePolicy::OwnerOnly)?;
         PinState::of(&file).map_err(keyfile::io_error("inspect", path))
     }
 
-    fn note_refusal(&self, state: PinState) -> ProviderError {
+    fn record_pin_rejection(&self, state: PinState) -> ProviderError {
         let note = self.config.refused_pin_note.as_deref();
-        match REFUSALS.add(self.pin(), state, note) {
-            Ok(()) => self.pin_refused(),
+        match REJECTED_PINS.add(self.pin(), state, note) {
+            Ok(()) => self.pin_rejected_error(),
             Err(source) => {
                 let path = note.unwrap_or(&self.config.pin_file).into();
                 ProviderError::Io { what: "record the token's rejection of the PIN in", path, source }
@@ -200,7 +200,7 @@ impl Pkcs11 {
         }
     }
 
-    fn pin_refused(&self) -> ProviderError {
+    fn pin_rejected_error(&self) -> ProviderError {
         let why = "contains a PIN that the token rejected; it will not be retried until the file changes";
         ProviderError::Content { path: self.config.pin_file.clone(), why }
     }
@@ -221,7 +221,7 @@ impl RootKeyProvider for Pkcs11 {
 
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let wrapping = random::key();
-        let answer = self.ask(&Request::Encrypt { aad: &token_aad(aad), plaintext: wrapping.expose_secret() })?;
+        let answer = self.call(&Request::Encrypt { aad: &token_aad(aad), plaintext: wrapping.expose_secret() })?;
         let mut reader = Reader::new(&answer);
         let iv = reader.prefixed().filter(|iv| (1..=MAX_IV_BYTES).contains(&iv.len()));
         let iv = iv.ok_or_else(|| unavailable("the token returned no IV"))?;
@@ -241,14 +241,14 @@ impl RootKeyProvider for Pkcs11 {
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError> {
         let wrap = Wrap::parse(wrapped)?;
         let request = Request::Decrypt { iv: wrap.iv, aad: &token_aad(aad), ciphertext: wrap.encrypted };
-        let wrapping = self.ask(&request)?;
+        let wrapping = self.call(&request)?;
         let wrapping = wrapping.as_slice().try_into().map_err(|_| ProviderError::Refused)?;
         wrap.open(&LockedKey::copy_from(wrapping), aad)
     }
 
     /// Checks that the token can encrypt and decrypt with the key.
     fn health(&self) -> Result<(), ProviderError> {
-        self.ask(&Request::Check).map(drop)
+        self.call(&Request::Check).map(drop)
     }
 }
 
@@ -300,13 +300,13 @@ fn unavailable(why: &str) -> ProviderError {
 }
 
 /// The helper process, which is killed on drop.
-struct Child {
+struct HelperProcess {
     process: process::Child,
     requests: ChildStdin,
     answers: Receiver<io::Result<Zeroizing<Vec<u8>>>>,
 }
 
-impl Child {
+impl HelperProcess {
     fn start(config: &Pkcs11Config) -> Result<Self, ProviderError> {
         let cannot = |error| ProviderError::Unavailable(format!("its helper process failed to start: {error}"));
         let mut process = Command::new(&config.helper)
@@ -340,18 +340,18 @@ impl Child {
         Ok(child)
     }
 
-    fn has_ended(&mut self) -> bool {
+    fn has_exited(&mut self) -> bool {
         !matches!(self.process.try_wait(), Ok(None))
     }
 
     /// Sends a request and waits for the response. Only one request is in flight, and the helper reads each before
     /// responding, so the write always fits into the pipe.
-    fn ask(&mut self, request: &Request<'_>, timeout: Duration) -> Result<Answer, ProviderError> {
+    fn call(&mut self, request: &Request<'_>, timeout: Duration) -> Result<HelperResponse, ProviderError> {
         let ended = |error: io::Error| ProviderError::Unavailable(format!("its helper process exited: {error}"));
         protocol::write_frame(&mut self.requests, &request.encode()).map_err(ended)?;
         match self.answers.recv_timeout(timeout) {
             Ok(Ok(frame)) => {
-                Answer::decode(&frame).ok_or_else(|| unavailable("its helper process sent an invalid response"))
+                HelperResponse::decode(&frame).ok_or_else(|| unavailable("its helper process sent an invalid response"))
             }
             Ok(Err(error)) => Err(ended(error)),
             Err(RecvTimeoutError::Timeout) => {
@@ -362,7 +362,7 @@ impl Child {
     }
 }
 
-impl Drop for Child {
+impl Drop for HelperProcess {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.process.kill();
@@ -401,7 +401,7 @@ mod tests {
         .unwrap()
     }
 
-    fn said(provider: &Pkcs11) -> String {
+    fn health_error(provider: &Pkcs11) -> String {
         provider.health().unwrap_err().to_string()
     }
 
@@ -421,13 +421,13 @@ mod tests {
             ),
         ] {
             let provider = with_script(dir.path(), script, timeout);
-            let said = said(&provider);
+            let said = health_error(&provider);
             assert!(said.contains(what), "{script}: {said}");
             assert_eq!(provider.helper_pid(), None, "{script}");
         }
         let mut config = with_script(dir.path(), "", long).config;
         config.helper = "/nowhere".into();
-        assert!(said(&Pkcs11::new(config).unwrap()).contains("its helper does not start"));
+        assert!(health_error(&Pkcs11::new(config).unwrap()).contains("its helper does not start"));
     }
 
     #[test]
@@ -438,20 +438,20 @@ mod tests {
         let script = format!("echo >> {}; printf '\\001\\000\\000\\000\\002'; cat > /dev/null", tried.display());
         let provider = with_script(dir.path(), &script, Duration::from_secs(60));
         for _ in 0..3 {
-            assert!(said(&provider).contains("holds a PIN that the token refused"));
+            assert!(health_error(&provider).contains("holds a PIN that the token refused"));
             assert_eq!(fs::read(&tried).unwrap().len(), 1);
         }
         // A new provider, such as a sealed node creates for each attempt.
         let another = Pkcs11::new(provider.config.clone()).unwrap();
-        assert!(said(&another).contains("holds a PIN that the token refused"));
+        assert!(health_error(&another).contains("holds a PIN that the token refused"));
         assert_eq!(fs::read(&tried).unwrap().len(), 1);
         let later = SystemTime::now() + Duration::from_secs(5);
         fs::File::open(&provider.config.pin_file).unwrap().set_modified(later).unwrap();
-        assert!(said(&another).contains("holds a PIN that the token refused"));
+        assert!(health_error(&another).contains("holds a PIN that the token refused"));
         assert_eq!(fs::read(&tried).unwrap().len(), 2);
         // The original content, with a new modification time.
         fs::write(&provider.config.pin_file, "1234\n").unwrap();
-        assert!(said(&provider).contains("holds a PIN that the token refused"));
+        assert!(health_error(&provider).contains("holds a PIN that the token refused"));
         assert_eq!(fs::read(&tried).unwrap().len(), 3);
     }
 
@@ -462,8 +462,8 @@ mod tests {
         let mut config = with_script(dir.path(), script, Duration::from_secs(60)).config;
         config.refused_pin_note = Some(dir.path().join("nowhere/note"));
         let provider = Pkcs11::new(config).unwrap();
-        assert!(said(&provider).contains("could not note that the token refused the PIN in"));
-        assert!(said(&provider).contains("holds a PIN that the token refused"));
+        assert!(health_error(&provider).contains("could not note that the token refused the PIN in"));
+        assert!(health_error(&provider).contains("holds a PIN that the token refused"));
     }
 
     #[test]

@@ -13,7 +13,7 @@ const CIPHERTEXT_BYTES: usize = 32;
 pub(crate) type KeyAndNonce<'a> = (&'a [u8; 32], &'a [u8; 24]);
 
 /// Returns a two-block ciphertext and a tag that authenticate under both keys with `aad`.
-pub(crate) fn one_ciphertext_for_two(
+pub(crate) fn colliding_ciphertext(
     aad: &[u8],
     one: KeyAndNonce<'_>,
     two: KeyAndNonce<'_>,
@@ -55,12 +55,12 @@ impl Equation {
         for chunk in aad.chunks(16) {
             let mut block = [0; 16];
             block[..chunk.len()].copy_from_slice(chunk);
-            after_aad = (after_aad + of_block(&block)) * &r % &field.p;
+            after_aad = (after_aad + from_block(&block)) * &r % &field.p;
         }
         let mut lengths = [0; 16];
         lengths[..8].copy_from_slice(&(aad.len() as u64).to_le_bytes());
         lengths[8..].copy_from_slice(&(CIPHERTEXT_BYTES as u64).to_le_bytes());
-        Self { r, s: u128::from_le_bytes(s.try_into().unwrap()), after_aad, lengths: of_block(&lengths) }
+        Self { r, s: u128::from_le_bytes(s.try_into().unwrap()), after_aad, lengths: from_block(&lengths) }
     }
 
     /// Returns `d` in `first * r + second = d` for `tag`.
@@ -93,7 +93,7 @@ impl Field {
 }
 
 /// Poly1305 sets bit 128 of every full block.
-fn of_block(block: &[u8; 16]) -> BigUint {
+fn from_block(block: &[u8; 16]) -> BigUint {
     BigUint::from(u128::from_le_bytes(*block)) + (BigUint::from(1u8) << 128u32)
 }
 

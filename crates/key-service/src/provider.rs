@@ -97,7 +97,7 @@ impl ProviderName {
     }
 
     /// Returns whether this name identifies `provider`.
-    pub fn is_of(&self, provider: &dyn RootKeyProvider) -> bool {
+    pub fn identifies(&self, provider: &dyn RootKeyProvider) -> bool {
         self.kind == provider.kind() && self.id == provider.id()
     }
 }

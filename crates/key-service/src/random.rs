@@ -30,7 +30,7 @@ pub fn plaintext(length: usize) -> Plaintext {
 /// # Panics
 /// As for [`bytes`].
 pub(crate) fn key() -> LockedKey {
-    let born = LockedKey::born(|key| {
+    let born = LockedKey::try_init_with(|key| {
         fill(key);
         Ok::<(), std::convert::Infallible>(())
     });

@@ -7,7 +7,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::committing_aead::{self, Refused};
+use crate::committing_aead::{self, DecryptionError};
 use crate::memory::LockedKey;
 use crate::random;
 
@@ -18,17 +18,17 @@ const LABEL: &[u8] = b"conclave/successor/v1";
 /// # Panics
 /// If the operating system's random number generator fails.
 pub fn seal_successor(secret: &[u8], under: &[u8]) -> Vec<u8> {
-    committing_aead::seal_value(&random::bytes(), &key_of(under), LABEL, secret)
+    committing_aead::seal_value(&random::bytes(), &derive_key(under), LABEL, secret)
 }
 
 /// Decrypts the output of [`seal_successor`].
-pub fn open_successor(sealed: &[u8], under: &[u8]) -> Result<Zeroizing<Vec<u8>>, Refused> {
-    committing_aead::open_value(&key_of(under), LABEL, sealed)
+pub fn open_successor(sealed: &[u8], under: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptionError> {
+    committing_aead::open_value(&derive_key(under), LABEL, sealed)
 }
 
-fn key_of(secret: &[u8]) -> LockedKey {
+fn derive_key(secret: &[u8]) -> LockedKey {
     let expander = Hkdf::<Sha256>::new(Some(LABEL), secret);
-    LockedKey::born(|key| expander.expand(b"key", key)).expect("HKDF expands to 32 bytes")
+    LockedKey::try_init_with(|key| expander.expand(b"key", key)).expect("HKDF expands to 32 bytes")
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ const SHARE_LABEL: &[u8] = b"conclave/shamir/share/v1";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
     #[error("the threshold must be between 2 and the number of shares, which must not exceed 32")]
-    Numbers,
+    InvalidParameters,
     #[error("the share at position {place} {source}")]
     Format {
         /// One-based position of the share in the input.
@@ -46,7 +46,7 @@ pub enum ShareError {
         source: ShareFormatError,
     },
     #[error("share {index} belongs to set {found}, but shares of set {expected} are required")]
-    Foreign {
+    WrongSet {
         /// Index of the share within its own set.
         index: u8,
         found: ShareSet,
@@ -62,12 +62,12 @@ pub enum ShareError {
     },
     /// The share names the right set, but was altered or forged.
     #[error("share {index} does not match the share that was issued")]
-    Wrong { index: u8 },
+    Forged { index: u8 },
     #[error("not enough shares: {given} provided, {needed} required")]
     TooFew { given: usize, needed: u8 },
     /// The shares passed the individual checks but reconstruct a different key.
     #[error("the shares do not reconstruct the key that wrapped the root key")]
-    OtherKey,
+    KeyMismatch,
 }
 
 /// A root key provider backed by unseal shares. Holds either a complete, newly generated set or the shares that
@@ -86,13 +86,13 @@ impl Shamir {
     /// shares to distribute; the shares are not persisted.
     ///
     /// # Errors
-    /// [`ShareError::Numbers`] if `threshold` or `count` is out of range.
+    /// [`ShareError::InvalidParameters`] if `threshold` or `count` is out of range.
     ///
     /// # Panics
     /// If the operating system's random number generator fails.
-    pub fn deal(threshold: u8, count: u8) -> Result<(Self, Vec<Share>), ShareError> {
+    pub fn generate(threshold: u8, count: u8) -> Result<(Self, Vec<Share>), ShareError> {
         if threshold < MIN_THRESHOLD || threshold > count || count > MAX_SHARES {
-            return Err(ShareError::Numbers);
+            return Err(ShareError::InvalidParameters);
         }
         let (key, set) = (random::key(), ShareSet(random::bytes()));
         let deal = || {
@@ -119,13 +119,13 @@ impl Shamir {
         for (place, share) in shares.iter().enumerate() {
             let index = share.index;
             if share.set != set {
-                return Err(ShareError::Foreign { index, found: share.set, expected: set });
+                return Err(ShareError::WrongSet { index, found: share.set, expected: set });
             }
             if shares[..place].iter().any(|before| before.index == index) {
                 return Err(ShareError::Duplicate { index });
             }
             if (share.threshold, share.count) != (threshold, count) {
-                return Err(ShareError::Wrong { index });
+                return Err(ShareError::Forged { index });
             }
         }
         if shares.len() < usize::from(threshold) {
@@ -213,7 +213,7 @@ impl RootKeyProvider for Shamir {
         let wrap = Wrap::parse(wrapped)?;
         self.check(&wrap)?;
         let root = committing_aead::unwrap_key(&self.name(), &self.key(), &[aad, wrap.head].concat(), wrap.blob);
-        root.map(RootKey::from_secret).map_err(|_| ShareError::OtherKey.into())
+        root.map(RootKey::from_secret).map_err(|_| ShareError::KeyMismatch.into())
     }
 
     fn health(&self) -> Result<(), ProviderError> {
@@ -261,13 +261,13 @@ impl<'a> Wrap<'a> {
         let dealt = self.digests.chunks_exact(DIGEST_BYTES).nth(usize::from(share.index) - 1);
         let is_right =
             self.threshold == share.threshold && self.count == share.count && dealt == Some(digest(share).as_slice());
-        if is_right { Ok(()) } else { Err(ShareError::Wrong { index: share.index }) }
+        if is_right { Ok(()) } else { Err(ShareError::Forged { index: share.index }) }
     }
 }
 
 impl Keyring {
     /// Returns a provider's threshold and share count, or `None` if it does not use shares.
-    pub fn share_numbers(&self, name: &ProviderName) -> Option<(u8, u8)> {
+    pub fn threshold_and_count(&self, name: &ProviderName) -> Option<(u8, u8)> {
         let wrapped = (name.kind == ProviderKind::Shamir).then(|| self.wrapped_by(name)).flatten()?;
         Wrap::parse(wrapped).ok().map(|wrap| (wrap.threshold, wrap.count))
     }
@@ -278,7 +278,7 @@ impl Share {
     /// share cannot displace a valid one.
     ///
     /// # Errors
-    /// [`ShareError::NoSuchSet`] or [`ShareError::Wrong`] for a bad share, and [`ProviderError::Form`] for a malformed
+    /// [`ShareError::NoSuchSet`] or [`ShareError::Forged`] for a bad share, and [`ProviderError::Form`] for a malformed
     /// wrap.
     pub fn check(&self, keyring: &Keyring) -> Result<(), ProviderError> {
         let name = ProviderName { kind: ProviderKind::Shamir, id: self.set.provider_id() };
@@ -302,7 +302,7 @@ mod tests {
     use super::*;
 
     fn wrapped() -> (RootKey, Vec<Share>, Vec<u8>) {
-        let (shamir, shares) = Shamir::deal(3, 5).unwrap();
+        let (shamir, shares) = Shamir::generate(3, 5).unwrap();
         let root = RootKey::generate();
         let wrap = shamir.wrap(&root, b"aad").unwrap();
         (root, shares, wrap)
@@ -322,7 +322,10 @@ mod tests {
                 for three in (0..5).filter(|three| ![one, two].contains(three)) {
                     let given = Shamir::from_shares(picked(&shares, &[one, two, three]), None).unwrap();
                     assert!(given.unwrap(&wrap, b"aad").unwrap().expose_secret().ct_eq(root.expose_secret()));
-                    assert!(matches!(given.unwrap(&wrap, b"other"), Err(ProviderError::Shares(ShareError::OtherKey))));
+                    assert!(matches!(
+                        given.unwrap(&wrap, b"other"),
+                        Err(ProviderError::Shares(ShareError::KeyMismatch))
+                    ));
                 }
             }
         }
@@ -340,7 +343,7 @@ mod tests {
         mixed.push(strange[3].duplicate());
         let (found, expected) = (strange[0].set, shares[0].set);
         let refused = Shamir::from_shares(mixed, Some(expected)).unwrap_err();
-        assert_eq!(refused, ShareError::Foreign { index: 4, found, expected });
+        assert_eq!(refused, ShareError::WrongSet { index: 4, found, expected });
 
         let twice = Shamir::from_shares(picked(&shares, &[4, 1, 4]), None).unwrap_err();
         assert_eq!(twice, ShareError::Duplicate { index: 5 });
@@ -349,16 +352,16 @@ mod tests {
         forged[3].secret = random::key();
         let given = Shamir::from_shares(forged, None).unwrap();
         let refused = given.unwrap(&wrap, b"aad").unwrap_err();
-        assert!(matches!(refused, ProviderError::Shares(ShareError::Wrong { index: 4 })), "{refused}");
+        assert!(matches!(refused, ProviderError::Shares(ShareError::Forged { index: 4 })), "{refused}");
 
         let mut other_numbers = picked(&shares, &[0, 1]);
         other_numbers[1].threshold = 2;
-        assert_eq!(Shamir::from_shares(other_numbers, None).unwrap_err(), ShareError::Wrong { index: 2 });
+        assert_eq!(Shamir::from_shares(other_numbers, None).unwrap_err(), ShareError::Forged { index: 2 });
         // All shares forged consistently, to claim a lower threshold than the real one.
         let mut fewer = picked(&shares, &[0, 1]);
         fewer.iter_mut().for_each(|share| share.threshold = 2);
         let refused = Shamir::from_shares(fewer, None).unwrap().unwrap(&wrap, b"aad").unwrap_err();
-        assert!(matches!(refused, ProviderError::Shares(ShareError::Wrong { index: 1 })), "{refused}");
+        assert!(matches!(refused, ProviderError::Shares(ShareError::Forged { index: 1 })), "{refused}");
     }
 
     #[test]
@@ -405,15 +408,15 @@ mod tests {
     fn single_share_verifies_against_keyring() {
         let cluster = types::ClusterId([1; 16]);
         let now = types::Timestamp::from_millis(1);
-        let (shamir, shares) = Shamir::deal(3, 5).unwrap();
+        let (shamir, shares) = Shamir::generate(3, 5).unwrap();
         let (keyring, _) = Keyring::create(cluster, &[&shamir], now).unwrap();
         assert!(shares.iter().all(|share| share.check(&keyring).is_ok()));
         for (index, share) in (1..).zip(&shares) {
             let forged = share.forged().check(&keyring);
-            let wrong = matches!(forged, Err(ProviderError::Shares(ShareError::Wrong { index: at })) if at == index);
+            let wrong = matches!(forged, Err(ProviderError::Shares(ShareError::Forged { index: at })) if at == index);
             assert!(wrong, "{index}");
         }
-        let (_, strangers) = Shamir::deal(3, 5).unwrap();
+        let (_, strangers) = Shamir::generate(3, 5).unwrap();
         let refused = strangers[1].check(&keyring);
         assert!(matches!(refused, Err(ProviderError::Shares(ShareError::NoSuchSet { index: 2, .. }))));
         // An index beyond the real share count.
@@ -424,16 +427,20 @@ mod tests {
     #[test]
     fn invalid_threshold_or_count_is_rejected() {
         for (threshold, count) in [(0, 0), (0, 3), (1, 1), (1, 3), (4, 3), (2, 33), (255, 255)] {
-            assert_eq!(Shamir::deal(threshold, count).unwrap_err(), ShareError::Numbers, "{threshold} of {count}");
+            assert_eq!(
+                Shamir::generate(threshold, count).unwrap_err(),
+                ShareError::InvalidParameters,
+                "{threshold} of {count}"
+            );
         }
-        let (shamir, shares) = Shamir::deal(32, 32).unwrap();
+        let (shamir, shares) = Shamir::generate(32, 32).unwrap();
         assert_eq!(shares.len(), 32);
         assert!(shamir.wrap(&RootKey::generate(), b"").unwrap().len() < 4_096);
     }
 
     #[test]
     fn debug_prints_set_and_indices_only() {
-        let (shamir, shares) = Shamir::deal(2, 2).unwrap();
+        let (shamir, shares) = Shamir::generate(2, 2).unwrap();
         let set = shares[0].set;
         assert_eq!(format!("{shamir:?}"), format!("Shamir {{ set: {set}, shares: [1, 2] }}"));
         assert_eq!(format!("{:?}", shares[1]), format!("Share(2 of set {set})"));

@@ -27,7 +27,7 @@ pub struct TermPublicKey([u8; PUBLIC_KEY_BYTES]);
 
 impl TermPublicKey {
     /// Returns whether `signature` was created over `message` with [`Barrier::sign`] by a holder of the term.
-    pub fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
+    pub fn verify_signature(&self, message: &[u8], signature: &[u8]) -> bool {
         UnparsedPublicKey::new(&ED25519, &self.0).verify(message, signature).is_ok()
     }
 }
@@ -94,13 +94,13 @@ mod tests {
     fn only_term_holder_can_sign() {
         let (barrier, other) = (barrier(), Barrier::ephemeral(ClusterId([7; 16])));
         let (key, signature) = (barrier.public_key(1).unwrap(), barrier.sign(1, b"message").unwrap());
-        assert!(key.has_signed(b"message", &signature));
-        assert!(!key.has_signed(b"messagf", &signature));
-        assert!(!key.has_signed(b"message", &other.sign(1, b"message").unwrap()));
-        assert!(!key.has_signed(b"message", b""));
+        assert!(key.verify_signature(b"message", &signature));
+        assert!(!key.verify_signature(b"messagf", &signature));
+        assert!(!key.verify_signature(b"message", &other.sign(1, b"message").unwrap()));
+        assert!(!key.verify_signature(b"message", b""));
         assert_eq!((barrier.sign(2, b"message"), barrier.public_key(2)), (None, None));
         barrier.insert_term(2, &LockedKey::copy_from(&[2; 32]));
-        assert!(!key.has_signed(b"message", &barrier.sign(2, b"message").unwrap()));
+        assert!(!key.verify_signature(b"message", &barrier.sign(2, b"message").unwrap()));
     }
 
     /// Nodes receive newer terms as subkeys and must derive the same key from them.

@@ -13,7 +13,7 @@ impl Barrier {
             let (halves, _) = subkeys.as_chunks::<32>();
             halves.to_vec()
         };
-        self.held().iter().flat_map(|term| halves(term.subkeys().as_slice())).collect()
+        self.term_snapshot().iter().flat_map(|term| halves(term.subkeys().as_slice())).collect()
     }
 }
 

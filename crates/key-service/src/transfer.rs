@@ -46,7 +46,7 @@ impl TransferKey {
     /// # Panics
     /// If the operating system's random number generator fails.
     pub fn generate() -> Self {
-        let (private, public) = draw();
+        let (private, public) = generate_key_pair();
         Self { private, public }
     }
 
@@ -90,13 +90,13 @@ impl Barrier {
         let asking: &[u8; PUBLIC_KEY_BYTES] =
             asking.try_into().map_err(|_| TransferRefused("the public key must be 32 bytes"))?;
         let mut plaintext = Zeroizing::new(Vec::new());
-        let terms = self.held();
+        let terms = self.term_snapshot();
         plaintext.reserve_exact(terms.len() * TERM_BYTES);
         for term in terms.iter() {
             plaintext.extend_from_slice(&term.number.to_le_bytes());
             plaintext.extend_from_slice(term.subkeys().as_slice());
         }
-        let (private, giving) = draw();
+        let (private, giving) = generate_key_pair();
         let mut transfer = giving.to_vec();
         transfer.resize(PUBLIC_KEY_BYTES + plaintext.len(), 0);
         let info = info(self.cluster(), asking, &giving, binding);
@@ -108,7 +108,7 @@ impl Barrier {
     }
 }
 
-fn draw() -> (EphemeralPrivateKey, [u8; PUBLIC_KEY_BYTES]) {
+fn generate_key_pair() -> (EphemeralPrivateKey, [u8; PUBLIC_KEY_BYTES]) {
     let private =
         EphemeralPrivateKey::generate(&X25519, &SystemRandom::new()).expect("the system random number generator works");
     let public = private.compute_public_key().expect("a private key has a public key");
@@ -145,7 +145,7 @@ fn barrier(cluster: ClusterId, plaintext: &[u8]) -> Result<Barrier, TransferRefu
         let term = Term::from_subkeys(u32::from_le_bytes(*number), subkeys);
         match &barrier {
             Some(barrier) => barrier.insert(Arc::new(term)),
-            None => barrier = Some(Barrier::of_term(cluster, term)),
+            None => barrier = Some(Barrier::from_term(cluster, term)),
         }
     }
     barrier.filter(|_| rest.is_empty()).ok_or(TransferRefused("the message contains no valid terms"))

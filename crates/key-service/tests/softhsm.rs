@@ -101,7 +101,7 @@ fn sealed_by(provider: &dyn RootKeyProvider) -> (Keyring, Vec<u8>) {
     (keyring, unsealed.barrier.seal(SealedKind::StateRecord, b"key", b"text"))
 }
 
-fn opens(keyring: &Keyring, provider: &dyn RootKeyProvider, sealed: &[u8]) {
+fn assert_unseals(keyring: &Keyring, provider: &dyn RootKeyProvider, sealed: &[u8]) {
     let unsealed = keyring.unseal(&[provider]).unwrap();
     assert_eq!(unsealed.barrier.open(SealedKind::StateRecord, b"key", sealed).unwrap().as_slice(), b"text");
 }
@@ -119,9 +119,9 @@ fn token_unwraps_root_key_after_restart() {
     assert_eq!(provider.id(), "pkcs11-conclave test/root");
     provider.health().unwrap();
     let (keyring, sealed) = sealed_by(&provider);
-    opens(&keyring, &provider, &sealed);
+    assert_unseals(&keyring, &provider, &sealed);
     drop(provider);
-    opens(&Keyring::decode(&keyring.encode()).unwrap(), &hsm.provider("root"), &sealed);
+    assert_unseals(&Keyring::decode(&keyring.encode()).unwrap(), &hsm.provider("root"), &sealed);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn helper_crash_fails_at_most_one_request() {
     if let Err(error) = provider.health() {
         assert!(error.to_string().contains("its helper has ended"), "{error}");
     }
-    opens(&keyring, &provider, &sealed);
+    assert_unseals(&keyring, &provider, &sealed);
     assert_ne!(provider.helper_pid().unwrap(), first);
 }
 
@@ -208,13 +208,13 @@ fn missing_token_falls_back_to_other_provider() {
 
     let second = keyring.unseal(&[&provider, &keyfile]).unwrap();
     assert_eq!(second.opened_by, ProviderName::of(&keyfile));
-    assert!(matches!(&second.failures[..], [failure] if failure.name.is_of(&provider)));
+    assert!(matches!(&second.failures[..], [failure] if failure.name.identifies(&provider)));
     assert!(second.barrier.open(SealedKind::StateRecord, b"key", &sealed).is_ok());
 
     // Once the token is back, the same provider works again.
     fs::remove_dir(hsm.tokens()).unwrap();
     fs::rename(&aside, hsm.tokens()).unwrap();
-    opens(&keyring, &provider, &sealed);
+    assert_unseals(&keyring, &provider, &sealed);
 }
 
 /// The PIN and keys must not be visible to other users of the machine.

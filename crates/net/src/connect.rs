@@ -19,8 +19,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::peer_handshake::{self, CallingExchange, ExchangeError, PeerLink};
-use crate::tls::{H2, OWN_H2, TlsError};
+use crate::peer_handshake::{self, ClientExchange, ExchangeError, PeerLink};
+use crate::tls::{CONCLAVE_H2, H2, TlsError};
 
 /// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each takes a round trip, which
 /// may exceed one second.
@@ -52,7 +52,7 @@ pub enum ConnectError {
 pub fn peer_channel(
     address: &str,
     tls: Arc<ClientConfig>,
-    exchange: Arc<dyn CallingExchange>,
+    exchange: Arc<dyn ClientExchange>,
 ) -> Result<Channel, ConnectError> {
     let target = Target::parse(address)?;
     let endpoint = target
@@ -110,7 +110,7 @@ impl Target {
         endpoint: &Endpoint,
         tls: Arc<ClientConfig>,
         limit: Duration,
-        exchange: Option<Arc<dyn CallingExchange>>,
+        exchange: Option<Arc<dyn ClientExchange>>,
     ) -> Channel {
         let tls = TlsConnector::from(tls);
         let Self { address, server_name, .. } = self;
@@ -142,7 +142,7 @@ async fn connect(
     let socket = timeout(limit, TcpStream::connect(address)).await.map_err(|_| timed_out())??;
     socket.set_nodelay(true)?;
     let stream = timeout(limit, tls.connect(name, socket)).await.map_err(|_| timed_out())??;
-    if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| [H2, OWN_H2].contains(&protocol)) {
+    if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| [H2, CONCLAVE_H2].contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2"));
     }
     Ok(stream)

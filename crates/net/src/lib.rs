@@ -21,15 +21,15 @@ mod server_cert_error;
 mod swappable;
 pub mod tls;
 
-pub use client_cert::rejected::Lately;
-pub use http_client::buffered::{Asked, FetchError, Posted, Trust, connect_tls, fetch, post};
+pub use client_cert::rejected::LogThrottle;
+pub use http_client::buffered::{FetchError, FetchRequest, PostRequest, Trust, connect_tls, fetch, post};
 pub use http_client::proxy::Proxies;
-pub use http_client::streaming::{Answered, Route, ask, ask_via};
+pub use http_client::streaming::{Route, StreamingResponse, send_request, send_request_via};
 pub use identity::{ClientIdentity, PeerIdentity};
-pub use serve::backpressure::{AnswerBytes, Endless, Leisure};
-pub use serve::handler::{Answering, Handler};
+pub use serve::backpressure::{ExtraSendTime, ResponseBytes, UnboundedResponse};
+pub use serve::handler::{Handler, ResponseFuture};
 pub use serve::{
-    ConnectionInfo, Leaving, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
+    ConnectionInfo, DrainSignal, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
     serve_until_retired,
 };
 pub use server_cert_error::WrongServer;

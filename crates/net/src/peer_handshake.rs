@@ -24,7 +24,7 @@ const EXPORTER: &[u8] = b"EXPORTER-conclave-peer";
 
 pub type ExchangeError = Box<dyn Error + Send + Sync>;
 /// The future that runs one side of an exchange.
-pub type Exchanging<'a, T> = Pin<Box<dyn Future<Output = Result<T, ExchangeError>> + Send + 'a>>;
+pub type ExchangeFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, ExchangeError>> + Send + 'a>>;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -82,32 +82,32 @@ pub(crate) fn binding<Data>(tls: &ConnectionCommon<Data>) -> io::Result<[u8; BIN
 }
 
 /// The client side of the exchange.
-pub trait CallingExchange: Send + Sync {
+pub trait ClientExchange: Send + Sync {
     /// Runs the exchange. The connection is used on success and dropped on error.
-    fn run<'a>(&'a self, link: PeerLink<'a>) -> Exchanging<'a, ()>;
+    fn run<'a>(&'a self, link: PeerLink<'a>) -> ExchangeFuture<'a, ()>;
 }
 
 /// The empty exchange, for a server that expects none.
-impl CallingExchange for () {
-    fn run<'a>(&'a self, _: PeerLink<'a>) -> Exchanging<'a, ()> {
+impl ClientExchange for () {
+    fn run<'a>(&'a self, _: PeerLink<'a>) -> ExchangeFuture<'a, ()> {
         Box::pin(async { Ok(()) })
     }
 }
 
 /// The server side of the exchange.
-pub trait ServingExchange: Send + Sync {
+pub trait ServerExchange: Send + Sync {
     /// Runs the exchange with the node that the client certificate identifies. The connection serves requests on
     /// success and is closed on error.
-    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> Exchanging<'a, Proven>;
+    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication>;
 
     /// Returns whether a connection that presented `proven` may stay open. Polled every second; on `false`, the
     /// connection is drained as during a shutdown.
-    fn lasts(&self, proven: Proven, age: Duration) -> bool;
+    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool;
 }
 
 /// What a peer has proven in addition to its certificate. Stored in the extensions of each request on its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proven {
+pub enum PeerAuthentication {
     /// The peer holds the key of this barrier key term.
     Term(u32),
     Nothing,

@@ -172,7 +172,7 @@ impl PeerDialer {
     /// # Errors
     /// [`TlsError::Config`] if the provider does not support TLS 1.3.
     pub fn server(&self) -> Result<ServerTls, TlsError> {
-        ServerTls::of_peers(self.cluster, self.current.clone())
+        ServerTls::for_peers(self.cluster, self.current.clone())
     }
 
     /// Returns the digest of this node's public key, which peers pin.
@@ -191,7 +191,7 @@ impl PeerDialer {
         if own_node(&own, self.cluster)? != self.node {
             return Err(TlsError::OwnCertificate(IdentityError::OtherNode));
         }
-        self.current.change(|before| Peering { own: Arc::new(own), ..before.clone() });
+        self.current.update(|before| Peering { own: Arc::new(own), ..before.clone() });
         Ok(())
     }
 
@@ -199,7 +199,7 @@ impl PeerDialer {
     /// CAs. Nothing changes on error.
     pub fn trust(&self, node_ca: &str, pins: Pins) -> Result<(), TlsError> {
         let of_cluster = if node_ca.is_empty() { None } else { Some(Authorities::read(node_ca)?) };
-        self.current.change(|before| Peering { of_cluster, pins, ..before.clone() });
+        self.current.update(|before| Peering { of_cluster, pins, ..before.clone() });
         Ok(())
     }
 
@@ -213,7 +213,7 @@ impl PeerDialer {
     /// Replaces the configured CAs (PEM). Nothing changes on error.
     pub fn configure(&self, node_ca: &str) -> Result<(), TlsError> {
         let configured = Authorities::read(node_ca)?;
-        self.current.change(|before| Peering { configured, ..before.clone() });
+        self.current.update(|before| Peering { configured, ..before.clone() });
         Ok(())
     }
 
@@ -233,7 +233,7 @@ impl PeerDialer {
     /// # Errors
     /// [`TlsError::Config`] if the provider does not support TLS 1.3.
     pub fn config_for(&self, node: NodeId) -> Result<Arc<ClientConfig>, TlsError> {
-        let verifier = PinnedNode {
+        let verifier = NodeVerifier {
             current: self.current.clone(),
             expected: PeerIdentity { cluster: self.cluster, node },
             algorithms: PROVIDER.signature_verification_algorithms,
@@ -288,13 +288,13 @@ impl ResolvesClientCert for OwnCertificate {
 
 /// Verifies by CA and certificate URI that the server is the expected node.
 #[derive(Debug)]
-struct PinnedNode {
+struct NodeVerifier {
     current: Current<Peering>,
     expected: PeerIdentity,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for PinnedNode {
+impl ServerCertVerifier for NodeVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -30,7 +30,7 @@ pub const AUTHORITY_VALIDITY: Duration = DAY.saturating_mul(3_650);
 /// Default lifetime of a leaf certificate.
 pub const LEAF_VALIDITY: Duration = DAY.saturating_mul(365);
 /// How far `notBefore` is backdated.
-pub const CLOCK_SLACK: Duration = Duration::from_secs(3_600);
+pub const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(3_600);
 /// Length of a serial number. RFC 5280 (4.1.2.2) allows up to 20 bytes.
 const SERIAL_BYTES: usize = 16;
 /// Maximum length of a common name (RFC 5280, `ub-common-name`).
@@ -57,7 +57,7 @@ pub enum PkiError {
     NotAnAuthority,
     /// The CA's path length constraint forbids intermediate CAs.
     #[error("the CA is not allowed to cross-sign another CA")]
-    NoVoucher,
+    CannotCrossSign,
     /// The PEM text has no usable signing key. The parser's error is dropped because it can quote the input.
     #[error("the CA's private key is damaged or of an unsupported type")]
     Key,
@@ -92,7 +92,7 @@ impl fmt::Debug for PrivateKeyPem {
 
 /// A certificate and its private key.
 #[derive(Debug)]
-pub struct Issued {
+pub struct CertificateAndKey {
     /// The certificate in PEM, followed by the issuing CA's cross-certificates but not by the CA certificate itself.
     pub certificate: String,
     pub key: PrivateKeyPem,
@@ -158,7 +158,7 @@ pub fn is_signed_by(pem: &str, authorities: &str) -> bool {
 }
 
 /// Checks that the first certificate in `pem` is a CA certificate.
-pub fn must_be_authority(pem: &str) -> Result<(), PkiError> {
+pub fn require_ca(pem: &str) -> Result<(), PkiError> {
     let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
     if certificate.is_ca() { Ok(()) } else { Err(PkiError::NotAnAuthority) }
@@ -207,7 +207,7 @@ pub fn describe(pem: &str) -> String {
 }
 
 /// Returns whether the first certificates of two PEM texts have the same public key.
-pub fn have_one_key(one: &str, other: &str) -> bool {
+pub fn have_same_key(one: &str, other: &str) -> bool {
     key_digest(one).is_some_and(|one| key_digest(other) == Some(one))
 }
 
@@ -259,7 +259,7 @@ impl CertificateAuthority {
 
     /// Sets the lifetime of the certificates that this CA issues.
     #[must_use]
-    pub fn lasting(self, leaf_validity: Duration) -> Self {
+    pub fn with_leaf_validity(self, leaf_validity: Duration) -> Self {
         Self { leaf_validity, ..self }
     }
 
@@ -280,7 +280,7 @@ impl CertificateAuthority {
             return Err(PkiError::KeyMismatch);
         }
         let own = certificates(certificate)?.swap_remove(0);
-        let vouchers = certificates(certificate)?.into_iter().skip(1).filter(|other| have_one_key(other, &own));
+        let vouchers = certificates(certificate)?.into_iter().skip(1).filter(|other| have_same_key(other, &own));
         let vouchers: String = vouchers.collect();
         Ok(Self {
             certificate: der,
@@ -305,7 +305,7 @@ impl CertificateAuthority {
         node: NodeId,
         hosts: &[String],
         now: SystemTime,
-    ) -> Result<Issued, PkiError> {
+    ) -> Result<CertificateAndKey, PkiError> {
         let mut names = host_names(hosts)?;
         names.push(uri_name(&PeerIdentity { cluster, node }.uri())?);
         let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
@@ -314,7 +314,7 @@ impl CertificateAuthority {
 
     /// Issues a server certificate for the client port. `hosts` are the names that clients connect to and must not be
     /// empty.
-    pub fn issue_server(&self, hosts: &[String], now: SystemTime) -> Result<Issued, PkiError> {
+    pub fn issue_server(&self, hosts: &[String], now: SystemTime) -> Result<CertificateAndKey, PkiError> {
         if hosts.is_empty() {
             return Err(PkiError::NoHost);
         }
@@ -322,7 +322,7 @@ impl CertificateAuthority {
     }
 
     /// Issues a client certificate for `uri`, such as [`ClientIdentity::root`].
-    pub fn issue_client(&self, uri: &str, common_name: &str, now: SystemTime) -> Result<Issued, PkiError> {
+    pub fn issue_client(&self, uri: &str, common_name: &str, now: SystemTime) -> Result<CertificateAndKey, PkiError> {
         let identity = ClientIdentity::parse(uri).map_err(PkiError::ClientUri)?;
         let names = vec![uri_name(identity.uri())?];
         self.issue(common_name, names, vec![ExtendedKeyUsagePurpose::ClientAuth], now)
@@ -345,10 +345,10 @@ impl CertificateAuthority {
     /// not its client certificates.
     ///
     /// # Errors
-    /// [`PkiError::NoVoucher`] if `other` may not sign intermediate CAs.
-    pub fn vouched_by(self, other: &Self, now: SystemTime) -> Result<Self, PkiError> {
+    /// [`PkiError::CannotCrossSign`] if `other` may not sign intermediate CAs.
+    pub fn cross_signed_by(self, other: &Self, now: SystemTime) -> Result<Self, PkiError> {
         if !may_sign_authorities(&other.certificate_pem)? {
-            return Err(PkiError::NoVoucher);
+            return Err(PkiError::CannotCrossSign);
         }
         let voucher = other.certify_for(vec![ExtendedKeyUsagePurpose::ServerAuth], &self, now)?;
         let (certificate_pem, vouchers) = (self.certificate_pem + &voucher, self.vouchers + &voucher);
@@ -405,7 +405,7 @@ impl CertificateAuthority {
         names: Vec<SanType>,
         usages: Vec<ExtendedKeyUsagePurpose>,
         now: SystemTime,
-    ) -> Result<Issued, PkiError> {
+    ) -> Result<CertificateAndKey, PkiError> {
         let mut params = params(common_name, now, self.leaf_validity)?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -415,7 +415,7 @@ impl CertificateAuthority {
         let key = Zeroizing::new(KeyPair::generate().map_err(PkiError::Issue)?);
         let certificate = params.signed_by(&*key, &issuer).map_err(PkiError::Issue)?;
         let certificate = certificate.pem() + &self.vouchers;
-        Ok(Issued { certificate, key: PrivateKeyPem::new(key.serialize_pem()) })
+        Ok(CertificateAndKey { certificate, key: PrivateKeyPem::new(key.serialize_pem()) })
     }
 }
 
@@ -429,7 +429,7 @@ fn params(common_name: &str, now: SystemTime, validity: Duration) -> Result<Cert
     serial[0] = serial[0] & 0x7f | 0x40;
 
     let mut params = CertificateParams::default();
-    params.not_before = (now - CLOCK_SLACK).into();
+    params.not_before = (now - CLOCK_SKEW_ALLOWANCE).into();
     params.not_after = (now + validity).into();
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     params.distinguished_name = rcgen::DistinguishedName::new();
@@ -508,7 +508,7 @@ mod tests {
         let ca = authority();
         let leaf = ca.issue_server(&["localhost".to_owned()], now()).unwrap().certificate;
         let both = format!("{leaf}{}", ca.to_pem().0);
-        let begin = now() - CLOCK_SLACK;
+        let begin = now() - CLOCK_SKEW_ALLOWANCE;
         assert_eq!(validities(&both).unwrap(), [begin..=now() + LEAF_VALIDITY, begin..=now() + AUTHORITY_VALIDITY]);
         assert!(matches!(validities(""), Err(PkiError::CertificatePem(_))));
     }
@@ -603,7 +603,7 @@ mod tests {
     #[test]
     fn cross_certificate_accompanies_ca_and_leaves() {
         let (older, copy) = (authority(), |key: &PrivateKeyPem| PrivateKeyPem::new(key.expose_secret().to_owned()));
-        let servers = CertificateAuthority::create("servers", now()).unwrap().vouched_by(&older, now()).unwrap();
+        let servers = CertificateAuthority::create("servers", now()).unwrap().cross_signed_by(&older, now()).unwrap();
         let (certificate, key) = servers.to_pem();
         let mixed = format!("{certificate}{}", older.to_pem().0);
         let read = CertificateAuthority::from_pem(&mixed, copy(key)).unwrap();
@@ -614,7 +614,7 @@ mod tests {
 
         // A cross-certificate does not allow further intermediate CAs.
         let last = CertificateAuthority::from_pem(&issued[1], copy(key)).unwrap();
-        assert!(matches!(authority().vouched_by(&last, now()), Err(PkiError::NoVoucher)));
+        assert!(matches!(authority().cross_signed_by(&last, now()), Err(PkiError::CannotCrossSign)));
     }
 
     #[test]
@@ -637,7 +637,7 @@ mod tests {
     #[test]
     fn leaf_hosts_and_lifetime_are_configurable() {
         let hosts = ["node-1.internal".to_owned(), "10.0.0.1".to_owned(), "::1".to_owned()];
-        let brief = authority().lasting(Duration::from_secs(120));
+        let brief = authority().with_leaf_validity(Duration::from_secs(120));
         let node = brief.issue_node(CLUSTER, NodeId(1), &hosts, now()).unwrap().certificate;
         assert_eq!(super::hosts(&node).unwrap(), hosts);
         assert_eq!(*validities(&node).unwrap()[0].end(), now() + Duration::from_secs(120));

@@ -11,7 +11,7 @@ use crate::identity::IdentityError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WrongServer {
     /// Its certificate is from an unknown CA, such as the CA of the other port.
-    Stranger,
+    UnknownCa,
     /// Another node of the cluster.
     OtherNode,
     /// A server that claims to be a node of the cluster, with a certificate from a CA that is not trusted.
@@ -33,7 +33,7 @@ impl WrongServer {
         let mut next = Some(error);
         while let Some(error) = next {
             if let Some(rustls::Error::InvalidCertificate(refusal)) = error.downcast_ref() {
-                return Self::of_certificate(refusal);
+                return Self::from_certificate_error(refusal);
             }
             // `io::Error::source` skips the wrapped error itself, so unwrap it explicitly.
             let held = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
@@ -45,9 +45,9 @@ impl WrongServer {
         None
     }
 
-    fn of_certificate(refusal: &CertificateError) -> Option<Self> {
+    fn from_certificate_error(refusal: &CertificateError) -> Option<Self> {
         match refusal {
-            CertificateError::UnknownIssuer => Some(Self::Stranger),
+            CertificateError::UnknownIssuer => Some(Self::UnknownCa),
             CertificateError::Other(OtherError(why)) => match why.downcast_ref::<UntrustedNodeCa>() {
                 Some(untrusted) => Some(Self::UntrustedCa(untrusted.clone())),
                 None => (why.downcast_ref() == Some(&IdentityError::OtherNode)).then_some(Self::OtherNode),
@@ -70,7 +70,7 @@ mod tests {
             WrongServer::of(&io::Error::other(refused))
         };
         let identity = |error: IdentityError| CertificateError::Other(OtherError(Arc::new(error)));
-        assert_eq!(of(CertificateError::UnknownIssuer), Some(WrongServer::Stranger));
+        assert_eq!(of(CertificateError::UnknownIssuer), Some(WrongServer::UnknownCa));
         assert_eq!(of(identity(IdentityError::OtherNode)), Some(WrongServer::OtherNode));
         assert_eq!(of(identity(IdentityError::OtherCluster)), None);
         assert_eq!(of(CertificateError::Expired), None);

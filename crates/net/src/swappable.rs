@@ -34,12 +34,12 @@ impl<T> Current<T> {
     }
 
     /// Atomically replaces the value with one derived from the current value.
-    pub(crate) fn change(&self, next: impl FnOnce(&T) -> T) {
+    pub(crate) fn update(&self, next: impl FnOnce(&T) -> T) {
         self.0.send_modify(|value| *value = Arc::new(next(value)));
     }
 
     /// Subscribes to future updates.
-    pub(crate) fn changes(&self) -> watch::Receiver<Arc<T>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<T>> {
         self.0.subscribe()
     }
 }

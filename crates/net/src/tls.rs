@@ -30,9 +30,9 @@ use tokio::sync::watch;
 use types::ClusterId;
 use types::pem::{self, PemError};
 
-use crate::client_cert::expiry::{SessionEnd, Sessions};
-use crate::client_cert::rejected::{client_of, nearest_valid};
-use crate::http_client::thumbprints::ByThumbprint;
+use crate::client_cert::expiry::{ExpiringSessionStore, SessionExpiry};
+use crate::client_cert::rejected::{nearest_valid, validate_client};
+use crate::http_client::thumbprints::ThumbprintVerifier;
 use crate::identity::IdentityError;
 use crate::peer_tls::Peering;
 use crate::pki::PrivateKeyPem;
@@ -44,9 +44,9 @@ pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
 /// An ALPN alias for HTTP/2 that only Conclave's clients offer, in addition to `h2`. A node that has left its cluster
 /// negotiates it to report that to them, and refuses all other gRPC clients.
-pub const OWN_H2: &[u8] = b"conclave-h2";
+pub const CONCLAVE_H2: &[u8] = b"conclave-h2";
 /// Capacity of the TLS session cache.
-const SESSIONS: usize = 256;
+const SESSION_CACHE_SIZE: usize = 256;
 
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
@@ -121,7 +121,7 @@ impl ServerTls {
         Ok(Self { builder, side })
     }
 
-    pub(crate) fn of_peers(cluster: ClusterId, current: Current<Peering>) -> Result<Self, TlsError> {
+    pub(crate) fn for_peers(cluster: ClusterId, current: Current<Peering>) -> Result<Self, TlsError> {
         Self::new(&[&version::TLS13], Side::Peer(cluster, current))
     }
 
@@ -150,13 +150,13 @@ impl ServerTls {
 
     /// Returns the configuration for accepting one connection. Sessions that it creates or resumes expire `notice`
     /// before the client certificate does.
-    pub fn of_connection(&self, notice: Duration) -> Arc<ServerConfig> {
-        let end = Arc::<SessionEnd>::default();
+    pub fn for_connection(&self, notice: Duration) -> Arc<ServerConfig> {
+        let end = Arc::<SessionExpiry>::default();
         let config = match &self.side {
             Side::Peer(cluster, current) => {
                 let peering = current.get();
                 let own = Arc::new(peering.own());
-                let verifier = NamedClient { chain: peering.chain(), of: Caller::Node(*cluster, peering) };
+                let verifier = IdentityVerifier { chain: peering.chain(), of: Caller::Node(*cluster, peering) };
                 let mut config = self.configured(verifier, own);
                 config.session_storage = Arc::new(NoServerSessionStorage {});
                 config.send_tls13_tickets = 0;
@@ -165,9 +165,9 @@ impl ServerTls {
             }
             Side::Client(current) => {
                 let port = current.get();
-                let verifier = NamedClient { chain: port.chain.clone(), of: Caller::Client(end.clone()) };
+                let verifier = IdentityVerifier { chain: port.chain.clone(), of: Caller::Client(end.clone()) };
                 let mut config = self.configured(verifier, port.own.clone());
-                config.session_storage = Arc::new(Sessions { all: port.sessions.clone(), end, notice });
+                config.session_storage = Arc::new(ExpiringSessionStore { all: port.sessions.clone(), end, notice });
                 config.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec()];
                 config
             }
@@ -181,14 +181,14 @@ impl ServerTls {
         Arc::new(config)
     }
 
-    fn configured(&self, verifier: NamedClient, own: Arc<SingleCertAndKey>) -> ServerConfig {
+    fn configured(&self, verifier: IdentityVerifier, own: Arc<SingleCertAndKey>) -> ServerConfig {
         self.builder.clone().with_client_cert_verifier(Arc::new(verifier)).with_cert_resolver(own)
     }
 
     /// Subscribes a new connection to changes of the client CAs.
     pub(crate) fn trust(&self) -> ClientTrust {
         ClientTrust(match &self.side {
-            Side::Client(current) => Some(current.changes()),
+            Side::Client(current) => Some(current.subscribe()),
             Side::Peer(..) | Side::Browser(_) => None,
         })
     }
@@ -206,7 +206,7 @@ pub(crate) struct ClientTrust(Option<watch::Receiver<Arc<ClientPort>>>);
 
 impl ClientTrust {
     /// Resolves when the client's certificate chain no longer leads to a trusted CA.
-    pub(crate) async fn ends(mut self, chain: &[CertificateDer<'static>]) {
+    pub(crate) async fn distrusted(mut self, chain: &[CertificateDer<'static>]) {
         let (Some(current), Some((leaf, intermediates))) = (&mut self.0, chain.split_first()) else {
             return std::future::pending().await;
         };
@@ -264,11 +264,11 @@ pub fn client_port_server_config(
     let certified = Arc::new(certified_key(certificate, key)?);
     let own = Arc::new(SingleCertAndKey::from(certified.clone()));
     let chain = client_verifier(client_ca, "client CA", Presence::Optional)?;
-    let port = ClientPort { certified, own, chain, sessions: ServerSessionMemoryCache::new(SESSIONS) };
+    let port = ClientPort { certified, own, chain, sessions: ServerSessionMemoryCache::new(SESSION_CACHE_SIZE) };
     ServerTls::new(&[&version::TLS13, &version::TLS12], Side::Client(Current::new(port)))
 }
 
-/// Configures a client of the client port, with standard host name verification. ALPN offers `h2` and [`OWN_H2`]; clear
+/// Configures a client of the client port, with standard host name verification. ALPN offers `h2` and [`CONCLAVE_H2`]; clear
 /// or replace it for other protocols. All inputs are PEM.
 ///
 /// # Errors
@@ -285,12 +285,12 @@ pub fn client_config(server_ca: &str, own: Option<(&str, &PrivateKeyPem)>) -> Re
         }
         None => builder.with_no_client_auth(),
     };
-    config.alpn_protocols = vec![H2.to_vec(), OWN_H2.to_vec()];
+    config.alpn_protocols = vec![H2.to_vec(), CONCLAVE_H2.to_vec()];
     Ok(Arc::new(config))
 }
 
 /// Configures a client without a certificate that trusts the given CAs and thumbprints.
-pub(crate) fn client_config_of(
+pub(crate) fn thumbprint_client_config(
     authorities: RootCertStore,
     thumbprints: Vec<Arc<str>>,
 ) -> Result<ClientConfig, TlsError> {
@@ -298,7 +298,7 @@ pub(crate) fn client_config_of(
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])
         .map_err(TlsError::Config)?;
     let algorithms = PROVIDER.signature_verification_algorithms;
-    let verifier = Arc::new(ByThumbprint { authorities, thumbprints, algorithms });
+    let verifier = Arc::new(ThumbprintVerifier { authorities, thumbprints, algorithms });
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
@@ -374,7 +374,7 @@ pub(crate) fn refused(error: IdentityError) -> rustls::Error {
 
 /// Verifies the certificate chain, then that the identity in the certificate suits the port.
 #[derive(Debug)]
-struct NamedClient {
+struct IdentityVerifier {
     chain: Arc<dyn ClientCertVerifier>,
     of: Caller,
 }
@@ -383,7 +383,7 @@ struct NamedClient {
 enum Caller {
     Node(ClusterId, Arc<Peering>),
     /// Holds the slot in which the verifier records the session's expiry.
-    Client(Arc<SessionEnd>),
+    Client(Arc<SessionExpiry>),
 }
 
 impl fmt::Debug for Caller {
@@ -392,7 +392,7 @@ impl fmt::Debug for Caller {
     }
 }
 
-impl ClientCertVerifier for NamedClient {
+impl ClientCertVerifier for IdentityVerifier {
     fn verify_client_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -405,10 +405,10 @@ impl ClientCertVerifier for NamedClient {
                 let verify = |at| self.chain.verify_client_cert(end_entity, intermediates, at);
                 // Complete the handshake for an expired certificate, so that a response can explain the rejection.
                 let verified = verify(now).or_else(|error| verify(nearest_valid(end_entity, now).ok_or(error)?))?;
-                if client_of(end_entity, SystemTime::now()).is_ok() {
+                if validate_client(end_entity, SystemTime::now()).is_ok() {
                     end.set(end_entity);
                 } else {
-                    end.begin_no_session();
+                    end.disable_resumption();
                 }
                 Ok(verified)
             }

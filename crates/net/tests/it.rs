@@ -14,8 +14,10 @@ use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use net::identity::{ClientIdentity, PeerIdentity};
-use net::peer_handshake::{CallingExchange, EXCHANGE_MESSAGE_BYTES, Exchanging, PeerLink, Proven, ServingExchange};
-use net::pki::{CertificateAuthority, Issued};
+use net::peer_handshake::{
+    ClientExchange, EXCHANGE_MESSAGE_BYTES, ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange,
+};
+use net::pki::{CertificateAndKey, CertificateAuthority};
 use net::tls::{self, PeerDialer, Pins, ServerTls};
 use net::{ConnectionInfo, ListenerLimits, ServeHandle, connect, serve, serve_peers, serve_until_retired};
 use rustls::ClientConfig;
@@ -33,7 +35,7 @@ use types::{ClusterId, NodeId};
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 /// Timeout for an event that must happen.
-const PATIENCE: Duration = Duration::from_secs(60);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Larger than a connection's buffers.
 const LARGE_BYTES: usize = 32 << 20;
@@ -51,11 +53,11 @@ impl Pki {
         Self { nodes: authority("nodes"), clients: authority("clients") }
     }
 
-    fn node(&self, id: u64) -> Issued {
+    fn node(&self, id: u64) -> CertificateAndKey {
         self.nodes.issue_node(CLUSTER, NodeId(id), &hosts(), SystemTime::now()).unwrap()
     }
 
-    fn client(&self) -> Issued {
+    fn client(&self) -> CertificateAndKey {
         self.clients.issue_client("spiffe://corp/billing", "billing", SystemTime::now()).unwrap()
     }
 
@@ -69,7 +71,7 @@ impl Pki {
         tls::client_port_server_config(self.clients.to_pem().0, &own.certificate, &own.key).unwrap()
     }
 
-    fn dialer(&self, own: &Issued) -> PeerDialer {
+    fn dialer(&self, own: &CertificateAndKey) -> PeerDialer {
         PeerDialer::new(self.nodes.to_pem().0, &own.certificate, &own.key, CLUSTER).unwrap()
     }
 }
@@ -84,7 +86,7 @@ fn hosts() -> [String; 2] {
 }
 
 /// Returns a client configuration that trusts `ca` and verifies host names, with an optional client certificate.
-fn dial(ca: &CertificateAuthority, own: Option<&Issued>) -> Arc<ClientConfig> {
+fn dial(ca: &CertificateAuthority, own: Option<&CertificateAndKey>) -> Arc<ClientConfig> {
     tls::client_config(ca.to_pem().0, own.map(|own| (own.certificate.as_str(), &own.key))).unwrap()
 }
 
@@ -154,7 +156,7 @@ async fn tls_stream_with(
     config.alpn_protocols = alpn;
     let socket = TcpStream::connect(address).await?;
     let name = ServerName::try_from("localhost").unwrap();
-    Ok(timeout(PATIENCE, TlsConnector::from(Arc::new(config)).connect(name, socket)).await??)
+    Ok(timeout(EVENT_TIMEOUT, TlsConnector::from(Arc::new(config)).connect(name, socket)).await??)
 }
 
 type Http1 = http1::SendRequest<Empty<Bytes>>;
@@ -166,20 +168,20 @@ async fn http1(address: SocketAddr, config: &Arc<ClientConfig>) -> Result<Http1,
     Ok(sender)
 }
 
-async fn ask(sender: &mut Http1, path: &str) -> Result<String, Anyhow> {
+async fn send(sender: &mut Http1, path: &str) -> Result<String, Anyhow> {
     let request = Request::get(path).header("host", "localhost").body(Empty::new()).unwrap();
-    let response = timeout(PATIENCE, sender.send_request(request)).await??;
+    let response = timeout(EVENT_TIMEOUT, sender.send_request(request)).await??;
     assert_eq!((response.status(), response.version()), (StatusCode::OK, Version::HTTP_11));
     Ok(String::from_utf8(response.into_body().collect().await?.to_bytes().to_vec())?)
 }
 
-async fn ask_once(address: SocketAddr, config: &Arc<ClientConfig>) -> Result<String, Anyhow> {
-    ask(&mut http1(address, config).await?, "/who").await
+async fn send_once(address: SocketAddr, config: &Arc<ClientConfig>) -> Result<String, Anyhow> {
+    send(&mut http1(address, config).await?, "/who").await
 }
 
 async fn call(channel: tonic::transport::Channel) -> Result<String, Anyhow> {
     let request = Request::post("/conclave.test.v1.Echo/Who").body(tonic::body::Body::empty()).unwrap();
-    let response = timeout(PATIENCE, channel.oneshot(request)).await??;
+    let response = timeout(EVENT_TIMEOUT, channel.oneshot(request)).await??;
     assert_eq!((response.status(), response.version()), (StatusCode::OK, Version::HTTP_2));
     Ok(String::from_utf8(response.into_body().collect().await?.to_bytes().to_vec())?)
 }
@@ -207,7 +209,7 @@ async fn eventually(holds: impl Fn() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, wait).await.expect("it never came true");
+    timeout(EVENT_TIMEOUT, wait).await.expect("it never came true");
 }
 
 #[tokio::test]
@@ -315,14 +317,14 @@ async fn client_port_renewal_disconnects_distrusted_clients() {
     let mut anonymous = http1(server.address, &dial(&old.clients, None)).await.unwrap();
     let mut known = http1(server.address, &dial(&old.clients, Some(&old.client()))).await.unwrap();
     for client in [&mut anonymous, &mut known] {
-        ask(client, "/who").await.unwrap();
+        send(client, "/who").await.unwrap();
     }
     tls.renew(&new.client_port());
     eventually(|| known.is_closed()).await;
-    assert_eq!(ask(&mut anonymous, "/who").await.unwrap(), "nobody");
-    ask_once(server.address, &dial(&old.clients, None)).await.unwrap_err();
+    assert_eq!(send(&mut anonymous, "/who").await.unwrap(), "nobody");
+    send_once(server.address, &dial(&old.clients, None)).await.unwrap_err();
     let renewed = dial(&new.clients, Some(&new.client()));
-    assert_eq!(ask_once(server.address, &renewed).await.unwrap(), "client spiffe://corp/billing");
+    assert_eq!(send_once(server.address, &renewed).await.unwrap(), "client spiffe://corp/billing");
 }
 
 #[tokio::test]
@@ -360,9 +362,9 @@ async fn client_without_certificate_is_anonymous() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &config).await.unwrap(), "nobody");
     // A second connection resumes the first one's session.
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &config).await.unwrap(), "nobody");
 }
 
 #[tokio::test]
@@ -374,8 +376,8 @@ async fn client_is_identified_on_http1_and_http2() {
     let own = pki.clients.issue_client(root.uri(), "root", SystemTime::now()).unwrap();
     let config = dial(&pki.clients, Some(&own));
     let expected = format!("client conclave://{CLUSTER}/account/123456789012/root");
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), expected);
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), expected);
+    assert_eq!(send_once(server.address, &config).await.unwrap(), expected);
+    assert_eq!(send_once(server.address, &config).await.unwrap(), expected);
     let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
     assert_eq!(call(channel.clone()).await.unwrap(), expected);
     assert_eq!(call(channel).await.unwrap(), expected);
@@ -394,12 +396,12 @@ async fn client_port_rejects_non_client_certificates() {
         ("a server", clients.issue_server(&hosts(), now).unwrap()),
     ];
     for (count, (what, certificate)) in (1..).zip(&refused) {
-        ask_once(server.address, &dial(clients, Some(certificate))).await.expect_err(what);
+        send_once(server.address, &dial(clients, Some(certificate))).await.expect_err(what);
         eventually(|| stats.failed_handshakes() >= count).await;
     }
     assert_eq!((stats.failed_handshakes(), stats.refused_certificates()), (3, 0));
     assert_eq!(
-        ask_once(server.address, &dial(clients, Some(&pki.client()))).await.unwrap(),
+        send_once(server.address, &dial(clients, Some(&pki.client()))).await.unwrap(),
         "client spiffe://corp/billing"
     );
 }
@@ -407,13 +409,13 @@ async fn client_port_rejects_non_client_certificates() {
 #[tokio::test]
 async fn cross_signed_ca_is_trusted_for_servers_only() {
     let (pki, now) = (Pki::new(), SystemTime::now());
-    let servers = authority("servers").vouched_by(&pki.clients, now).unwrap();
+    let servers = authority("servers").cross_signed_by(&pki.clients, now).unwrap();
     let own = servers.issue_server(&hosts(), now).unwrap();
     let tls = tls::client_port_server_config(pki.clients.to_pem().0, &own.certificate, &own.key).unwrap();
     let server = start(tls, ListenerLimits::client()).await;
-    assert_eq!(ask_once(server.address, &dial(&pki.clients, None)).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &dial(&pki.clients, None)).await.unwrap(), "nobody");
     let forged = servers.issue_client("spiffe://corp/billing", "billing", now).unwrap();
-    ask_once(server.address, &dial(&pki.clients, Some(&forged))).await.unwrap_err();
+    send_once(server.address, &dial(&pki.clients, Some(&forged))).await.unwrap_err();
     eventually(|| server.handle.stats().failed_handshakes() == 1).await;
 }
 
@@ -433,7 +435,7 @@ async fn unusable_certificate_gets_reason_and_disconnect() {
         let config = dial(clients, Some(&certificate));
         let mut sender = http1(server.address, &config).await.unwrap();
         let request = Request::get("/who").header("host", "localhost").body(Empty::new()).unwrap();
-        let response = timeout(PATIENCE, sender.send_request(request)).await.unwrap().unwrap();
+        let response = timeout(EVENT_TIMEOUT, sender.send_request(request)).await.unwrap().unwrap();
         assert_eq!(response.status(), StatusCode::UNAUTHORIZED);
         let text = response.into_body().collect().await.unwrap().to_bytes();
         assert!(str::from_utf8(&text).unwrap().contains(why), "{text:?}");
@@ -442,7 +444,7 @@ async fn unusable_certificate_gets_reason_and_disconnect() {
 
         let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
         let call = Request::post("/conclave.test.v1.Echo/Who").header("content-type", "application/grpc");
-        let answer = timeout(PATIENCE, channel.oneshot(call.body(tonic::body::Body::empty()).unwrap())).await;
+        let answer = timeout(EVENT_TIMEOUT, channel.oneshot(call.body(tonic::body::Body::empty()).unwrap())).await;
         let status = tonic::Status::from_header_map(answer.unwrap().unwrap().headers()).unwrap();
         assert!(status.code() == tonic::Code::Unauthenticated && status.message().contains(why), "{status:?}");
     }
@@ -454,19 +456,19 @@ async fn unusable_certificate_gets_reason_and_disconnect() {
 async fn client_rejects_wrong_server_name_or_ca() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
-    ask_once(server.address, &dial(&Pki::new().clients, None)).await.unwrap_err();
+    send_once(server.address, &dial(&Pki::new().clients, None)).await.unwrap_err();
 
     let own = pki.clients.issue_server(&["elsewhere.example".to_owned()], SystemTime::now()).unwrap();
     let tls = tls::client_port_server_config(pki.clients.to_pem().0, &own.certificate, &own.key).unwrap();
     let server = start(tls, ListenerLimits::client()).await;
-    ask_once(server.address, &dial(&pki.clients, None)).await.unwrap_err();
+    send_once(server.address, &dial(&pki.clients, None)).await.unwrap_err();
 }
 
 #[tokio::test]
 async fn only_client_port_accepts_tls_1_2() {
     let pki = Pki::new();
     let own = pki.node(2);
-    let old = |config: Arc<ClientConfig>, ca: &CertificateAuthority, own: Option<&Issued>| {
+    let old = |config: Arc<ClientConfig>, ca: &CertificateAuthority, own: Option<&CertificateAndKey>| {
         let provider = config.crypto_provider().clone();
         let mut roots = rustls::RootCertStore::empty();
         let pem = |text: &str| rustls::pki_types::pem::PemObject::from_pem_slice(text.as_bytes()).unwrap();
@@ -485,11 +487,11 @@ async fn only_client_port_accepts_tls_1_2() {
     };
     let client_port = start(pki.client_port(), ListenerLimits::client()).await;
     let config = old(dial(&pki.clients, None), &pki.clients, None);
-    assert_eq!(ask_once(client_port.address, &config).await.unwrap(), "nobody");
+    assert_eq!(send_once(client_port.address, &config).await.unwrap(), "nobody");
 
     let peer_port = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let config = old(dial(&pki.nodes, None), &pki.nodes, Some(&own));
-    let error = ask_once(peer_port.address, &config).await.unwrap_err();
+    let error = send_once(peer_port.address, &config).await.unwrap_err();
     assert!(causes(&error).contains("ProtocolVersion"), "{}", causes(&error));
 }
 
@@ -503,7 +505,7 @@ async fn peers_are_verified_on_each_connection() {
             // Any session tickets arrive before the response.
             let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
             tokio::spawn(connection);
-            ask(&mut sender, "/who").await.unwrap();
+            send(&mut sender, "/who").await.unwrap();
         }
         kind.unwrap()
     }
@@ -530,7 +532,7 @@ async fn connections_over_limit_are_dropped() {
     let mut held = Vec::new();
     for _ in 0..BOUND {
         let mut sender = http1(server.address, &config).await.unwrap();
-        ask(&mut sender, "/who").await.unwrap();
+        send(&mut sender, "/who").await.unwrap();
         held.push(sender);
     }
     assert_eq!((stats.connections(), stats.refused()), (BOUND, 0));
@@ -538,16 +540,16 @@ async fn connections_over_limit_are_dropped() {
     for _ in 0..50 {
         let mut socket = TcpStream::connect(server.address).await.unwrap();
         // The connection is closed or reset, not served or held open.
-        let read = timeout(PATIENCE, socket.read(&mut [0; 1])).await.expect("it was kept open");
+        let read = timeout(EVENT_TIMEOUT, socket.read(&mut [0; 1])).await.expect("it was kept open");
         assert!(matches!(read, Ok(0) | Err(_)));
     }
     assert_eq!((stats.connections(), stats.refused()), (BOUND, 50));
 
     held.pop();
     eventually(|| stats.connections() < BOUND).await;
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &config).await.unwrap(), "nobody");
     for sender in &mut held {
-        assert_eq!(ask(sender, "/who").await.unwrap(), "nobody");
+        assert_eq!(send(sender, "/who").await.unwrap(), "nobody");
     }
 }
 
@@ -556,7 +558,7 @@ async fn connections_over_limit_are_dropped() {
 async fn one_source_cannot_exhaust_connections() {
     const BOUND: usize = 10;
     let pki = Pki::new();
-    let limits = ListenerLimits { connections: BOUND, handshake_timeout: PATIENCE, ..ListenerLimits::client() };
+    let limits = ListenerLimits { connections: BOUND, handshake_timeout: EVENT_TIMEOUT, ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
     let mut idle = Vec::new();
     for _ in 0..2 * BOUND {
@@ -566,7 +568,7 @@ async fn one_source_cannot_exhaust_connections() {
     }
     let stats = server.handle.stats();
     eventually(|| stats.refused() == 11).await;
-    assert_eq!(ask_once(server.address, &dial(&pki.clients, None)).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &dial(&pki.clients, None)).await.unwrap(), "nobody");
 }
 
 #[tokio::test]
@@ -587,7 +589,7 @@ async fn silent_or_stalled_client_is_disconnected() {
         let mut stream = tls_stream(server.address, &config).await.unwrap();
         stream.write_all(half).await.unwrap();
         let mut said = Vec::new();
-        let ended = timeout(PATIENCE, stream.read_to_end(&mut said)).await;
+        let ended = timeout(EVENT_TIMEOUT, stream.read_to_end(&mut said)).await;
         assert!(ended.is_ok(), "kept open after {:?}", String::from_utf8_lossy(half));
         assert!(!String::from_utf8_lossy(&said).contains("nobody"));
         eventually(|| stats.connections() == 0).await;
@@ -602,7 +604,7 @@ async fn silent_or_stalled_client_is_disconnected() {
     stream.write_all(b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let mut said = Vec::new();
     // hyper sends no TLS close_notify when it times out a client, which rustls reports as an error.
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut said)).await.expect("it was kept open");
+    let _ = timeout(EVENT_TIMEOUT, stream.read_to_end(&mut said)).await.expect("it was kept open");
     assert!(String::from_utf8_lossy(&said).ends_with("nobody"));
     assert!(asked.elapsed() >= idle_timeout, "closed after {:?}", asked.elapsed());
 }
@@ -624,12 +626,12 @@ async fn slow_reader_is_disconnected_and_budget_freed() {
     // The budget fits one large response. While it is unread, other large responses fail and small ones succeed.
     let mut first = [0; 1];
     unread.read_exact(&mut first).await.unwrap();
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &config).await.unwrap(), "nobody");
     let mut other = http1(server.address, &config).await.unwrap();
-    assert!(ask(&mut other, "/large").await.is_err());
-    timeout(PATIENCE, eventually(|| server.handle.stats().connections() == 0)).await.unwrap();
+    assert!(send(&mut other, "/large").await.is_err());
+    timeout(EVENT_TIMEOUT, eventually(|| server.handle.stats().connections() == 0)).await.unwrap();
     let mut other = http1(server.address, &config).await.unwrap();
-    assert_eq!(ask(&mut other, "/large").await.unwrap().len(), LARGE_BYTES);
+    assert_eq!(send(&mut other, "/large").await.unwrap().len(), LARGE_BYTES);
 }
 
 #[tokio::test]
@@ -638,7 +640,7 @@ async fn handshake_timeout_disconnects_client() {
     let limits = ListenerLimits { handshake_timeout: Duration::from_millis(100), ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
     let mut socket = TcpStream::connect(server.address).await.unwrap();
-    let read = timeout(PATIENCE, socket.read(&mut [0; 1])).await.unwrap();
+    let read = timeout(EVENT_TIMEOUT, socket.read(&mut [0; 1])).await.unwrap();
     assert!(matches!(read, Ok(0) | Err(_)));
     eventually(|| server.handle.stats().failed_handshakes() == 1).await;
 }
@@ -658,7 +660,7 @@ async fn oversized_headers_are_rejected() {
 
     let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
     let request = request(Version::HTTP_2).body(tonic::body::Body::empty()).unwrap();
-    let served = timeout(PATIENCE, channel.oneshot(request)).await.unwrap();
+    let served = timeout(EVENT_TIMEOUT, channel.oneshot(request)).await.unwrap();
     assert!(served.map_or(true, |response| response.status() == StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE));
 }
 
@@ -673,7 +675,7 @@ async fn send_whole(server: SocketAddr, config: &ClientConfig, head: &str, rest:
         stream.write_all(&piece).await.unwrap();
     }
     let mut answer = vec![0; 64];
-    let length = timeout(PATIENCE, stream.read(&mut answer)).await.unwrap().unwrap();
+    let length = timeout(EVENT_TIMEOUT, stream.read(&mut answer)).await.unwrap().unwrap();
     String::from_utf8_lossy(&answer[..length]).into_owned()
 }
 
@@ -689,7 +691,7 @@ async fn oversized_request_still_gets_response() {
     let body = format!("GET /who HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", 2 * LARGE_BYTES);
     let answer = send_whole(server.address, &config, &body, LARGE_BYTES).await;
     assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
-    timeout(PATIENCE, eventually(|| server.handle.stats().connections() == 0)).await.unwrap();
+    timeout(EVENT_TIMEOUT, eventually(|| server.handle.stats().connections() == 0)).await.unwrap();
 }
 
 #[tokio::test]
@@ -700,7 +702,7 @@ async fn http1_header_names_are_title_case() {
     stream.write_all(b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
-        head.push(timeout(PATIENCE, stream.read_u8()).await.unwrap().unwrap().into());
+        head.push(timeout(EVENT_TIMEOUT, stream.read_u8()).await.unwrap().unwrap().into());
     }
     assert!(head.contains("\r\nContent-Length: "), "{head}");
 }
@@ -711,12 +713,12 @@ async fn panic_closes_only_its_connection() {
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
     let mut bystander = http1(server.address, &config).await.unwrap();
-    ask(&mut bystander, "/who").await.unwrap();
+    send(&mut bystander, "/who").await.unwrap();
 
     let mut sender = http1(server.address, &config).await.unwrap();
-    ask(&mut sender, "/panic").await.unwrap_err();
-    assert_eq!(ask(&mut bystander, "/who").await.unwrap(), "nobody");
-    assert_eq!(ask_once(server.address, &config).await.unwrap(), "nobody");
+    send(&mut sender, "/panic").await.unwrap_err();
+    assert_eq!(send(&mut bystander, "/who").await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &config).await.unwrap(), "nobody");
 }
 
 #[tokio::test]
@@ -733,7 +735,7 @@ async fn retired_node_refuses_standard_grpc_clients() {
     }
     server.retired.cancel();
     let leave = async { while call(others.clone()).await.is_ok() {} };
-    timeout(PATIENCE, leave).await.expect("the connection stays open");
+    timeout(EVENT_TIMEOUT, leave).await.expect("the connection stays open");
     let refused = call(others).await.unwrap_err();
     assert!(causes(&refused).contains("NoApplicationProtocol"), "{}", causes(&refused));
     // The first call may race with the old connection closing.
@@ -741,7 +743,7 @@ async fn retired_node_refuses_standard_grpc_clients() {
     for _ in 0..2 {
         assert_eq!(call(own.clone()).await.unwrap(), "nobody");
     }
-    assert_eq!(ask_once(server.address, &ours).await.unwrap(), "nobody");
+    assert_eq!(send_once(server.address, &ours).await.unwrap(), "nobody");
 }
 
 #[tokio::test]
@@ -750,18 +752,18 @@ async fn shutdown_drains_in_flight_requests() {
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
     let mut idle = http1(server.address, &config).await.unwrap();
-    ask(&mut idle, "/who").await.unwrap();
+    send(&mut idle, "/who").await.unwrap();
 
     let mut sender = http1(server.address, &config).await.unwrap();
-    let request = tokio::spawn(async move { ask(&mut sender, "/wait").await });
-    timeout(PATIENCE, server.entered.notified()).await.unwrap();
+    let request = tokio::spawn(async move { send(&mut sender, "/wait").await });
+    timeout(EVENT_TIMEOUT, server.entered.notified()).await.unwrap();
     server.shutdown.cancel();
     // The idle connection and the listening socket close while the request is still in flight.
     eventually(|| server.handle.stats().connections() == 1).await;
     assert!(TcpStream::connect(server.address).await.is_err());
     server.release.notify_one();
     assert_eq!(request.await.unwrap().unwrap(), "done");
-    timeout(PATIENCE, server.handle.stopped()).await.unwrap().unwrap();
+    timeout(EVENT_TIMEOUT, server.handle.stopped()).await.unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -770,10 +772,10 @@ async fn shutdown_aborts_requests_after_drain_timeout() {
     let limits = ListenerLimits { drain_timeout: Duration::from_millis(100), ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
     let mut sender = http1(server.address, &dial(&pki.clients, None)).await.unwrap();
-    let request = tokio::spawn(async move { ask(&mut sender, "/wait").await });
-    timeout(PATIENCE, server.entered.notified()).await.unwrap();
+    let request = tokio::spawn(async move { send(&mut sender, "/wait").await });
+    timeout(EVENT_TIMEOUT, server.entered.notified()).await.unwrap();
     server.shutdown.cancel();
-    timeout(PATIENCE, server.handle.stopped()).await.unwrap().unwrap();
+    timeout(EVENT_TIMEOUT, server.handle.stopped()).await.unwrap().unwrap();
     request.await.unwrap().unwrap_err();
 }
 
@@ -786,7 +788,7 @@ async fn channel_reconnects_to_restarted_server() {
     let channel = connect::peer_channel(&address.to_string(), config, Arc::new(())).unwrap();
     call(channel.clone()).await.unwrap();
     server.shutdown.cancel();
-    timeout(PATIENCE, server.handle.stopped()).await.unwrap().unwrap();
+    timeout(EVENT_TIMEOUT, server.handle.stopped()).await.unwrap().unwrap();
     call(channel.clone()).await.unwrap_err();
 
     let bound = async {
@@ -798,7 +800,7 @@ async fn channel_reconnects_to_restarted_server() {
             }
         }
     };
-    let listener = timeout(PATIENCE, bound).await.unwrap();
+    let listener = timeout(EVENT_TIMEOUT, bound).await.unwrap();
     let app = Router::new().route("/conclave.test.v1.Echo/Who", post(who));
     let tls = Arc::new(pki.peer_port(1));
     let _again = serve(listener, tls, app, ListenerLimits::peer(), CancellationToken::new());
@@ -807,7 +809,7 @@ async fn channel_reconnects_to_restarted_server() {
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, found).await.unwrap();
+    timeout(EVENT_TIMEOUT, found).await.unwrap();
 }
 
 /// Starts a proxy to `target` that stops forwarding, without closing the connection, when `cut` is notified.
@@ -836,7 +838,7 @@ async fn keep_alive_fails_call_on_dead_link() {
     let channel = connect::peer_channel(&address.to_string(), config, Arc::new(())).unwrap();
     let request = Request::get("/wait").body(tonic::body::Body::empty()).unwrap();
     let call = tokio::spawn(channel.oneshot(request));
-    timeout(PATIENCE, server.entered.notified()).await.unwrap();
+    timeout(EVENT_TIMEOUT, server.entered.notified()).await.unwrap();
     cut.notify_one();
     let bound = connect::PEER_KEEP_ALIVE_INTERVAL + connect::PEER_KEEP_ALIVE_TIMEOUT + Duration::from_secs(3);
     let answer = timeout(bound, call).await.expect("the call outlived the keep-alive");
@@ -844,30 +846,30 @@ async fn keep_alive_fails_call_on_dead_link() {
 }
 
 /// Sends the channel binding and accepts a peer that has the same one.
-struct Bound {
+struct BindingServer {
     lasts: AtomicBool,
 }
 
-impl ServingExchange for Bound {
-    fn run<'a>(&'a self, caller: &'a PeerIdentity, mut link: PeerLink<'a>) -> Exchanging<'a, Proven> {
+impl ServerExchange for BindingServer {
+    fn run<'a>(&'a self, caller: &'a PeerIdentity, mut link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication> {
         Box::pin(async move {
             assert_eq!(caller.node, NodeId(2));
             let said = link.receive().await?;
-            if said == link.binding() { Ok(Proven::Term(7)) } else { Err("another connection's".into()) }
+            if said == link.binding() { Ok(PeerAuthentication::Term(7)) } else { Err("another connection's".into()) }
         })
     }
 
-    fn lasts(&self, proven: Proven, _: Duration) -> bool {
-        assert_eq!(proven, Proven::Term(7));
+    fn may_stay_open(&self, proven: PeerAuthentication, _: Duration) -> bool {
+        assert_eq!(proven, PeerAuthentication::Term(7));
         self.lasts.load(Ordering::Relaxed)
     }
 }
 
 /// Sends the given message, or else the channel binding.
-struct Says(Option<Vec<u8>>, Arc<Mutex<Vec<u8>>>);
+struct BindingClient(Option<Vec<u8>>, Arc<Mutex<Vec<u8>>>);
 
-impl CallingExchange for Says {
-    fn run<'a>(&'a self, mut link: PeerLink<'a>) -> Exchanging<'a, ()> {
+impl ClientExchange for BindingClient {
+    fn run<'a>(&'a self, mut link: PeerLink<'a>) -> ExchangeFuture<'a, ()> {
         Box::pin(async move {
             *self.1.lock().unwrap() = link.binding().to_vec();
             let said = self.0.clone().unwrap_or_else(|| link.binding().to_vec());
@@ -881,16 +883,18 @@ async fn peer_exchange_is_bound_to_its_connection() {
     let pki = Pki::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let app = Router::new()
-        .route("/conclave.test.v1.Echo/Who", post(async |Extension(proven): Extension<Proven>| format!("{proven:?}")));
+    let app = Router::new().route(
+        "/conclave.test.v1.Echo/Who",
+        post(async |Extension(proven): Extension<PeerAuthentication>| format!("{proven:?}")),
+    );
     let limits = ListenerLimits { handshake_timeout: Duration::from_secs(2), ..ListenerLimits::peer() };
-    let exchange = Arc::new(Bound { lasts: AtomicBool::new(true) });
+    let exchange = Arc::new(BindingServer { lasts: AtomicBool::new(true) });
     let tls = Arc::new(pki.peer_port(1));
     let server = serve_peers(listener, tls, app, exchange.clone(), limits, CancellationToken::new());
     let config = pki.dialer(&pki.node(2)).config_for(NodeId(1)).unwrap();
     let binding = Arc::new(Mutex::default());
     let channel = |says: Option<Vec<u8>>| {
-        connect::peer_channel(&address, config.clone(), Arc::new(Says(says, binding.clone()))).unwrap()
+        connect::peer_channel(&address, config.clone(), Arc::new(BindingClient(says, binding.clone()))).unwrap()
     };
 
     let good = channel(None);

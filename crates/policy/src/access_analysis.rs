@@ -3,12 +3,12 @@
 //! A condition is *open* if its key depends on the request, as the MFA and source IP keys do. The analysis assumes the
 //! most favourable request: an Allow with open conditions applies, and a Deny with open conditions does not.
 
-use crate::compiled::{Request, Strength};
-use crate::context::{Context, Found};
+use crate::compiled::{MatchStrength, Request};
+use crate::context::{Context, KeyLookup};
 use crate::decision::{Cause, Layer};
 use crate::document::Effect;
 use crate::evaluate::{Verdicts, conclude, request, resource_policy};
-use crate::explain::{Matched, listed};
+use crate::explain::{Matched, format_values};
 use crate::layers::{Layers, Named};
 use crate::subject::Subject;
 
@@ -28,7 +28,7 @@ pub struct Access<'a> {
 /// A statement that applies to at least one possible request.
 struct Candidate<'a> {
     matched: Matched<'a>,
-    strength: Strength,
+    strength: MatchStrength,
     open: Vec<String>,
 }
 
@@ -71,7 +71,7 @@ pub fn access<'a>(
         if !is_allowed(&without) {
             // In cross-account access, no single Allow is sufficient.
             let (enough, others): (Vec<_>, Vec<_>) =
-                open.into_iter().partition(|allow| is_allowed(&with(without, allow)));
+                open.into_iter().partition(|allow| is_allowed(&add_allow(without, allow)));
             let (needed, joint) = if enough.is_empty() { (others, " and ") } else { (enough, ", or ") };
             let mut words: Vec<_> = needed.iter().map(|allow| allow.open.join(" and ")).collect();
             words.dedup();
@@ -95,18 +95,18 @@ fn candidates<'a>(
 ) -> Vec<Candidate<'a>> {
     let statements = named.policy.compiled.statements().iter().zip(&named.policy.statements);
     let about = statements.enumerate().filter(|(_, (statement, _))| statement.actions.has(&request.action));
-    let candidates = about.filter(|(_, (statement, _))| statement.is_on(request));
+    let candidates = about.filter(|(_, (statement, _))| statement.matches_resource(request));
     let candidates = candidates.filter_map(|(number, (statement, source))| {
         let strength = match layer {
-            Layer::Resource => statement.names(request)?,
-            _ => statement.is_of_a_subject().then_some(Strength::Itself)?,
+            Layer::Resource => statement.principal_match(request)?,
+            _ => statement.applies_in_identity_policy().then_some(MatchStrength::Direct)?,
         };
         let mut open = Vec::new();
         for (condition, written) in statement.conditions.iter().zip(&source.conditions) {
-            if matches!(request.context.find(&condition.key), Found::Absent) && is_open(&written.key) {
-                let values = listed(written.values.iter().map(String::as_str));
+            if matches!(request.context.find(&condition.key), KeyLookup::Absent) && is_open(&written.key) {
+                let values = format_values(written.values.iter().map(String::as_str));
                 open.push(format!("{} {} {values}", written.key, written.operator));
-            } else if !condition.holds(request, statement.in_doubt()) {
+            } else if !condition.holds(request, statement.indeterminate_result()) {
                 return None;
             }
         }
@@ -118,11 +118,11 @@ fn candidates<'a>(
 }
 
 fn verdicts_of<'a>(allows: &[Candidate<'a>]) -> Verdicts<'a> {
-    allows.iter().fold(Verdicts::default(), with)
+    allows.iter().fold(Verdicts::default(), add_allow)
 }
 
 /// Returns `verdicts` with one more Allow added.
-fn with<'a>(mut verdicts: Verdicts<'a>, allow: &Candidate<'a>) -> Verdicts<'a> {
+fn add_allow<'a>(mut verdicts: Verdicts<'a>, allow: &Candidate<'a>) -> Verdicts<'a> {
     let cause = allow.matched.statement;
     let verdict = match allow.matched.layer {
         Layer::Resource => {

@@ -413,7 +413,7 @@ const ABSENT: &[(&str, Tier)] = &[
 
 impl Action {
     /// Looks up an action by name, ignoring case as policies do.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().find(|action| action.name().eq_ignore_ascii_case(name)).copied()
     }
 
@@ -435,7 +435,7 @@ impl Action {
 
     /// Returns whether the action administers the cluster, which only the bootstrap account may do. Read consistency
     /// affects only the caller, and each account can list its own rotators, so those actions are excluded.
-    pub fn administers(self) -> bool {
+    pub fn is_cluster_admin(self) -> bool {
         let is_of_each_account = matches!(
             self,
             Self::LeaseRead
@@ -453,7 +453,7 @@ impl Action {
     ///
     /// Source: "AWS KMS permissions", column "Cross-account use", in the KMS developer guide. AWS Secrets Manager has
     /// no such table; rotation and replication are restricted to the secret's owner.
-    pub const fn crosses_accounts(self) -> bool {
+    pub const fn allows_cross_account(self) -> bool {
         matches!(
             self,
             Self::GetSecretValue

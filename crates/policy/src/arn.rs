@@ -1,6 +1,6 @@
 //! ARNs and ARN patterns. An ARN has six parts, and each is matched separately.
 
-use crate::template::{Substitutes, Template, Token, fits, fits_literally, looks_per_byte};
+use crate::template::{Substitutes, Template, Token, looks_per_byte, matches_tokens, matches_without_variables};
 
 /// The number of parts in an ARN: `arn`, partition, service, region, account and resource.
 const PARTS: usize = 6;
@@ -58,9 +58,9 @@ pub(crate) struct ArnTemplate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
     /// `*`, which matches every ARN.
-    Every,
+    Any,
     /// A literal prefix that covers the first five parts and ends with a colon, then a pattern for the last part.
-    Beginning(Box<str>, Box<[Token]>),
+    Prefix(Box<str>, Box<[Token]>),
     /// At least one of the first five parts has a wildcard or variable.
     Parts(Box<[Part; PARTS]>),
     /// The part boundaries are known only after variables are substituted.
@@ -70,7 +70,7 @@ enum Form {
 /// One part of a pattern. Most are literal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
-    Every,
+    Any,
     Exactly(Box<str>),
     Tokens(Box<[Token]>),
 }
@@ -79,7 +79,7 @@ impl Part {
     fn new(tokens: Vec<Token>) -> Self {
         match tokens.as_slice() {
             [] => Self::Exactly("".into()),
-            [Token::Star] => Self::Every,
+            [Token::Star] => Self::Any,
             [Token::Text(text)] => Self::Exactly(text.clone()),
             _ => Self::Tokens(tokens.into()),
         }
@@ -87,22 +87,22 @@ impl Part {
 
     fn matches(&self, substitutes: &Substitutes<'_>, text: &str) -> bool {
         match self {
-            Self::Every => true,
+            Self::Any => true,
             Self::Exactly(known) => known.as_ref() == text,
-            Self::Tokens(tokens) => fits(tokens, substitutes, text),
+            Self::Tokens(tokens) => matches_tokens(tokens, substitutes, text),
         }
     }
 
     fn looks_per_byte(&self) -> u64 {
         match self {
-            Self::Every | Self::Exactly(_) => 0,
+            Self::Any | Self::Exactly(_) => 0,
             Self::Tokens(tokens) => looks_per_byte(tokens),
         }
     }
 
     fn has_variable(&self) -> bool {
         match self {
-            Self::Every | Self::Exactly(_) => false,
+            Self::Any | Self::Exactly(_) => false,
             Self::Tokens(tokens) => tokens.iter().any(|token| matches!(token, Token::Variable(_))),
         }
     }
@@ -112,7 +112,7 @@ impl ArnTemplate {
     pub(crate) fn new(template: Template) -> Self {
         let form = form_of(&template);
         let borders_may_move = match &form {
-            Form::Every | Form::Beginning(..) => false,
+            Form::Any | Form::Prefix(..) => false,
             Form::Open => true,
             Form::Parts(parts) => {
                 let [first @ .., _] = parts.as_ref();
@@ -130,8 +130,8 @@ impl ArnTemplate {
     /// corresponding part.
     pub(crate) fn looks_per_byte(&self) -> u64 {
         match &self.form {
-            Form::Every => 0,
-            Form::Beginning(_, last) => looks_per_byte(last),
+            Form::Any => 0,
+            Form::Prefix(_, last) => looks_per_byte(last),
             Form::Parts(parts) if !self.borders_may_move => parts.iter().map(Part::looks_per_byte).sum(),
             Form::Parts(_) | Form::Open => self.template.looks_per_byte(),
         }
@@ -139,18 +139,18 @@ impl ArnTemplate {
 
     /// Returns whether the pattern is `*`, which also matches strings that are not ARNs.
     pub(crate) fn is_star(&self) -> bool {
-        self.form == Form::Every
+        self.form == Form::Any
     }
 
     /// Returns the literal prefix of the last part of every matching ARN. Valid only if the pattern has no variables.
-    pub(crate) fn beginning_of_the_last_part(&self) -> &str {
+    pub(crate) fn resource_prefix(&self) -> &str {
         let first = match &self.form {
-            Form::Every | Form::Open => None,
-            Form::Beginning(_, last) => last.first(),
+            Form::Any | Form::Open => None,
+            Form::Prefix(_, last) => last.first(),
             Form::Parts(parts) => match parts.last() {
                 Some(Part::Exactly(text)) => return text,
                 Some(Part::Tokens(tokens)) => tokens.first(),
-                Some(Part::Every) | None => None,
+                Some(Part::Any) | None => None,
             },
         };
         match first {
@@ -165,16 +165,16 @@ impl ArnTemplate {
 
     pub(crate) fn matches(&self, substitutes: &Substitutes<'_>, arn: &Arn<'_>) -> bool {
         match &self.form {
-            Form::Every => true,
-            Form::Beginning(beginning, last) => {
-                arn.text.strip_prefix(beginning.as_ref()).is_some_and(|rest| fits(last, substitutes, rest))
+            Form::Any => true,
+            Form::Prefix(beginning, last) => {
+                arn.text.strip_prefix(beginning.as_ref()).is_some_and(|rest| matches_tokens(last, substitutes, rest))
             }
             // A variable whose value contains colons may shift the part boundaries.
-            Form::Parts(_) | Form::Open if self.borders_may_move && substitutes.have_a_colon() => {
+            Form::Parts(_) | Form::Open if self.borders_may_move && substitutes.contains_colon() => {
                 let tokens: Vec<_> =
                     self.template.tokens().iter().map(|token| token.substituted(substitutes)).collect();
-                let parts = divided(&tokens);
-                let fit = |(part, text): (&Vec<Token>, &&str)| fits_literally(part, text);
+                let parts = split_parts(&tokens);
+                let fit = |(part, text): (&Vec<Token>, &&str)| matches_without_variables(part, text);
                 parts.is_some_and(|parts| parts.iter().zip(&arn.parts).all(fit))
             }
             Form::Parts(parts) => parts.iter().zip(&arn.parts).all(|(part, text)| part.matches(substitutes, text)),
@@ -186,9 +186,9 @@ impl ArnTemplate {
 
 fn form_of(template: &Template) -> Form {
     if template.tokens() == [Token::Star] {
-        return Form::Every;
+        return Form::Any;
     }
-    let Some(parts) = divided(template.tokens()) else { return Form::Open };
+    let Some(parts) = split_parts(template.tokens()) else { return Form::Open };
     let [first @ .., last] = &parts;
     let mut beginning = String::new();
     for part in first {
@@ -199,11 +199,11 @@ fn form_of(template: &Template) -> Form {
         }
         beginning.push(':');
     }
-    Form::Beginning(beginning.into(), last.as_slice().into())
+    Form::Prefix(beginning.into(), last.as_slice().into())
 }
 
 /// Splits tokens at the first five colons in their text. Returns `None` if there are fewer.
-fn divided(tokens: &[Token]) -> Option<[Vec<Token>; PARTS]> {
+fn split_parts(tokens: &[Token]) -> Option<[Vec<Token>; PARTS]> {
     let mut parts: Vec<Vec<Token>> = vec![Vec::new()];
     for token in tokens {
         let Token::Text(text) = token else {

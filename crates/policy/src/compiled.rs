@@ -12,10 +12,10 @@ mod principal;
 mod resource;
 
 pub(crate) use action::{ActionSet, RequestAction};
-pub(crate) use budget::{Cost, Effort};
+pub(crate) use budget::{Cost, DecisionBudget};
 pub(crate) use condition::CompiledCondition;
-pub(crate) use prefilter::{Hint, Traits};
-pub(crate) use principal::{CompiledPrincipals, Strength};
+pub(crate) use prefilter::{Hint, RequestSummary};
+pub(crate) use principal::{CompiledPrincipals, MatchStrength};
 pub(crate) use resource::{RequestResource, ResourceSet};
 
 use std::iter;
@@ -53,7 +53,7 @@ pub(crate) struct Request<'a> {
     pub(crate) resource: RequestResource<'a>,
     pub(crate) context: &'a Context<'a>,
     pub(crate) has_boundary: bool,
-    pub(crate) effort: Effort,
+    pub(crate) effort: DecisionBudget,
 }
 
 impl Compiled {
@@ -70,12 +70,12 @@ impl Compiled {
     }
 
     /// Returns the statements that may apply to a request, with their indexes.
-    pub(crate) fn candidates(&self, request: &Traits) -> impl Iterator<Item = (usize, &CompiledStatement)> {
-        let hinted = self.hints.iter().enumerate().filter(|(_, hint)| hint.lets_through(request));
+    pub(crate) fn candidates(&self, request: &RequestSummary) -> impl Iterator<Item = (usize, &CompiledStatement)> {
+        let hinted = self.hints.iter().enumerate().filter(|(_, hint)| hint.may_match(request));
         hinted.filter_map(|(number, _)| Some((number, self.statements.get(number)?)))
     }
 
-    pub(crate) const fn asks_context(&self) -> bool {
+    pub(crate) const fn uses_context(&self) -> bool {
         self.asks_context
     }
 
@@ -90,8 +90,8 @@ impl Compiled {
 
 impl Request<'_> {
     /// Returns the summary of the request that hints are checked against.
-    pub(crate) fn traits(&self) -> Traits {
-        Traits::of(self)
+    pub(crate) fn summary(&self) -> RequestSummary {
+        RequestSummary::of(self)
     }
 }
 
@@ -108,35 +108,35 @@ impl CompiledStatement {
     }
 
     /// Returns the result of a match that cannot be decided. It fails closed: an Allow does not apply, and a Deny does.
-    pub(crate) fn in_doubt(&self) -> bool {
+    pub(crate) fn indeterminate_result(&self) -> bool {
         self.effect == Effect::Deny
     }
 
     /// Returns how specifically the statement names the caller, or `None` if it does not apply to the caller. A
     /// statement without principals, which is valid only in identity policies, denies everyone and allows no one.
-    pub(crate) fn names(&self, request: &Request<'_>) -> Option<Strength> {
+    pub(crate) fn principal_match(&self, request: &Request<'_>) -> Option<MatchStrength> {
         match &self.principals {
             Some(principals) => principals.strength(request.subject, self.effect, request.has_boundary),
-            None => (self.effect == Effect::Deny).then_some(Strength::Anyone),
+            None => (self.effect == Effect::Deny).then_some(MatchStrength::Anyone),
         }
     }
 
     /// Returns whether the statement counts in an identity policy. Such policies have no principals, so a statement
     /// that has some is ignored unless it is a Deny.
-    pub(crate) fn is_of_a_subject(&self) -> bool {
+    pub(crate) fn applies_in_identity_policy(&self) -> bool {
         self.principals.is_none() || self.effect == Effect::Deny
     }
 
     /// Returns whether the statement's actions, resources and conditions match the request. Principals are not checked.
-    pub(crate) fn concerns(&self, request: &Request<'_>) -> bool {
-        self.has_action(request) && self.is_on(request) && self.conditions_hold(request)
+    pub(crate) fn matches_request(&self, request: &Request<'_>) -> bool {
+        self.matches_action(request) && self.matches_resource(request) && self.conditions_hold(request)
     }
 
-    fn has_action(&self, request: &Request<'_>) -> bool {
+    fn matches_action(&self, request: &Request<'_>) -> bool {
         let steps = self.actions.steps(&request.action);
         // Most statements have no patterns that consume the budget.
-        if steps > 0 && !request.effort.has(steps) {
-            return self.in_doubt();
+        if steps > 0 && !request.effort.try_charge(steps) {
+            return self.indeterminate_result();
         }
         self.actions.has(&request.action)
     }
@@ -152,12 +152,12 @@ impl CompiledStatement {
         variables.map(|variable| variable.key.text()).chain(conditions)
     }
 
-    pub(crate) fn is_on(&self, request: &Request<'_>) -> bool {
+    pub(crate) fn matches_resource(&self, request: &Request<'_>) -> bool {
         let resources = self.resources.as_ref();
-        resources.is_none_or(|set| set.has(request, self.in_doubt()))
+        resources.is_none_or(|set| set.has(request, self.indeterminate_result()))
     }
 
     fn conditions_hold(&self, request: &Request<'_>) -> bool {
-        self.conditions.iter().all(|condition| condition.holds(request, self.in_doubt()))
+        self.conditions.iter().all(|condition| condition.holds(request, self.indeterminate_result()))
     }
 }

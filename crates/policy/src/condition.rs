@@ -5,7 +5,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::value::{Decimal, moment, network};
+use crate::value::{Decimal, network, parse_timestamp};
 
 /// One operator applied to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,11 +88,11 @@ impl Operator {
     }
 
     /// Returns whether `value` is a valid operand for this operator.
-    pub fn takes(&self, value: &str) -> bool {
+    pub fn accepts(&self, value: &str) -> bool {
         match self.family {
             Family::String | Family::StringIgnoreCase | Family::StringLike => true,
             Family::Numeric(_) => Decimal::parse(value).is_some(),
-            Family::Date(_) => moment(value).is_some(),
+            Family::Date(_) => parse_timestamp(value).is_some(),
             Family::Bool | Family::Null => value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false"),
             Family::Binary => STANDARD.decode(value).is_ok(),
             Family::Ip => network(value).is_some(),
@@ -114,8 +114,8 @@ impl fmt::Display for Operator {
             Family::String => write!(f, "String{not}Equals")?,
             Family::StringIgnoreCase => write!(f, "String{not}EqualsIgnoreCase")?,
             Family::StringLike => write!(f, "String{not}Like")?,
-            Family::Numeric(order) => write!(f, "Numeric{not}{}", order.described())?,
-            Family::Date(order) => write!(f, "Date{not}{}", order.described())?,
+            Family::Numeric(order) => write!(f, "Numeric{not}{}", order.name_suffix())?,
+            Family::Date(order) => write!(f, "Date{not}{}", order.name_suffix())?,
             Family::Bool => f.write_str("Bool")?,
             Family::Binary => f.write_str("BinaryEquals")?,
             Family::Ip => write!(f, "{not}IpAddress")?,
@@ -127,7 +127,7 @@ impl fmt::Display for Operator {
 }
 
 impl Order {
-    const fn described(self) -> &'static str {
+    const fn name_suffix(self) -> &'static str {
         match self {
             Self::Equal => "Equals",
             Self::Less => "LessThan",
@@ -225,9 +225,9 @@ mod tests {
             ("NotIpAddress", "2001:db8::1", "localhost"),
             ("ArnLike", "arn:aws:iam::*:role/*", "role/*"),
         ] {
-            assert!(operator(name).takes(good), "{name} {good}");
-            assert!(!operator(name).takes(bad), "{name} {bad}");
+            assert!(operator(name).accepts(good), "{name} {good}");
+            assert!(!operator(name).accepts(bad), "{name} {bad}");
         }
-        assert!(operator("StringEquals").takes("anything"));
+        assert!(operator("StringEquals").accepts("anything"));
     }
 }

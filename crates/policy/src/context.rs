@@ -76,7 +76,7 @@ pub(crate) struct ContextKey {
 
 /// The result of looking up a key in the context.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Found<'c> {
+pub(crate) enum KeyLookup<'c> {
     /// The key is missing or has an empty list.
     Absent,
     /// The key is ambiguous, for example because it was set in different letter cases.
@@ -114,14 +114,14 @@ impl<'a> Context<'a> {
     /// Marks a key whose value is unknown as ambiguous: no Allow that tests it applies, and every Deny does.
     pub fn set_ambiguous(&mut self, key: &'a str) {
         self.set(key, "");
-        if let Some(entry) = self.place(hash_of(key), key).and_then(|at| self.entries.get_mut(at)) {
+        if let Some(entry) = self.position_of(hash_of(key), key).and_then(|at| self.entries.get_mut(at)) {
             entry.is_ambiguous = true;
         }
     }
 
     /// Removes a key, ignoring case.
     pub fn remove(&mut self, key: &str) {
-        if let Some(at) = self.place(hash_of(key), key) {
+        if let Some(at) = self.position_of(hash_of(key), key) {
             self.hashes.remove(at);
             self.entries.remove(at);
             self.starts = Starts::NONE;
@@ -134,33 +134,33 @@ impl<'a> Context<'a> {
     /// Returns the key's value, or `None` if the key is absent, ambiguous or has several values.
     pub fn value(&self, key: &str) -> Option<&str> {
         match self.at(hash_of(key), key) {
-            Found::Values([one]) => Some(one),
+            KeyLookup::Values([one]) => Some(one),
             _ => None,
         }
     }
 
     /// Returns whether the key is present.
     pub fn has(&self, key: &str) -> bool {
-        !matches!(self.at(hash_of(key), key), Found::Absent)
+        !matches!(self.at(hash_of(key), key), KeyLookup::Absent)
     }
 
-    pub(crate) fn find(&self, key: &ContextKey) -> Found<'_> {
+    pub(crate) fn find(&self, key: &ContextKey) -> KeyLookup<'_> {
         self.at(key.hash, &key.text)
     }
 
-    fn at(&self, hash: u64, key: &str) -> Found<'_> {
-        match self.place(hash, key).and_then(|at| self.entries.get(at)) {
-            None => Found::Absent,
-            Some(entry) if entry.is_ambiguous => Found::Ambiguous,
+    fn at(&self, hash: u64, key: &str) -> KeyLookup<'_> {
+        match self.position_of(hash, key).and_then(|at| self.entries.get(at)) {
+            None => KeyLookup::Absent,
+            Some(entry) if entry.is_ambiguous => KeyLookup::Ambiguous,
             Some(entry) => match &entry.values {
-                Values::One(one) => Found::Values(one),
-                Values::Many(values) if values.is_empty() => Found::Absent,
-                Values::Many(values) => Found::Values(values),
+                Values::One(one) => KeyLookup::Values(one),
+                Values::Many(values) if values.is_empty() => KeyLookup::Absent,
+                Values::Many(values) => KeyLookup::Values(values),
             },
         }
     }
 
-    fn place(&self, hash: u64, key: &str) -> Option<usize> {
+    fn position_of(&self, hash: u64, key: &str) -> Option<usize> {
         let start = self.starts.of(hash)?;
         let mut entries = self.hashes.iter().zip(&self.entries).skip(start);
         let is_it = |(known, entry): (&u64, &Entry<'_>)| *known == hash && is_same(&entry.key, key);
@@ -169,7 +169,7 @@ impl<'a> Context<'a> {
 
     fn put(&mut self, key: Cow<'a, str>, values: Values<'a>) {
         let hash = hash_of(&key);
-        match self.place(hash, &key).and_then(|at| self.entries.get_mut(at)) {
+        match self.position_of(hash, &key).and_then(|at| self.entries.get_mut(at)) {
             Some(entry) if entry.key == key => entry.values = values,
             Some(entry) => entry.is_ambiguous = true,
             None => {
@@ -214,7 +214,9 @@ mod tests {
         let mut context = Context::with_capacity(2);
         context.set("aws:ResourceTag/Env", "Prod");
         assert_eq!(context.value("AWS:resourcetag/env"), Some("Prod"));
-        assert!(matches!(context.find(&ContextKey::new("aws:resourcetag/ENV")), Found::Values([one]) if one == "Prod"));
+        assert!(
+            matches!(context.find(&ContextKey::new("aws:resourcetag/ENV")), KeyLookup::Values([one]) if one == "Prod")
+        );
         assert!(!context.has("aws:ResourceTag/En"));
         // Case folding is ASCII-only. U+212A is the Kelvin sign.
         context.set("aws:ResourceTag/K", "1");
@@ -230,7 +232,7 @@ mod tests {
         context.set("aws:ResourceTag/Env", "c");
         assert_eq!(context.value("aws:ResourceTag/env"), None);
         assert!(context.has("aws:ResourceTag/env"));
-        assert!(matches!(context.find(&ContextKey::new("aws:ResourceTag/env")), Found::Ambiguous));
+        assert!(matches!(context.find(&ContextKey::new("aws:ResourceTag/env")), KeyLookup::Ambiguous));
         context.remove("aws:resourcetag/env");
         assert!(!context.has("aws:ResourceTag/Env"));
     }

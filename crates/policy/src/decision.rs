@@ -65,7 +65,7 @@ impl Decision<'_> {
     /// action`.
     #[must_use]
     pub fn reason(&self, action: &str) -> String {
-        let layer = self.layer.described();
+        let layer = self.layer.display_name();
         match self.effect {
             Outcome::Allow => format!("because {} {layer} allows it", article(layer)),
             Outcome::ImplicitDeny => format!("because no {layer} allows the {action} action"),
@@ -80,7 +80,7 @@ fn article(noun: &str) -> &'static str {
 
 impl Layer {
     /// Returns the name of this policy type in AWS's messages.
-    pub const fn described(self) -> &'static str {
+    pub const fn display_name(self) -> &'static str {
         match self {
             Self::Root => "account root",
             Self::Unconditional => "rule of the service",

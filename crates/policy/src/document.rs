@@ -42,12 +42,12 @@ pub struct Policy {
 
 impl Policy {
     /// The maximum number of statements.
-    pub const STATEMENTS: usize = 1_000;
+    pub const MAX_STATEMENTS: usize = 1_000;
     /// The maximum number of strings in a document, including principals, actions, resources, operators, condition keys
     /// and values.
-    pub const TEXTS: usize = 10_000;
+    pub const MAX_STRINGS: usize = 10_000;
     /// The maximum nesting depth of objects and lists. The grammar needs six levels.
-    pub const DEPTH: usize = 8;
+    pub const MAX_DEPTH: usize = 8;
 
     /// Parses a document. The caller must limit the length of `text`, because the limit depends on the kind of policy.
     ///
@@ -97,8 +97,8 @@ impl Policy {
     }
 
     /// Returns whether the policy depends on a secret's mutable attributes: its tags or its rotation function.
-    pub fn asks_of_secrets(&self) -> bool {
-        self.asks_for(&[
+    pub fn uses_secret_attributes(&self) -> bool {
+        self.uses_key_with_prefix(&[
             "aws:ResourceTag/",
             "secretsmanager:ResourceTag/",
             "secretsmanager:resource/AllowRotationLambdaArn",
@@ -106,12 +106,12 @@ impl Policy {
     }
 
     /// Returns whether the policy depends on a key's tags or aliases.
-    pub fn asks_of_keys(&self) -> bool {
-        self.asks_for(&["aws:ResourceTag/", "kms:ResourceAliases"])
+    pub fn uses_key_attributes(&self) -> bool {
+        self.uses_key_with_prefix(&["aws:ResourceTag/", "kms:ResourceAliases"])
     }
 
     /// Returns whether any referenced condition key starts with one of these prefixes.
-    fn asks_for(&self, beginnings: &[&str]) -> bool {
+    fn uses_key_with_prefix(&self, beginnings: &[&str]) -> bool {
         let begins = |key: &str, with: &&str| {
             key.as_bytes().get(..with.len()).is_some_and(|start| start.eq_ignore_ascii_case(with.as_bytes()))
         };

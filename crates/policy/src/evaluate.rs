@@ -6,7 +6,7 @@
 
 use types::Steps;
 
-use crate::compiled::{Effort, Request, RequestAction, RequestResource, Strength};
+use crate::compiled::{DecisionBudget, MatchStrength, Request, RequestAction, RequestResource};
 use crate::context::Context;
 use crate::decision::{Cause, Decision, Layer, Outcome};
 use crate::document::Effect;
@@ -18,7 +18,7 @@ use crate::subject::{Subject, SubjectKind};
 const SESSION_POLICIES_ALWAYS_LIMIT: bool = true;
 
 /// Actions that exchange a credential for another with the same permissions. They are allowed unless explicitly denied.
-const NEED_NO_ALLOW: [(&str, &str); 3] =
+const ALLOWED_BY_DEFAULT: [(&str, &str); 3] =
     [("sts", "getsessiontoken"), ("signin", "consolelogin"), ("signin", "createconsolelink")];
 
 /// Decides whether `subject` may perform `action` on `resource`.
@@ -38,14 +38,14 @@ pub fn evaluate<'a>(
 ) -> Decision<'a> {
     match request(subject, action, resource, context, layers) {
         Some(request) => decide(&request, layers),
-        None => lacks(Layer::Identity),
+        None => implicit_deny(Layer::Identity),
     }
 }
 
 /// A decision made within a request's step budget.
 #[must_use]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weighed<'a> {
+pub struct BudgetedDecision<'a> {
     /// If the budget ran out, unevaluated Allow statements are ignored and unevaluated Deny statements apply.
     pub decision: Decision<'a>,
     /// Whether the budget sufficed to evaluate everything.
@@ -53,21 +53,21 @@ pub struct Weighed<'a> {
 }
 
 /// Like [`evaluate`], but charges the work to the request's step budget.
-pub fn weigh<'a>(
+pub fn evaluate_with_budget<'a>(
     steps: &Steps,
     subject: &Subject<'_>,
     action: &str,
     resource: Option<&str>,
     context: &Context<'_>,
     layers: &Layers<'a>,
-) -> Weighed<'a> {
+) -> BudgetedDecision<'a> {
     let Some(request) = request(subject, action, resource, context, layers) else {
-        return Weighed { decision: lacks(Layer::Identity), is_certain: true };
+        return BudgetedDecision { decision: implicit_deny(Layer::Identity), is_certain: true };
     };
-    let request = Request { effort: Effort::within(steps), ..request };
+    let request = Request { effort: DecisionBudget::within(steps), ..request };
     let decision = decide(&request, layers);
-    steps.take(request.effort.taken());
-    Weighed { decision, is_certain: request.effort.has_sufficed() }
+    steps.take(request.effort.consumed());
+    BudgetedDecision { decision, is_certain: request.effort.is_within_budget() }
 }
 
 /// Prepares a request for evaluation. Returns `None` if `action` is malformed.
@@ -84,7 +84,7 @@ pub(crate) fn request<'a>(
         resource: RequestResource::new(resource),
         context,
         has_boundary: layers.boundary.is_some(),
-        effort: Effort::default(),
+        effort: DecisionBudget::default(),
     })
 }
 
@@ -100,7 +100,7 @@ pub(crate) struct Verdict<'a> {
 pub(crate) struct ResourceVerdict<'a> {
     pub(crate) denied: Option<Cause<'a>>,
     /// The Allow that names the subject most specifically.
-    pub(crate) allowed: Option<(Strength, Cause<'a>)>,
+    pub(crate) allowed: Option<(MatchStrength, Cause<'a>)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -124,16 +124,16 @@ pub(crate) fn conclude<'a>(request: &Request<'_>, layers: &Layers<'a>, verdicts:
     if let Some((layer, cause)) = verdicts.denied() {
         return Decision { effect: Outcome::ExplicitDeny, layer, cause: Some(cause) };
     }
-    if NEED_NO_ALLOW.iter().any(|(service, name)| request.action.is(service, name)) {
+    if ALLOWED_BY_DEFAULT.iter().any(|(service, name)| request.action.is(service, name)) {
         return allowed(Layer::Unconditional, None);
     }
     if !layers.guardrails.is_empty() && verdicts.guardrails.allowed.is_none() {
-        return lacks(Layer::Guardrail);
+        return implicit_deny(Layer::Guardrail);
     }
-    if is_root_at_home(request.subject, layers) {
+    if is_root_on_own_resource(request.subject, layers) {
         return allowed(Layer::Root, None);
     }
-    let basis = Basis { subject: request.subject, layers, verdicts };
+    let basis = AllowEvaluation { subject: request.subject, layers, verdicts };
     match layers.resource {
         Some(resource) if !basis.is_member_of(&resource) => basis.across_accounts(),
         Some(resource) => basis.within_the_account(resource.rule),
@@ -143,21 +143,21 @@ pub(crate) fn conclude<'a>(request: &Request<'_>, layers: &Layers<'a>, verdicts:
 
 /// Returns whether an account root is accessing one of its own ordinary resources. Neither the account's policies nor
 /// the resource policy restrict such access.
-fn is_root_at_home(subject: &Subject<'_>, layers: &Layers<'_>) -> bool {
+fn is_root_on_own_resource(subject: &Subject<'_>, layers: &Layers<'_>) -> bool {
     let own = |resource: ResourceLayer<'_>| resource.rule == Rule::Ordinary && Some(resource.owner) == subject.account;
     subject.kind == SubjectKind::Root && layers.resource.is_none_or(own)
 }
 
 /// Returns the resource policy if it applies to the subject.
 pub(crate) fn resource_policy<'a>(subject: &Subject<'_>, layers: &Layers<'a>) -> Option<Named<'a>> {
-    layers.resource?.policy.filter(|_| !is_root_at_home(subject, layers))
+    layers.resource?.policy.filter(|_| !is_root_on_own_resource(subject, layers))
 }
 
 fn verdict<'a>(request: &Request<'_>, policies: &[Named<'a>]) -> Verdict<'a> {
-    let (mut verdict, traits) = (Verdict::default(), request.traits());
+    let (mut verdict, traits) = (Verdict::default(), request.summary());
     for policy in policies {
         for (number, statement) in policy.policy.compiled.candidates(&traits) {
-            if statement.is_of_a_subject() && statement.concerns(request) {
+            if statement.applies_in_identity_policy() && statement.matches_request(request) {
                 let cause = || cause(policy, number);
                 match statement.effect {
                     Effect::Deny => verdict.denied.get_or_insert_with(cause),
@@ -171,9 +171,9 @@ fn verdict<'a>(request: &Request<'_>, policies: &[Named<'a>]) -> Verdict<'a> {
 
 fn resource_verdict<'a>(request: &Request<'_>, policy: &Named<'a>) -> ResourceVerdict<'a> {
     let mut verdict = ResourceVerdict::default();
-    for (number, statement) in policy.policy.compiled.candidates(&request.traits()) {
-        let Some(strength) = statement.names(request) else { continue };
-        if !statement.concerns(request) {
+    for (number, statement) in policy.policy.compiled.candidates(&request.summary()) {
+        let Some(strength) = statement.principal_match(request) else { continue };
+        if !statement.matches_request(request) {
             continue;
         }
         let cause = || cause(policy, number);
@@ -221,13 +221,13 @@ impl<'a> Verdicts<'a> {
 }
 
 /// The inputs to the final evaluation steps, once explicit denies are ruled out.
-struct Basis<'b, 'a> {
+struct AllowEvaluation<'b, 'a> {
     subject: &'b Subject<'b>,
     layers: &'b Layers<'a>,
     verdicts: &'b Verdicts<'a>,
 }
 
-impl<'a> Basis<'_, 'a> {
+impl<'a> AllowEvaluation<'_, 'a> {
     fn is_member_of(&self, resource: &ResourceLayer<'_>) -> bool {
         self.has_no_account() || self.subject.account == Some(resource.owner)
     }
@@ -240,46 +240,46 @@ impl<'a> Basis<'_, 'a> {
     fn within_the_account(&self, rule: Rule) -> Decision<'a> {
         let named = self.verdicts.resource.allowed;
         match named {
-            Some((Strength::Itself | Strength::Anyone | Strength::Session, cause)) => {
+            Some((MatchStrength::Direct | MatchStrength::Anyone | MatchStrength::Session, cause)) => {
                 return self.limited(Limits::OfSession, allowed(Layer::Resource, Some(cause)));
             }
             _ if self.is_granted(rule) => return self.limited(self.limits_of_grants(), allowed(Layer::Grant, None)),
-            Some((Strength::Role, cause)) => {
+            Some((MatchStrength::Role, cause)) => {
                 return self.limited(Limits::OfBoundaryAndSession, allowed(Layer::Resource, Some(cause)));
             }
-            Some((Strength::Account, _)) | None => {}
+            Some((MatchStrength::Account, _)) | None => {}
         }
-        let own = self.own(Limits::OfBoundaryAndSession);
+        let own = self.identity_decision(Limits::OfBoundaryAndSession);
         // Identity policies cannot grant access to a key or role whose policy does not delegate to the account.
         let is_closed = named.is_none() && matches!(rule, Rule::KeyPolicy | Rule::Trust);
-        if own.is_allowed() && is_closed { lacks(Layer::Resource) } else { own }
+        if own.is_allowed() && is_closed { implicit_deny(Layer::Resource) } else { own }
     }
 
     fn across_accounts(&self) -> Decision<'a> {
-        let own = self.own(Limits::OfBoundaryAndSession);
+        let own = self.identity_decision(Limits::OfBoundaryAndSession);
         let is_opened = self.verdicts.resource.allowed.is_some()
             || self.layers.resource.is_some_and(|resource| self.is_granted(resource.rule));
-        if own.is_allowed() && !is_opened { lacks(Layer::Resource) } else { own }
+        if own.is_allowed() && !is_opened { implicit_deny(Layer::Resource) } else { own }
     }
 
     /// Returns the decision of the subject's identity policies.
-    fn own(&self, limits: Limits) -> Decision<'a> {
+    fn identity_decision(&self, limits: Limits) -> Decision<'a> {
         match self.verdicts.identity.allowed {
-            _ if self.has_no_account() => lacks(Layer::Resource),
+            _ if self.has_no_account() => implicit_deny(Layer::Resource),
             Some(cause) => self.limited(limits, allowed(Layer::Identity, Some(cause))),
             None if self.subject.kind == SubjectKind::Root => self.limited(limits, allowed(Layer::Root, None)),
-            None => lacks(Layer::Identity),
+            None => implicit_deny(Layer::Identity),
         }
     }
 
     fn limited(&self, limits: Limits, decision: Decision<'a>) -> Decision<'a> {
         let boundary_counts = limits == Limits::OfBoundaryAndSession;
         if boundary_counts && self.layers.boundary.is_some() && self.verdicts.boundary.allowed.is_none() {
-            return lacks(Layer::Boundary);
+            return implicit_deny(Layer::Boundary);
         }
         let session_counts = boundary_counts || SESSION_POLICIES_ALWAYS_LIMIT;
         if session_counts && self.layers.session.is_some() && self.verdicts.session.allowed.is_none() {
-            return lacks(Layer::Session);
+            return implicit_deny(Layer::Session);
         }
         decision
     }
@@ -308,6 +308,6 @@ const fn allowed<'a>(layer: Layer, cause: Option<Cause<'a>>) -> Decision<'a> {
     Decision { effect: Outcome::Allow, layer, cause }
 }
 
-const fn lacks<'a>(layer: Layer) -> Decision<'a> {
+const fn implicit_deny<'a>(layer: Layer) -> Decision<'a> {
     Decision { effect: Outcome::ImplicitDeny, layer, cause: None }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::compiled::{CompiledStatement, Request, Strength};
-use crate::context::{Context, ContextKey, Found};
+use crate::compiled::{CompiledStatement, MatchStrength, Request};
+use crate::context::{Context, ContextKey, KeyLookup};
 use crate::decision::{Cause, Decision, Layer};
 use crate::document::{Effect, Policy, Position};
 use crate::evaluate::{Verdicts, conclude, request, resource_policy};
@@ -66,13 +66,13 @@ pub fn explain<'a>(
     let verdicts = Verdicts::of(&request, layers);
     let mut findings =
         Findings { request: &request, matched: vec![], near_misses: vec![], missing: Missing::default() };
-    findings.look_at(Layer::Identity, layers.identity);
-    findings.look_at(Layer::Boundary, layers.boundary.as_slice());
-    findings.look_at(Layer::Session, layers.session.unwrap_or_default());
-    findings.look_at(Layer::Resource, resource_policy(subject, layers).as_slice());
-    findings.look_at(Layer::Guardrail, layers.guardrails);
-    let asked = Asked { subject, action, resource };
-    let needed = needed(&asked, &request, layers, verdicts, &findings.matched);
+    findings.inspect_layer(Layer::Identity, layers.identity);
+    findings.inspect_layer(Layer::Boundary, layers.boundary.as_slice());
+    findings.inspect_layer(Layer::Session, layers.session.unwrap_or_default());
+    findings.inspect_layer(Layer::Resource, resource_policy(subject, layers).as_slice());
+    findings.inspect_layer(Layer::Guardrail, layers.guardrails);
+    let asked = ExplainedRequest { subject, action, resource };
+    let needed = required_changes(&asked, &request, layers, verdicts, &findings.matched);
     Explanation {
         decision: conclude(&request, layers, &verdicts),
         matched: findings.matched,
@@ -90,15 +90,15 @@ struct Findings<'r, 'a> {
 }
 
 impl<'a> Findings<'_, 'a> {
-    fn look_at(&mut self, layer: Layer, policies: &[Named<'a>]) {
+    fn inspect_layer(&mut self, layer: Layer, policies: &[Named<'a>]) {
         for named in policies {
             for (number, statement) in named.policy.compiled.statements().iter().enumerate() {
-                self.look_at_one(layer, named, number, statement);
+                self.inspect_statement(layer, named, number, statement);
             }
         }
     }
 
-    fn look_at_one(&mut self, layer: Layer, named: &Named<'a>, number: usize, statement: &CompiledStatement) {
+    fn inspect_statement(&mut self, layer: Layer, named: &Named<'a>, number: usize, statement: &CompiledStatement) {
         let request = self.request;
         if !statement.actions.has(&request.action) {
             return;
@@ -106,10 +106,10 @@ impl<'a> Findings<'_, 'a> {
         let Some(source) = named.policy.statements.get(number) else { return };
         let cause = Cause { policy: named.name, statement: number, sid: source.sid.as_deref() };
         let is_about = match layer {
-            Layer::Resource => statement.names(request).is_some(),
-            _ => statement.is_of_a_subject(),
+            Layer::Resource => statement.principal_match(request).is_some(),
+            _ => statement.applies_in_identity_policy(),
         };
-        let is_on = statement.is_on(request);
+        let is_on = statement.matches_resource(request);
         if is_about {
             self.missing.of_resources(statement, request.context);
         }
@@ -144,17 +144,19 @@ fn failed_conditions(
 ) -> Vec<String> {
     let Some(source) = policy.statements.get(number) else { return Vec::new() };
     let pairs = statement.conditions.iter().zip(&source.conditions);
-    let failed = pairs.filter(|(condition, _)| !condition.holds(request, statement.in_doubt()));
+    let failed = pairs.filter(|(condition, _)| !condition.holds(request, statement.indeterminate_result()));
     failed
         .map(|(condition, source)| {
             let what = match request.context.find(&condition.key) {
-                Found::Absent => "the request does not have the key".to_owned(),
-                Found::Ambiguous => {
+                KeyLookup::Absent => "the request does not have the key".to_owned(),
+                KeyLookup::Ambiguous => {
                     "the key is ambiguous in the request (for example, it appears in two spellings)".to_owned()
                 }
-                Found::Values(values) => format!("the request has {}", listed(values.iter().map(AsRef::as_ref))),
+                KeyLookup::Values(values) => {
+                    format!("the request has {}", format_values(values.iter().map(AsRef::as_ref)))
+                }
             };
-            let wanted = listed(source.values.iter().map(String::as_str));
+            let wanted = format_values(source.values.iter().map(String::as_str));
             format!("{} requires {} to be {wanted}, but {what}", source.operator, source.key)
         })
         .collect()
@@ -163,7 +165,7 @@ fn failed_conditions(
 /// The maximum number of values quoted in a message.
 const SHOWN_VALUES: usize = 5;
 
-pub(crate) fn listed<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> String {
+pub(crate) fn format_values<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> String {
     let more = values.len().saturating_sub(SHOWN_VALUES);
     let shown: Vec<String> = values.take(SHOWN_VALUES).map(|value| format!("{value:?}")).collect();
     let end = if more > 0 { format!(" or one of {more} more") } else { String::new() };
@@ -201,7 +203,7 @@ impl Missing {
     }
 
     fn of_key(&mut self, key: &ContextKey, context: &Context<'_>) {
-        let is_missing = matches!(context.find(key), Found::Absent);
+        let is_missing = matches!(context.find(key), KeyLookup::Absent);
         if is_missing && self.seen.insert(key.text().to_ascii_lowercase()) {
             self.keys.push(key.text().to_owned());
         }
@@ -209,15 +211,15 @@ impl Missing {
 }
 
 /// The request as the caller specified it, for use in messages.
-struct Asked<'q> {
+struct ExplainedRequest<'q> {
     subject: &'q Subject<'q>,
     action: &'q str,
     resource: Option<&'q str>,
 }
 
 /// Lists the changes needed to allow the request, by flipping each deciding layer in turn until it is allowed.
-fn needed<'a>(
-    asked: &Asked<'_>,
+fn required_changes<'a>(
+    asked: &ExplainedRequest<'_>,
     request: &Request<'_>,
     layers: &Layers<'a>,
     mut verdicts: Verdicts<'a>,
@@ -244,7 +246,7 @@ fn needed<'a>(
             Layer::Session => verdicts.session.allowed = Some(supposed),
             Layer::Guardrail => verdicts.guardrails.allowed = Some(supposed),
             Layer::Resource if verdicts.resource.allowed.is_none() => {
-                verdicts.resource.allowed = Some((Strength::Itself, supposed));
+                verdicts.resource.allowed = Some((MatchStrength::Direct, supposed));
             }
             Layer::Resource | Layer::Root | Layer::Unconditional | Layer::Grant => return needed,
         }
@@ -256,10 +258,10 @@ fn without_denial(matched: &Matched<'_>) -> String {
     let Cause { policy, statement, sid } = matched.statement;
     let sid = sid.filter(|sid| !sid.is_empty()).map(|sid| format!(" ({sid})")).unwrap_or_default();
     let number = statement + 1;
-    format!("Statement {number}{sid} of the {} {policy} must not deny it.", matched.layer.described())
+    format!("Statement {number}{sid} of the {} {policy} must not deny it.", matched.layer.display_name())
 }
 
-impl Asked<'_> {
+impl ExplainedRequest<'_> {
     fn with_allow(&self, layer: Layer) -> String {
         let Self { subject, action, resource } = self;
         let on = resource.map(|resource| format!(" on {resource}")).unwrap_or_default();
@@ -267,7 +269,7 @@ impl Asked<'_> {
         match layer {
             Layer::Identity => format!("An identity-based policy of {by} must allow {action}{on}."),
             Layer::Resource => format!("The resource-based policy must allow {action}{on} for {by}."),
-            layer => format!("The {} must allow {action}{on}.", layer.described()),
+            layer => format!("The {} must allow {action}{on}.", layer.display_name()),
         }
     }
 }

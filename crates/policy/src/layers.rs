@@ -31,10 +31,10 @@ pub struct Layers<'a> {
 
 impl Layers<'_> {
     /// Returns whether any policy references a condition key. If none does, an empty context gives the same decision.
-    pub fn asks_context(&self) -> bool {
+    pub fn uses_context(&self) -> bool {
         let lists = [self.identity, self.session.unwrap_or_default(), self.guardrails].into_iter().flatten();
         let policies = lists.chain(&self.boundary).chain(self.resource.iter().flat_map(|resource| &resource.policy));
-        policies.into_iter().any(|named| named.policy.compiled.asks_context())
+        policies.into_iter().any(|named| named.policy.compiled.uses_context())
     }
 }
 

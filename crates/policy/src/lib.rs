@@ -43,7 +43,7 @@ pub use condition::{Condition, Family, Operator, Order, Quantifier};
 pub use context::Context;
 pub use decision::{Cause, Decision, Layer, Outcome};
 pub use document::{Actions, Effect, Kind, Policy, Position, Principals, Resources, Span, Statement, Version};
-pub use evaluate::{Weighed, evaluate, weigh};
+pub use evaluate::{BudgetedDecision, evaluate, evaluate_with_budget};
 pub use explain::{Explanation, Matched, NearMiss, explain};
 pub use layers::{Layers, Named, ResourceLayer, Rule};
 pub use lint::{Lint, Severity, has_resource, lint};

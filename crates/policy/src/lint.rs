@@ -58,18 +58,18 @@ pub fn lint(policy: &Policy, kind: Kind) -> Vec<Lint> {
     }
     for (number, statement) in policy.statements.iter().enumerate() {
         findings.place = Some((number, statement.sid.clone(), statement.span.start));
-        about_actions(&mut findings, statement, kind);
-        about_resources(&mut findings, statement);
-        about_principals(&mut findings, statement, kind);
-        about_variables(&mut findings, policy, number, statement);
-        about_never_present_keys(&mut findings, policy, number, statement, kind);
+        check_actions(&mut findings, statement, kind);
+        check_resources(&mut findings, statement);
+        check_principals(&mut findings, statement, kind);
+        check_variables(&mut findings, policy, number, statement);
+        check_never_present_keys(&mut findings, policy, number, statement, kind);
         if kind == Kind::Trust {
-            about_web_identity(&mut findings, statement);
+            check_web_identity(&mut findings, statement);
         }
         for condition in &statement.conditions {
-            about_absent_keys(&mut findings, statement, condition);
-            about_values(&mut findings, condition);
-            about_keys(&mut findings, statement, condition);
+            check_absent_keys(&mut findings, statement, condition);
+            check_values(&mut findings, condition);
+            check_keys(&mut findings, statement, condition);
         }
     }
     findings.lints
@@ -90,7 +90,7 @@ impl Findings {
     }
 }
 
-fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
+fn check_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
     let allows = statement.effect == Effect::Allow;
     let (Actions::Are(patterns) | Actions::AreNot(patterns)) = &statement.actions;
     let is_not = matches!(statement.actions, Actions::AreNot(_));
@@ -100,22 +100,35 @@ fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
         findings.add(SecurityWarning, "ALLOW_WITH_NOT_ACTION", message);
     }
     for pattern in patterns {
-        about_action(findings, pattern, kind);
+        check_action(findings, pattern, kind);
         if patterns.iter().any(|other| other != pattern && covers(other, pattern)) {
-            findings.add(Suggestion, "REDUNDANT_ACTION", format!("{} is covered by another action.", shown(pattern)));
+            findings.add(
+                Suggestion,
+                "REDUNDANT_ACTION",
+                format!("{} is covered by another action.", format_pattern(pattern)),
+            );
         }
     }
-    if !allows || is_not || !is_on_everything(statement) || !statement.conditions.is_empty() || kind == Kind::Resource {
+    if !allows
+        || is_not
+        || !has_wildcard_resource(statement)
+        || !statement.conditions.is_empty()
+        || kind == Kind::Resource
+    {
         return;
     }
     let escalating = catalog::ESCALATING.iter().copied();
     if patterns.iter().any(|pattern| pattern.service.is_none()) {
         findings.add(SecurityWarning, "ALLOWS_EVERYTHING", "The statement allows every action on every resource.");
     } else if let Some(pattern) = patterns.iter().find(|pattern| pattern.name == "*") {
-        let message =
-            format!("The statement allows {} on every resource. Specify the actions or the resources.", shown(pattern));
+        let message = format!(
+            "The statement allows {} on every resource. Specify the actions or the resources.",
+            format_pattern(pattern)
+        );
         findings.add(SecurityWarning, "ALLOWS_A_WHOLE_SERVICE", message);
-    } else if let Some(action) = escalating.into_iter().find(|action| patterns.iter().any(|p| means(p, action))) {
+    } else if let Some(action) =
+        escalating.into_iter().find(|action| patterns.iter().any(|p| matches_action(p, action)))
+    {
         let message = format!(
             "{action} on every resource allows privilege escalation: the principal can grant itself any permission."
         );
@@ -123,34 +136,35 @@ fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
     }
 }
 
-fn about_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
+fn check_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
     let service = pattern.service.as_deref();
     if let Some(names) = service.and_then(catalog::actions)
-        && !names.iter().any(|name| means(pattern, &format!("{}:{name}", service.unwrap_or_default())))
+        && !names.iter().any(|name| matches_action(pattern, &format!("{}:{name}", service.unwrap_or_default())))
     {
-        findings.add(Error, "UNKNOWN_ACTION", format!("There is no action {}.", shown(pattern)));
+        findings.add(Error, "UNKNOWN_ACTION", format!("There is no action {}.", format_pattern(pattern)));
     }
     if let Some(service) = service.filter(|service| kind != Kind::Trust && !catalog::is_service(service)) {
-        about_service(findings, service, pattern);
+        check_service(findings, service, pattern);
     }
     if kind == Kind::Trust && service.is_some_and(|service| service != "sts") {
-        let message = format!("A trust policy applies only to sts actions, so {} has no effect.", shown(pattern));
+        let message =
+            format!("A trust policy applies only to sts actions, so {} has no effect.", format_pattern(pattern));
         findings.add(Error, "ACTION_NOT_OF_A_ROLE", message);
     }
 }
 
-fn about_service(findings: &mut Findings, service: &str, pattern: &ActionPattern) {
+fn check_service(findings: &mut Findings, service: &str, pattern: &ActionPattern) {
     if catalog::resembles_secrets_manager(service) {
         let message =
             format!("There is no service {service}. The service prefix for Secrets Manager is secretsmanager.");
         findings.add(Error, "UNKNOWN_SERVICE", message);
     } else {
-        let message = format!("Conclave has no service {service}, so {} has no effect.", shown(pattern));
+        let message = format!("Conclave has no service {service}, so {} has no effect.", format_pattern(pattern));
         findings.add(Suggestion, "SERVICE_NOT_HERE", message);
     }
 }
 
-fn about_resources(findings: &mut Findings, statement: &Statement) {
+fn check_resources(findings: &mut Findings, statement: &Statement) {
     let Some(Resources::Are(patterns) | Resources::AreNot(patterns)) = &statement.resources else { return };
     if matches!(statement.resources, Some(Resources::AreNot(_))) && statement.effect == Effect::Allow {
         let message = "An Allow with NotResource grants all other resources, including future ones. List the intended \
@@ -158,16 +172,16 @@ fn about_resources(findings: &mut Findings, statement: &Statement) {
         findings.add(SecurityWarning, "ALLOW_WITH_NOT_RESOURCE", message);
     }
     for pattern in patterns {
-        about_resource(findings, &pattern.text);
+        check_resource(findings, &pattern.text);
     }
     if let (Actions::Are(actions), false) = (&statement.actions, patterns.iter().any(|pattern| pattern.text == "*")) {
         let listing = |action: &&ActionPattern| {
-            catalog::WITHOUT_RESOURCE.iter().any(|name| shown(action).eq_ignore_ascii_case(name))
+            catalog::WITHOUT_RESOURCE.iter().any(|name| format_pattern(action).eq_ignore_ascii_case(name))
         };
         for action in actions.iter().filter(listing) {
             let message = format!(
                 "{} does not support resource-level permissions. Use a statement whose Resource is *.",
-                shown(action)
+                format_pattern(action)
             );
             findings.add(Error, "ACTION_WITHOUT_RESOURCE", message);
         }
@@ -177,7 +191,7 @@ fn about_resources(findings: &mut Findings, statement: &Statement) {
 /// A pattern for the hyphen and six characters that Secrets Manager appends to a name in an ARN.
 const SUFFIX: &str = "-??????";
 
-fn about_resource(findings: &mut Findings, text: &str) {
+fn check_resource(findings: &mut Findings, text: &str) {
     let mut parts = text.splitn(6, ':');
     let ["arn", partition, service, _, _, rest] = std::array::from_fn(|_| parts.next().unwrap_or_default()) else {
         return;
@@ -208,7 +222,7 @@ fn has_suffix(name: &str) -> bool {
     suffix.is_some_and(|suffix| suffix.len() == SUFFIX.len() - 1 && suffix.bytes().all(|b| b.is_ascii_alphanumeric()))
 }
 
-fn about_principals(findings: &mut Findings, statement: &Statement, kind: Kind) {
+fn check_principals(findings: &mut Findings, statement: &Statement, kind: Kind) {
     if is_public(statement) {
         let message = "The statement allows everyone in every account, with no condition that restricts the caller.";
         findings.add(SecurityWarning, "ALLOWS_EVERYBODY", message);
@@ -219,7 +233,7 @@ fn about_principals(findings: &mut Findings, statement: &Statement, kind: Kind) 
                 "An Allow with NotPrincipal grants access to everyone else. List the intended principals instead.";
             findings.add(SecurityWarning, "ALLOW_WITH_NOT_PRINCIPAL", message);
         }
-        Some(Principals::AreNot(patterns)) => about_the_spared(findings, patterns),
+        Some(Principals::AreNot(patterns)) => check_not_principal(findings, patterns),
         Some(Principals::Are(patterns)) if kind == Kind::Trust => {
             let has_service = patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Service(_)));
             let source = ["aws:sourcearn", "aws:sourceaccount", "aws:sourceorgid"];
@@ -237,7 +251,7 @@ fn about_principals(findings: &mut Findings, statement: &Statement, kind: Kind) 
     }
 }
 
-fn about_web_identity(findings: &mut Findings, statement: &Statement) {
+fn check_web_identity(findings: &mut Findings, statement: &Statement) {
     if let Some(message) = open_github_trust(statement, &[]) {
         findings.add(SecurityWarning, "ALLOWS_EVERY_GITHUB_REPOSITORY", message);
     }
@@ -250,7 +264,7 @@ fn about_web_identity(findings: &mut Findings, statement: &Statement) {
     }
 }
 
-fn about_never_present_keys(
+fn check_never_present_keys(
     findings: &mut Findings,
     policy: &Policy,
     number: usize,
@@ -267,7 +281,7 @@ fn about_never_present_keys(
 }
 
 /// Checks a Deny with `NotPrincipal`, which compares every principal of a request with its list.
-fn about_the_spared(findings: &mut Findings, patterns: &[PrincipalPattern]) {
+fn check_not_principal(findings: &mut Findings, patterns: &[PrincipalPattern]) {
     let has =
         |sort: &str| patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Arn(arn) if arn.contains(sort)));
     let has_account = patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Account(_)));
@@ -282,7 +296,7 @@ fn about_the_spared(findings: &mut Findings, patterns: &[PrincipalPattern]) {
     }
 }
 
-fn about_variables(findings: &mut Findings, policy: &Policy, number: usize, statement: &Statement) {
+fn check_variables(findings: &mut Findings, policy: &Policy, number: usize, statement: &Statement) {
     if policy.version == Version::V2008 {
         let resources = match &statement.resources {
             Some(Resources::Are(patterns) | Resources::AreNot(patterns)) => patterns.as_slice(),
@@ -308,7 +322,7 @@ fn about_variables(findings: &mut Findings, policy: &Policy, number: usize, stat
 const MFA: &str = "aws:MultiFactorAuthPresent";
 
 /// Checks for conditions that behave unexpectedly when the request lacks the key.
-fn about_absent_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
+fn check_absent_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
     let Condition { operator, key, values } = condition;
     let allows = statement.effect == Effect::Allow;
     let has = |wanted: &str| values.iter().any(|value| value.eq_ignore_ascii_case(wanted));
@@ -327,21 +341,21 @@ fn about_absent_keys(findings: &mut Findings, statement: &Statement, condition: 
         );
         findings.add(SecurityWarning, "MFA_ALLOW_WITH_IF_EXISTS", message);
     }
-    if !allows || demands(statement, key) {
+    if !allows || requires_key(statement, key) {
         return;
     }
     if operator.quantifier == Some(Quantifier::ForAllValues) {
         let message =
             format!("ForAllValues also matches when {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
         findings.add(SecurityWarning, "FOR_ALL_VALUES_WITHOUT_NULL", message);
-    } else if operator.negated && operator.quantifier.is_none() && !catalog::is_always_there(key) {
+    } else if operator.negated && operator.quantifier.is_none() && !catalog::is_always_present(key) {
         let message = format!("{operator} also matches when {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
         findings.add(Suggestion, "NEGATED_OPERATOR_WITHOUT_NULL", message);
     }
 }
 
 /// Returns whether the statement applies only if the key is present.
-fn demands(statement: &Statement, key: &str) -> bool {
+fn requires_key(statement: &Statement, key: &str) -> bool {
     statement.conditions.iter().any(|condition| {
         condition.operator.family == Family::Null
             && condition.key.eq_ignore_ascii_case(key)
@@ -349,7 +363,7 @@ fn demands(statement: &Statement, key: &str) -> bool {
     })
 }
 
-fn about_values(findings: &mut Findings, condition: &Condition) {
+fn check_values(findings: &mut Findings, condition: &Condition) {
     let Condition { operator, key, values } = condition;
     let literal = matches!(operator.family, Family::String | Family::StringIgnoreCase);
     let wild = values.iter().find(|value| value.contains(['*', '?']) && !value.contains("${"));
@@ -363,26 +377,27 @@ fn about_values(findings: &mut Findings, condition: &Condition) {
     }
 }
 
-fn about_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
+fn check_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
     let Condition { operator: Operator { family, quantifier, .. }, key, .. } = condition;
-    let has_many = catalog::has_many_values(key);
+    let has_many = catalog::is_multivalued(key);
     if has_many && quantifier.is_none() && *family != Family::Null {
         let message = format!("{key} is multivalued. Use ForAnyValue or ForAllValues.");
         findings.add(Warning, "MULTIVALUED_KEY_WITHOUT_SET_OPERATOR", message);
     }
-    if !has_many && quantifier.is_some() && catalog::is_always_there(key) {
+    if !has_many && quantifier.is_some() && catalog::is_always_present(key) {
         let message = format!("{key} is single-valued, so it needs neither ForAnyValue nor ForAllValues.");
         findings.add(Suggestion, "SET_OPERATOR_WITH_SINGLE_VALUED_KEY", message);
     }
-    let Some(name) = catalog::own_key(key) else { return };
+    let Some(name) = catalog::secrets_manager_key_name(key) else { return };
     if !catalog::is_secrets_manager_key(name) {
         findings.add(Error, "UNKNOWN_CONDITION_KEY", format!("There is no condition key {key}."));
         return;
     }
     let Actions::Are(patterns) = &statement.actions else { return };
     let all = catalog::actions("secretsmanager").unwrap_or_default();
-    let mut meant =
-        all.iter().filter(|action| patterns.iter().any(|pattern| means(pattern, &format!("secretsmanager:{action}"))));
+    let mut meant = all
+        .iter()
+        .filter(|action| patterns.iter().any(|pattern| matches_action(pattern, &format!("secretsmanager:{action}"))));
     let is_own = patterns.iter().all(|pattern| pattern.service.as_deref() == Some("secretsmanager"));
     if is_own && !meant.any(|action| catalog::action_has_key(action, name)) {
         let message = format!("None of these actions supports the condition key {key}.");
@@ -390,19 +405,19 @@ fn about_keys(findings: &mut Findings, statement: &Statement, condition: &Condit
     }
 }
 
-fn is_on_everything(statement: &Statement) -> bool {
+fn has_wildcard_resource(statement: &Statement) -> bool {
     let everything = |pattern: &ResourcePattern| pattern.text == "*";
     matches!(&statement.resources, Some(Resources::Are(patterns)) if patterns.iter().any(everything))
 }
 
-fn shown(pattern: &ActionPattern) -> String {
+fn format_pattern(pattern: &ActionPattern) -> String {
     match &pattern.service {
         Some(service) => format!("{service}:{}", pattern.name),
         None => pattern.name.clone(),
     }
 }
 
-fn means(pattern: &ActionPattern, action: &str) -> bool {
+fn matches_action(pattern: &ActionPattern, action: &str) -> bool {
     let set = ActionSet::new(&Actions::Are(vec![pattern.clone()]));
     RequestAction::parse(action).is_some_and(|action| set.has(&action))
 }
@@ -414,7 +429,7 @@ fn covers(outer: &ActionPattern, inner: &ActionPattern) -> bool {
     if is_every(outer) && (outer.service.is_none() || outer.service == inner.service) {
         return true;
     }
-    !inner.name.contains(['*', '?']) && inner.service.is_some() && means(outer, &shown(inner))
+    !inner.name.contains(['*', '?']) && inner.service.is_some() && matches_action(outer, &format_pattern(inner))
 }
 
 #[cfg(test)]

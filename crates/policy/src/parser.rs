@@ -104,10 +104,10 @@ impl<'de> Visitor<'de> for PolicyReader {
                         "2012-10-17" => Version::V2012,
                         _ => return Err(A::Error::custom("the Version is neither 2012-10-17 nor 2008-10-17")),
                     };
-                    put(&mut version, read, &element)?;
+                    set_once(&mut version, read, &element)?;
                 }
-                "Id" => put(&mut id, members.next_value::<String>()?, &element)?,
-                "Statement" => put(&mut statements, members.next_value_seed(Statements(self.0))?, &element)?,
+                "Id" => set_once(&mut id, members.next_value::<String>()?, &element)?,
+                "Statement" => set_once(&mut statements, members.next_value_seed(Statements(self.0))?, &element)?,
                 _ => return Err(unknown(&element, "a policy")),
             }
         }
@@ -145,10 +145,10 @@ impl<'de> Visitor<'de> for Statements {
                 return Err(A::Error::custom("two statements have the same Sid"));
             }
             statements.push(statement);
-            if statements.len() > Policy::STATEMENTS {
+            if statements.len() > Policy::MAX_STATEMENTS {
                 return Err(A::Error::custom(format_args!(
                     "the policy has more than {} statements",
-                    Policy::STATEMENTS
+                    Policy::MAX_STATEMENTS
                 )));
             }
         }
@@ -178,31 +178,31 @@ impl<'de> Visitor<'de> for StatementReader {
         let (mut actions, mut resources, mut conditions) = (None, None, None);
         while let Some(element) = members.next_key::<String>()? {
             match element.as_str() {
-                "Sid" => put(&mut sid, sid_of(members.next_value()?, self.0)?, &element)?,
-                "Effect" => put(&mut effect, effect_of(&members.next_value::<String>()?)?, &element)?,
+                "Sid" => set_once(&mut sid, sid_of(members.next_value()?, self.0)?, &element)?,
+                "Effect" => set_once(&mut effect, effect_of(&members.next_value::<String>()?)?, &element)?,
                 "Principal" | "NotPrincipal" => {
                     let read = members.next_value_seed(PrincipalsReader)?;
                     let is_not = element == "NotPrincipal";
                     let read = if is_not { Principals::AreNot(read) } else { Principals::Are(read) };
-                    put(&mut principals, read, "Principal or NotPrincipal")?;
+                    set_once(&mut principals, read, "Principal or NotPrincipal")?;
                 }
                 "Action" | "NotAction" => {
-                    let read = patterns(members.next_value_seed(Texts)?, ActionPattern::parse, "an action")?;
+                    let read = patterns(members.next_value_seed(StringList)?, ActionPattern::parse, "an action")?;
                     let read = if element == "Action" { Actions::Are(read) } else { Actions::AreNot(read) };
-                    put(&mut actions, read, "Action or NotAction")?;
+                    set_once(&mut actions, read, "Action or NotAction")?;
                 }
                 "Resource" | "NotResource" => {
-                    let read = patterns(members.next_value_seed(Texts)?, ResourcePattern::parse, "a resource")?;
+                    let read = patterns(members.next_value_seed(StringList)?, ResourcePattern::parse, "a resource")?;
                     let read = if element == "Resource" { Resources::Are(read) } else { Resources::AreNot(read) };
-                    put(&mut resources, read, "Resource or NotResource")?;
+                    set_once(&mut resources, read, "Resource or NotResource")?;
                 }
-                "Condition" => put(&mut conditions, members.next_value_seed(ConditionsReader)?, &element)?,
+                "Condition" => set_once(&mut conditions, members.next_value_seed(ConditionsReader)?, &element)?,
                 _ => return Err(unknown(&element, "a statement")),
             }
         }
         let kind = self.0;
-        must(kind != Kind::Identity, principals.is_some(), "Principal")?;
-        must(kind != Kind::Trust, resources.is_some(), "Resource")?;
+        check_presence(kind != Kind::Identity, principals.is_some(), "Principal")?;
+        check_presence(kind != Kind::Trust, resources.is_some(), "Resource")?;
         Ok(Statement {
             // Some tools emit an empty Sid for every statement that has none.
             sid: sid.filter(|sid: &String| !sid.is_empty()),
@@ -217,7 +217,7 @@ impl<'de> Visitor<'de> for StatementReader {
     }
 }
 
-fn must<E: Error>(wanted: bool, is_there: bool, element: &str) -> Result<(), E> {
+fn check_presence<E: Error>(wanted: bool, is_there: bool, element: &str) -> Result<(), E> {
     match (wanted, is_there) {
         (true, false) => Err(E::custom(format_args!("a statement has no {element}"))),
         (false, true) => Err(E::custom(format_args!("{element} is not allowed in this kind of policy"))),
@@ -239,7 +239,8 @@ fn effect_of<E: Error>(text: &str) -> Result<Effect, E> {
 }
 
 fn patterns<T, E: Error>(texts: Vec<String>, parse: fn(&str) -> Option<T>, what: &str) -> Result<Vec<T>, E> {
-    let read = |text: &String| parse(text).ok_or_else(|| E::custom(format_args!("{} is not {what}", echoed(text))));
+    let read =
+        |text: &String| parse(text).ok_or_else(|| E::custom(format_args!("{} is not {what}", quote_truncated(text))));
     texts.iter().map(read).collect()
 }
 
@@ -274,7 +275,7 @@ impl<'de> Visitor<'de> for PrincipalsReader {
                 "Federated" => PrincipalPattern::federated,
                 _ => return Err(unsupported(&sort)),
             };
-            for text in members.next_value_seed(Texts)? {
+            for text in members.next_value_seed(StringList)? {
                 principals.push(parse(&text).ok_or_else(|| unsupported(&text))?);
             }
             if !seen.insert(sort) {
@@ -286,7 +287,7 @@ impl<'de> Visitor<'de> for PrincipalsReader {
 }
 
 fn unsupported<E: Error>(text: &str) -> E {
-    E::custom(format_args!("{UNSUPPORTED_PRINCIPAL} {}", echoed(text)))
+    E::custom(format_args!("{UNSUPPORTED_PRINCIPAL} {}", quote_truncated(text)))
 }
 
 /// Deserializes a map from operators to condition keys to values.
@@ -310,8 +311,9 @@ impl<'de> Visitor<'de> for ConditionsReader {
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
         let (mut conditions, mut seen) = (Vec::new(), BTreeSet::new());
         while let Some(name) = members.next_key::<String>()? {
-            let operator = Operator::parse(&name)
-                .ok_or_else(|| A::Error::custom(format_args!("{} is not a condition operator", echoed(&name))))?;
+            let operator = Operator::parse(&name).ok_or_else(|| {
+                A::Error::custom(format_args!("{} is not a condition operator", quote_truncated(&name)))
+            })?;
             conditions.extend(members.next_value_seed(Keys(operator))?);
             if !seen.insert(name) {
                 return Err(A::Error::custom("a Condition has the same operator twice"));
@@ -343,14 +345,14 @@ impl<'de> Visitor<'de> for Keys {
         while let Some(key) = members.next_key::<String>()? {
             let is_key = key.split_once(':').is_some_and(|(prefix, name)| !prefix.is_empty() && !name.is_empty());
             if !is_key {
-                return Err(A::Error::custom(format_args!("{} is not a condition key", echoed(&key))));
+                return Err(A::Error::custom(format_args!("{} is not a condition key", quote_truncated(&key))));
             }
             if !seen.insert(key.to_ascii_lowercase()) {
                 return Err(A::Error::custom("an operator has the same condition key twice"));
             }
             let values = members.next_value_seed(ConditionValues)?;
-            if let Some(value) = values.iter().find(|value| !self.0.takes(value)) {
-                let text = format_args!("{} is not a value that the operator can compare", echoed(value));
+            if let Some(value) = values.iter().find(|value| !self.0.accepts(value)) {
+                let text = format_args!("{} is not a value that the operator can compare", quote_truncated(value));
                 return Err(A::Error::custom(text));
             }
             conditions.push(Condition { operator: self.0, key, values });
@@ -360,9 +362,9 @@ impl<'de> Visitor<'de> for Keys {
 }
 
 /// Deserializes a string or a non-empty list of strings.
-struct Texts;
+struct StringList;
 
-impl<'de> DeserializeSeed<'de> for Texts {
+impl<'de> DeserializeSeed<'de> for StringList {
     type Value = Vec<String>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
@@ -481,7 +483,7 @@ impl<'de, T: de::Deserialize<'de> + From<String>> Visitor<'de> for OneOrMany<T> 
     }
 }
 
-fn put<T, E: Error>(place: &mut Option<T>, read: T, element: &str) -> Result<(), E> {
+fn set_once<T, E: Error>(place: &mut Option<T>, read: T, element: &str) -> Result<(), E> {
     match place.replace(read) {
         None => Ok(()),
         Some(_) => Err(E::custom(format_args!("{element} appears twice"))),
@@ -489,11 +491,11 @@ fn put<T, E: Error>(place: &mut Option<T>, read: T, element: &str) -> Result<(),
 }
 
 fn unknown<E: Error>(element: &str, of: &str) -> E {
-    E::custom(format_args!("{} is not an element of {of}", echoed(element)))
+    E::custom(format_args!("{} is not an element of {of}", quote_truncated(element)))
 }
 
 /// Quotes and truncates document text for an error message.
-fn echoed(text: &str) -> String {
+fn quote_truncated(text: &str) -> String {
     let mut chars = text.chars();
     let mut start: String = chars.by_ref().take(ECHOED_CHARS).collect();
     if chars.next().is_some() {

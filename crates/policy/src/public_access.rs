@@ -43,17 +43,17 @@ pub(crate) fn is_public(statement: &Statement) -> bool {
         Some(Principals::AreNot(_)) => true,
         None => false,
     };
-    statement.effect == Effect::Allow && everybody && !statement.conditions.iter().any(narrows)
+    statement.effect == Effect::Allow && everybody && !statement.conditions.iter().any(restricts_callers)
 }
 
 /// Returns whether a condition restricts the callers. It must fail when the key is absent, and its values must not
 /// match everything.
-fn narrows(condition: &Condition) -> bool {
+fn restricts_callers(condition: &Condition) -> bool {
     let operator = condition.operator;
     let can_fail = !operator.negated && !operator.if_exists && operator.quantifier.is_none();
     let fixed = |value: &String| match operator.family {
         Family::String | Family::StringIgnoreCase => !value.contains("${"),
-        Family::StringLike | Family::Arn => begins_fixed(&condition.key, value) && !value.contains("${"),
+        Family::StringLike | Family::Arn => has_literal_prefix(&condition.key, value) && !value.contains("${"),
         Family::Ip => network(value).is_some_and(|network| network.prefix_len() >= NARROW_BITS),
         _ => false,
     };
@@ -62,7 +62,7 @@ fn narrows(condition: &Condition) -> bool {
 
 /// Returns whether a pattern has a sufficient literal prefix before its first wildcard. An ARN must be literal through
 /// the account, an account ID must be entirely literal, and other values need at least one alphanumeric character.
-fn begins_fixed(key: &str, value: &str) -> bool {
+fn has_literal_prefix(key: &str, value: &str) -> bool {
     let start = value.split(['*', '?']).next().unwrap_or_default();
     let key = key.to_ascii_lowercase();
     if start == value {

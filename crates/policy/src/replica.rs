@@ -3,7 +3,7 @@
 use crate::compiled::ResourceSet;
 use crate::document::{Effect, Policy, Resources, Statement, Version};
 use crate::pattern::ResourcePattern;
-use crate::template::{Template, Wildcards, fits_literally};
+use crate::template::{Template, Wildcards, matches_without_variables};
 
 impl Policy {
     /// Returns the policy of a replica in the region `replica`, or `None` if it equals that of the primary.
@@ -29,7 +29,7 @@ fn extended_deny(statement: &Statement, version: Version, primary: &str, replica
         let mut parts: Vec<&str> = pattern.text.splitn(5, ':').collect();
         let region = parts.get_mut(3)?;
         let template = Template::parse(region, version, Wildcards::Match).ok()?;
-        let matches = |name| fits_literally(template.tokens(), name);
+        let matches = |name| matches_without_variables(template.tokens(), name);
         if !matches(primary) || matches(replica) {
             return None;
         }

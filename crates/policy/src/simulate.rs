@@ -17,7 +17,7 @@ use crate::evaluate::{Verdicts, request};
 use crate::explain::{Explanation, explain};
 use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::subject::{Subject, SubjectKind};
-use crate::value::{Decimal, address, moment};
+use crate::value::{Decimal, address, parse_timestamp};
 
 /// An input policy of a simulation.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,7 @@ enum EntryFamily {
     Boolean,
     Address,
     Binary,
-    Moment,
+    Date,
 }
 
 impl EntryKind {
@@ -87,20 +87,20 @@ impl EntryKind {
             "boolean" => EntryFamily::Boolean,
             "ip" => EntryFamily::Address,
             "binary" => EntryFamily::Binary,
-            "date" => EntryFamily::Moment,
+            "date" => EntryFamily::Date,
             _ => return None,
         };
         Some(Self { is_list, family })
     }
 
-    fn takes(self, value: &str) -> bool {
+    fn accepts(self, value: &str) -> bool {
         match self.family {
             EntryFamily::Text => true,
             EntryFamily::Number => Decimal::parse(value).is_some(),
             EntryFamily::Boolean => value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false"),
             EntryFamily::Address => address(value).is_some(),
             EntryFamily::Binary => STANDARD.decode(value).is_ok(),
-            EntryFamily::Moment => moment(value).is_some(),
+            EntryFamily::Date => parse_timestamp(value).is_some(),
         }
     }
 }
@@ -122,8 +122,8 @@ pub enum SimulationError {
     #[error("the values of {0:?} do not match its context key type")]
     Values(String),
     #[error("the context key {0:?} is specified twice")]
-    Twice(String),
-    #[error("the simulation exceeds the limit of {} action-resource pairs", Simulation::PAIRS)]
+    DuplicateKey(String),
+    #[error("the simulation exceeds the limit of {} action-resource pairs", Simulation::MAX_PAIRS)]
     TooMany,
 }
 
@@ -167,12 +167,12 @@ impl Outcome {
 
 impl Simulation<'_> {
     /// Maximum number of action-resource pairs in one simulation.
-    pub const PAIRS: usize = 10_000;
+    pub const MAX_PAIRS: usize = 10_000;
 }
 
 /// Simulates every action on every resource. Results are in input order, grouped by action.
 pub fn simulate<'a>(simulation: &Simulation<'a>) -> Result<Vec<EvaluationResult<'a>>, SimulationError> {
-    Ok(simulate_pairs(simulation, 0..Simulation::PAIRS)?.collect())
+    Ok(simulate_pairs(simulation, 0..Simulation::MAX_PAIRS)?.collect())
 }
 
 /// Like [`simulate`], but lazily evaluates only the action-resource pairs with the given zero-based indexes.
@@ -184,14 +184,14 @@ pub fn simulate_pairs<'s, 'a>(
     numbers: Range<usize>,
 ) -> Result<impl Iterator<Item = EvaluationResult<'a>> + use<'s, 'a>, SimulationError> {
     let resources = if simulation.resources.is_empty() { &["*"] } else { simulation.resources };
-    if simulation.actions.len().saturating_mul(resources.len()) > Simulation::PAIRS {
+    if simulation.actions.len().saturating_mul(resources.len()) > Simulation::MAX_PAIRS {
         return Err(SimulationError::TooMany);
     }
     check_names(simulation.actions, resources)?;
     let subject = caller(simulation)?;
     let context = context(simulation.context, &subject)?;
     let owner = owner(simulation, &subject)?;
-    let stage = Stage {
+    let stage = PreparedSimulation {
         simulation,
         subject,
         context,
@@ -215,7 +215,7 @@ fn check_names(actions: &[&str], resources: &[&str]) -> Result<(), SimulationErr
 }
 
 /// The subject of a simulation without a caller.
-const NOBODY: Subject<'static> = Subject { account: None, arn: "", kind: SubjectKind::User { id: None } };
+const ANONYMOUS: Subject<'static> = Subject { account: None, arn: "", kind: SubjectKind::User { id: None } };
 
 fn caller<'a>(simulation: &Simulation<'a>) -> Result<Subject<'a>, SimulationError> {
     match simulation.caller {
@@ -224,7 +224,7 @@ fn caller<'a>(simulation: &Simulation<'a>) -> Result<Subject<'a>, SimulationErro
             _ => Err(SimulationError::Caller(arn.to_owned())),
         },
         None if simulation.resource_policy.is_some() => Err(SimulationError::NoCaller),
-        None => Ok(NOBODY),
+        None => Ok(ANONYMOUS),
     }
 }
 
@@ -232,11 +232,11 @@ fn context<'a>(entries: &'a [ContextEntry], subject: &Subject<'a>) -> Result<Con
     let mut context = Context::with_capacity(entries.len() + 1);
     for entry in entries {
         let is_whole = entry.kind.is_list || entry.values.len() == 1;
-        if !is_whole || !entry.values.iter().all(|value| entry.kind.takes(value)) {
+        if !is_whole || !entry.values.iter().all(|value| entry.kind.accepts(value)) {
             return Err(SimulationError::Values(entry.key.clone()));
         }
         if context.has(&entry.key) {
-            return Err(SimulationError::Twice(entry.key.clone()));
+            return Err(SimulationError::DuplicateKey(entry.key.clone()));
         }
         context.set_many(entry.key.as_str(), entry.values.iter().map(String::as_str));
     }
@@ -260,7 +260,7 @@ fn owner(simulation: &Simulation<'_>, subject: &Subject<'_>) -> Result<Option<Ac
 }
 
 /// A validated simulation, with the state that all action-resource pairs share.
-struct Stage<'s, 'a> {
+struct PreparedSimulation<'s, 'a> {
     simulation: &'s Simulation<'a>,
     subject: Subject<'a>,
     context: Context<'a>,
@@ -268,7 +268,7 @@ struct Stage<'s, 'a> {
     identity: Vec<Named<'a>>,
 }
 
-impl<'a> Stage<'_, 'a> {
+impl<'a> PreparedSimulation<'_, 'a> {
     fn result(&self, action: &'a str, resource: &'a str) -> EvaluationResult<'a> {
         // A KMS key restricts its account's identity policies only if a key policy was provided.
         let is_key = action.to_ascii_lowercase().starts_with("kms:") && self.simulation.resource_policy.is_some();
@@ -294,14 +294,14 @@ impl<'a> Stage<'_, 'a> {
         EvaluationResult {
             action,
             resource,
-            decision: self.lasting(&why.decision),
-            matched: self.deciding(&why),
+            decision: self.reborrow_decision(&why.decision),
+            matched: self.deciding_statements(&why),
             missing_context_values: why.missing_keys,
             allowed_by_boundary,
         }
     }
 
-    fn deciding(&self, why: &Explanation<'_>) -> Vec<MatchedStatement<'a>> {
+    fn deciding_statements(&self, why: &Explanation<'_>) -> Vec<MatchedStatement<'a>> {
         let wanted = match why.decision.effect {
             Outcome::Allow => Effect::Allow,
             Outcome::ExplicitDeny => Effect::Deny,
@@ -321,7 +321,7 @@ impl<'a> Stage<'_, 'a> {
     }
 
     /// Rebuilds a decision so that it borrows from the simulation instead of the short-lived explanation.
-    fn lasting(&self, decision: &Decision<'_>) -> Decision<'a> {
+    fn reborrow_decision(&self, decision: &Decision<'_>) -> Decision<'a> {
         let Decision { effect, layer, cause } = *decision;
         let cause = cause.and_then(|Cause { policy, statement, .. }| {
             let source = self.source(layer, policy)?;

@@ -2,7 +2,7 @@
 //!
 //! A substituted value is always literal: a tag whose value is `*` matches only an asterisk.
 
-use crate::context::{Context, ContextKey, Found};
+use crate::context::{Context, ContextKey, KeyLookup};
 use crate::document::Version;
 
 /// A tokenized string with wildcards and policy variables.
@@ -49,7 +49,7 @@ enum Substitution<'a> {
 }
 
 /// Bytes that the CPU compares in one step.
-pub(crate) const COMPARED_AT_ONCE: usize = 16;
+pub(crate) const BYTES_PER_COMPARISON: usize = 16;
 
 /// Number of variable values stored without allocating.
 const INLINE: usize = 4;
@@ -79,7 +79,7 @@ impl<'a> Substitutes<'a> {
     }
 
     /// Returns whether any value contains a colon, the ARN field separator.
-    pub(crate) fn have_a_colon(&self) -> bool {
+    pub(crate) fn contains_colon(&self) -> bool {
         self.first.iter().chain(&self.rest).any(|text| text.contains(':'))
     }
 }
@@ -90,7 +90,7 @@ impl Template {
     /// # Errors
     /// Returns a description of the malformed variable.
     pub(crate) fn parse(text: &str, version: Version, wildcards: Wildcards) -> Result<Self, &'static str> {
-        let mut reader = Reader { wildcards, tokens: Vec::new(), variables: Vec::new(), literal: String::new() };
+        let mut reader = Tokenizer { wildcards, tokens: Vec::new(), variables: Vec::new(), literal: String::new() };
         let mut rest = text;
         while let Some(c) = rest.chars().next() {
             rest = match (version, rest.strip_prefix("${")) {
@@ -118,7 +118,7 @@ impl Template {
         looks_per_byte(&self.tokens)
     }
 
-    /// Runs `test` with the variables' values. Returns false if a variable has no value, and `in_doubt` if one is
+    /// Runs `test` with the variables' values. Returns false if a variable has no value, and `indeterminate_result` if one is
     /// ambiguous.
     pub(crate) fn test(
         &self,
@@ -141,9 +141,9 @@ impl Template {
         let mut missing = false;
         for (number, variable) in self.variables.iter().enumerate() {
             let found = match context.find(&variable.key) {
-                Found::Ambiguous => return Substitution::Ambiguous,
-                Found::Values([one]) => Some(one.as_ref()),
-                Found::Values(_) | Found::Absent => variable.default.as_deref(),
+                KeyLookup::Ambiguous => return Substitution::Ambiguous,
+                KeyLookup::Values([one]) => Some(one.as_ref()),
+                KeyLookup::Values(_) | KeyLookup::Absent => variable.default.as_deref(),
             };
             match found {
                 Some(text) => substitutes.put(number, text),
@@ -156,7 +156,7 @@ impl Template {
     pub(crate) fn matches(&self, substitutes: &Substitutes<'_>, text: &str) -> bool {
         match self.tokens.as_ref() {
             [Token::Text(known)] => known.as_ref() == text,
-            tokens => fits(tokens, substitutes, text),
+            tokens => matches_tokens(tokens, substitutes, text),
         }
     }
 
@@ -200,21 +200,21 @@ pub(crate) fn looks_per_byte(tokens: &[Token]) -> u64 {
     // The first and last segments are anchored, so each is compared only once.
     let _ends = (segments.next(), segments.next_back());
     let looks = |token: &Token| match token {
-        Token::Text(text) => 1 + text.len() / COMPARED_AT_ONCE,
-        Token::Variable(_) => 1 + types::limits::TAG_VALUE_CHARS / COMPARED_AT_ONCE,
+        Token::Text(text) => 1 + text.len() / BYTES_PER_COMPARISON,
+        Token::Variable(_) => 1 + types::limits::TAG_VALUE_CHARS / BYTES_PER_COMPARISON,
         Token::Star | Token::Any => 1,
     };
     segments.flatten().map(looks).map(|looks| looks as u64).sum()
 }
 
 /// Returns whether `text` matches tokens that contain no variables.
-pub(crate) fn fits_literally(tokens: &[Token], text: &str) -> bool {
-    fits(tokens, &NONE, text)
+pub(crate) fn matches_without_variables(tokens: &[Token], text: &str) -> bool {
+    matches_tokens(tokens, &NONE, text)
 }
 
 /// Returns whether `text` matches the tokens. Does not recurse, and takes time at most proportional to the product of
 /// the lengths: each segment between two stars is searched for from the left, without backtracking.
-pub(crate) fn fits(tokens: &[Token], substitutes: &Substitutes<'_>, text: &str) -> bool {
+pub(crate) fn matches_tokens(tokens: &[Token], substitutes: &Substitutes<'_>, text: &str) -> bool {
     // Fast path: most patterns fail on their literal prefix.
     if let [Token::Text(start), ..] = tokens
         && !text.starts_with(start.as_ref())
@@ -223,7 +223,7 @@ pub(crate) fn fits(tokens: &[Token], substitutes: &Substitutes<'_>, text: &str) 
     }
     let mut segments = tokens.split(|token| *token == Token::Star);
     let first = segments.next().unwrap_or_default();
-    let Some(mut rest) = strip(first, substitutes, text) else { return false };
+    let Some(mut rest) = strip_segment(first, substitutes, text) else { return false };
     let Some(mut segment) = segments.next() else { return rest.is_empty() };
     for next in segments {
         match find(segment, substitutes, rest) {
@@ -232,11 +232,11 @@ pub(crate) fn fits(tokens: &[Token], substitutes: &Substitutes<'_>, text: &str) 
         }
         segment = next;
     }
-    ends(segment, substitutes, rest)
+    matches_suffix(segment, substitutes, rest)
 }
 
 /// Strips a prefix that matches `segment`.
-fn strip<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> Option<&'t str> {
+fn strip_segment<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> Option<&'t str> {
     segment.iter().try_fold(text, |rest, token| match token.text(substitutes) {
         Some(wanted) => rest.strip_prefix(wanted),
         None => without_first(rest),
@@ -249,7 +249,7 @@ fn find<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> 
     let mut rest = text;
     loop {
         rest = rest.get(position(rest, start)?..)?;
-        if let Some(behind) = strip(segment, substitutes, rest) {
+        if let Some(behind) = strip_segment(segment, substitutes, rest) {
             return Some(behind);
         }
         rest = without_first(rest)?;
@@ -273,7 +273,7 @@ fn position(text: &str, wanted: &str) -> Option<usize> {
 }
 
 /// Returns whether `text` ends with a match of `segment`.
-fn ends(segment: &[Token], substitutes: &Substitutes<'_>, text: &str) -> bool {
+fn matches_suffix(segment: &[Token], substitutes: &Substitutes<'_>, text: &str) -> bool {
     let stripped = segment.iter().rev().try_fold(text, |rest, token| match token.text(substitutes) {
         Some(wanted) => rest.strip_suffix(wanted),
         None => {
@@ -289,14 +289,14 @@ fn without_first(text: &str) -> Option<&str> {
     chars.next().map(|_| chars.as_str())
 }
 
-struct Reader {
+struct Tokenizer {
     wildcards: Wildcards,
     tokens: Vec<Token>,
     variables: Vec<Variable>,
     literal: String,
 }
 
-impl Reader {
+impl Tokenizer {
     fn character(&mut self, c: char) {
         let token = match c {
             '*' if self.wildcards == Wildcards::Match => Token::Star,

@@ -6,7 +6,7 @@ use crate::compiled::{ActionSet, RequestAction};
 use crate::condition::{Condition, Family};
 use crate::context::Context;
 use crate::document::{Actions, Effect, Policy, Principals, Statement};
-use crate::evaluate::weigh;
+use crate::evaluate::evaluate_with_budget;
 use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::principal::PrincipalPattern;
 use crate::public_access::is_public;
@@ -115,7 +115,9 @@ impl Policy {
         let policy = Some(Named { name: message.topic_arn, policy: self });
         let resource = Some(ResourceLayer { owner: message.account, rule: Rule::Topic, policy });
         let layers = Layers { resource, ..Layers::default() };
-        weigh(steps, &subject, Action::Publish.name(), Some(message.topic_arn), &context, &layers).decision.is_allowed()
+        evaluate_with_budget(steps, &subject, Action::Publish.name(), Some(message.topic_arn), &context, &layers)
+            .decision
+            .is_allowed()
     }
 }
 

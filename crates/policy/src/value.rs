@@ -39,7 +39,7 @@ impl<'a> Decimal<'a> {
         Some(Self { is_negative: is_negative && !is_zero, whole, fraction })
     }
 
-    fn magnitude(&self, other: &Self) -> Ordering {
+    fn cmp_magnitude(&self, other: &Self) -> Ordering {
         let whole = self.whole.len().cmp(&other.whole.len()).then_with(|| self.whole.cmp(other.whole));
         // Fractions have no trailing zeros, so lexicographic order is numeric order.
         whole.then_with(|| self.fraction.cmp(other.fraction))
@@ -49,8 +49,8 @@ impl<'a> Decimal<'a> {
 impl Ord for Decimal<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self.is_negative, other.is_negative) {
-            (false, false) => self.magnitude(other),
-            (true, true) => other.magnitude(self),
+            (false, false) => self.cmp_magnitude(other),
+            (true, true) => other.cmp_magnitude(self),
             (true, false) => Ordering::Less,
             (false, true) => Ordering::Greater,
         }
@@ -65,14 +65,16 @@ impl PartialOrd for Decimal<'_> {
 
 /// Parses a timestamp: whole seconds since the Unix epoch, or ISO 8601 such as `2026-01-01`, `2026-01-01T12:00Z` or
 /// `2026-01-01T12:00:00.5+02:00`. The time defaults to midnight and the offset to UTC.
-pub(crate) fn moment(text: &str) -> Option<Timestamp> {
+pub(crate) fn parse_timestamp(text: &str) -> Option<Timestamp> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return Timestamp::from_second(text.parse().ok()?).ok();
     }
     let (day, clock) = text.split_once('T').map_or((text, None), |(day, clock)| (day, Some(clock)));
-    let (year, month, day) = match day.split('-').collect::<Few>().0 {
-        [Some(year), Some(month), Some(day), None] => (fixed(year, 4)?, fixed(month, 2)?, fixed(day, 2)?),
+    let (year, month, day) = match day.split('-').collect::<SplitParts>().0 {
+        [Some(year), Some(month), Some(day), None] => {
+            (parse_fixed_width(year, 4)?, parse_fixed_width(month, 2)?, parse_fixed_width(day, 2)?)
+        }
         _ => return None,
     };
     let date = Date::new(year, i8::try_from(month).ok()?, i8::try_from(day).ok()?).ok()?;
@@ -87,16 +89,16 @@ pub(crate) fn moment(text: &str) -> Option<Timestamp> {
 }
 
 /// The parts of a split string, collected without allocating. The fourth slot only detects excess parts.
-struct Few<'a>([Option<&'a str>; 4]);
+struct SplitParts<'a>([Option<&'a str>; 4]);
 
-impl<'a> FromIterator<&'a str> for Few<'a> {
+impl<'a> FromIterator<&'a str> for SplitParts<'a> {
     fn from_iter<I: IntoIterator<Item = &'a str>>(parts: I) -> Self {
         let mut parts = parts.into_iter();
         Self(std::array::from_fn(|_| parts.next()))
     }
 }
 
-fn fixed(digits: &str, count: usize) -> Option<i16> {
+fn parse_fixed_width(digits: &str, count: usize) -> Option<i16> {
     let fits = digits.len() == count && digits.bytes().all(|byte| byte.is_ascii_digit());
     if fits { digits.parse().ok() } else { None }
 }
@@ -110,7 +112,7 @@ fn offset(clock: &str) -> Option<(&str, Offset)> {
     let (clock, offset) = clock.split_at_checked(at)?;
     let sign = if offset.starts_with('-') { -1 } else { 1 };
     let (hours, minutes) = offset.get(1..)?.split_once(':')?;
-    let (hours, minutes) = (fixed(hours, 2)?, fixed(minutes, 2)?);
+    let (hours, minutes) = (parse_fixed_width(hours, 2)?, parse_fixed_width(minutes, 2)?);
     if hours > 23 || minutes > 59 {
         return None;
     }
@@ -121,7 +123,7 @@ fn offset(clock: &str) -> Option<(&str, Offset)> {
 /// Parses `12:00`, `12:00:00` or `12:00:00.123456789`.
 fn time(clock: &str) -> Option<Time> {
     let (clock, fraction) = clock.split_once('.').map_or((clock, None), |(clock, fraction)| (clock, Some(fraction)));
-    let (hour, minute, second) = match (clock.split(':').collect::<Few>().0, fraction) {
+    let (hour, minute, second) = match (clock.split(':').collect::<SplitParts>().0, fraction) {
         ([Some(hour), Some(minute), None, None], None) => (hour, minute, "00"),
         ([Some(hour), Some(minute), Some(second), None], _) => (hour, minute, second),
         _ => return None,
@@ -130,7 +132,7 @@ fn time(clock: &str) -> Option<Time> {
         None => 0,
         Some(digits) => nanoseconds(digits)?,
     };
-    let small = |text| fixed(text, 2).and_then(|number| i8::try_from(number).ok());
+    let small = |text| parse_fixed_width(text, 2).and_then(|number| i8::try_from(number).ok());
     Time::new(small(hour)?, small(minute)?, small(second)?, nanosecond).ok()
 }
 
@@ -147,27 +149,27 @@ fn nanoseconds(digits: &str) -> Option<i32> {
 /// Parses an IP address or CIDR network. IPv4-mapped IPv6 is converted to IPv4.
 pub(crate) fn network(text: &str) -> Option<IpNet> {
     if let Ok(address) = text.parse() {
-        return Some(plain(address).into());
+        return Some(canonical_address(address).into());
     }
     match text.parse().ok()? {
-        IpNet::V6(net) => Some(plain_network(net)),
+        IpNet::V6(net) => Some(canonical_network(net)),
         net @ IpNet::V4(_) => Some(net),
     }
 }
 
 /// Parses an IP address, normalizing it as [`network`] does.
 pub(crate) fn address(text: &str) -> Option<IpAddr> {
-    text.parse().ok().map(plain)
+    text.parse().ok().map(canonical_address)
 }
 
-fn plain(address: IpAddr) -> IpAddr {
+fn canonical_address(address: IpAddr) -> IpAddr {
     address.to_canonical()
 }
 
 /// Length of the IPv4-mapped IPv6 prefix.
 const MAPPED_BITS: u8 = 96;
 
-fn plain_network(net: Ipv6Net) -> IpNet {
+fn canonical_network(net: Ipv6Net) -> IpNet {
     let mapped = net.addr().to_ipv4_mapped().zip(net.prefix_len().checked_sub(MAPPED_BITS));
     match mapped.and_then(|(address, length)| Ipv4Net::new(address, length).ok()) {
         Some(net) => net.into(),
@@ -206,7 +208,7 @@ mod tests {
 
     #[test]
     fn parses_iso_8601_and_epoch_seconds() {
-        let at = |text: &str| moment(text).map(|moment| moment.to_string());
+        let at = |text: &str| parse_timestamp(text).map(|moment| moment.to_string());
         for (text, utc) in [
             ("2026-01-01", "2026-01-01T00:00:00Z"),
             ("2026-01-01T12:30Z", "2026-01-01T12:30:00Z"),

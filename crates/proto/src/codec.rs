@@ -9,7 +9,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 use types::limits;
 
-use crate::must_be_bounded;
+use crate::check_entry_limit;
 
 /// Encodes `T` and decodes `U`. Referenced by the generated code.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl<U: Message + Name + Default> Decoder for BoundedDecoder<U> {
         // tonic passes the whole message as one contiguous chunk.
         let message = prost::bytes::Buf::chunk(bytes);
         if message.len() > limits::REQUEST_ENTRIES {
-            must_be_bounded(&U::full_name(), message)?;
+            check_entry_limit(&U::full_name(), message)?;
         }
         self.0.decode(bytes)
     }

@@ -15,7 +15,7 @@ mod sensitive;
 mod time;
 
 pub use error::{WireError, from_wire_error, to_wire_error};
-pub use list_limits::must_be_bounded;
+pub use list_limits::check_entry_limit;
 pub use method::Method;
 pub use time::{from_wire_time, to_wire_time};
 
@@ -54,7 +54,7 @@ packages! {
 }
 
 /// An encoded `google.protobuf.FileDescriptorSet` describing all client and rotator services.
-pub const DECLARATIONS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/declarations.bin"));
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/declarations.bin"));
 
 /// Metadata key for the region of a request.
 pub const REGION_METADATA: &str = "conclave-region";

@@ -31,8 +31,8 @@ enum Entries {
 
 /// Rejects an encoded request with `InvalidArgument` if its lists and maps together have too many entries. `name` is
 /// the fully qualified message name. Responses and peer messages have their own limits.
-pub fn must_be_bounded(name: &str, message: &[u8]) -> Result<(), Status> {
-    if are_within(name, message, limits::REQUEST_ENTRIES) {
+pub fn check_entry_limit(name: &str, message: &[u8]) -> Result<(), Status> {
+    if is_within_limit(name, message, limits::REQUEST_ENTRIES) {
         return Ok(());
     }
     let text = format!("The request has more than {} entries in its lists.", limits::REQUEST_ENTRIES);
@@ -40,19 +40,19 @@ pub fn must_be_bounded(name: &str, message: &[u8]) -> Result<(), Status> {
 }
 
 /// Malformed input is counted up to the first invalid byte, since a decoder stops there too.
-fn are_within(name: &str, message: &[u8], most: usize) -> bool {
+fn is_within_limit(name: &str, message: &[u8], most: usize) -> bool {
     // Every entry takes at least one byte.
     if message.len() <= most || !name.ends_with("Request") {
         return true;
     }
     let mut left = most;
     match SHAPES.binary_search_by_key(&name, |shape| shape.name) {
-        Ok(position) => has_room(position, message, &mut left),
+        Ok(position) => consume_entry_budget(position, message, &mut left),
         Err(_) => true,
     }
 }
 
-fn has_room(position: usize, mut message: &[u8], left: &mut usize) -> bool {
+fn consume_entry_budget(position: usize, mut message: &[u8], left: &mut usize) -> bool {
     let Some(shape) = SHAPES.get(position) else { return true };
     while let Some((number, content, rest)) = field(message) {
         message = rest;
@@ -64,7 +64,7 @@ fn has_room(position: usize, mut message: &[u8], left: &mut usize) -> bool {
         };
         let Some(remaining) = left.checked_sub(entries) else { return false };
         *left = remaining;
-        if !field.inside.is_none_or(|position| has_room(position, content, left)) {
+        if !field.inside.is_none_or(|position| consume_entry_budget(position, content, left)) {
             return false;
         }
     }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     fn fits<M: Message + Name>(message: &M) -> bool {
-        are_within(&M::full_name(), &message.encode_to_vec(), MOST)
+        is_within_limit(&M::full_name(), &message.encode_to_vec(), MOST)
     }
 
     #[test]
@@ -158,7 +158,7 @@ mod tests {
     fn groups_and_malformed_bytes_cannot_evade_limit() {
         let many = with_tags(MOST + 1).encode_to_vec();
         let with = |before: &[u8], after: &[u8]| {
-            are_within(&CreateSecretRequest::full_name(), &[before, many.as_slice(), after].concat(), MOST)
+            is_within_limit(&CreateSecretRequest::full_name(), &[before, many.as_slice(), after].concat(), MOST)
         };
         assert!(!with(&[], &[0xff]) && !with(&[0xfb, 0x01], &[0xfc, 0x01]) && !with(&[0xf8, 0x01, 0x05], &[]));
         // Nothing after the malformed bytes is decoded.

@@ -9,7 +9,7 @@ use jiff::Span;
 use jiff::civil::Date;
 
 pub use self::timetable::{InvalidTimetable, Timetable};
-use crate::schedule::{Invalid, number};
+use crate::schedule::{InvalidSchedule, number};
 
 /// The Gregorian calendar repeats after this many years.
 const CALENDAR_YEARS: i64 = 400;
@@ -27,23 +27,23 @@ pub(crate) struct Cron {
     /// The hour increment. It restarts each day.
     every_hours: Option<u64>,
     days: Days,
-    months: Set,
+    months: BitSet,
 }
 
 /// A bit set of numbers below 64.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Set(u64);
+struct BitSet(u64);
 
 /// The matching days of a month: the union of all fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Days {
-    of_month: Set,
+    of_month: BitSet,
     last_of_month: bool,
-    of_week: Set,
+    of_week: BitSet,
     /// Days of the week that match only on their last occurrence in the month.
-    last_of_week: Set,
+    last_of_week: BitSet,
     /// `day * 8 + n` for the n-th occurrence of a day of the week in the month.
-    nth_of_week: Set,
+    nth_of_week: BitSet,
 }
 
 /// A date within the supported calendar range.
@@ -64,7 +64,7 @@ impl Day {
     }
 }
 
-impl Set {
+impl BitSet {
     fn insert(&mut self, number: u64) {
         self.0 |= 1 << number;
     }
@@ -91,26 +91,26 @@ impl Cron {
     ///
     /// # Errors
     /// Reports the first invalid field.
-    pub(crate) fn parse(fields: &str) -> Result<Self, Invalid> {
+    pub(crate) fn parse(fields: &str) -> Result<Self, InvalidSchedule> {
         let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
         let [minutes, hours, day_of_month, month, day_of_week, year] = fields.as_slice() else {
-            return Err(Invalid::Fields);
+            return Err(InvalidSchedule::Fields);
         };
         if number(minutes) != Some(0) {
-            return Err(Invalid::Minutes);
+            return Err(InvalidSchedule::Minutes);
         }
-        let (first_hour, every_hours) = parse_hours(hours).ok_or(Invalid::Hours)?;
+        let (first_hour, every_hours) = parse_hours(hours).ok_or(InvalidSchedule::Hours)?;
         let days = match (*day_of_month, *day_of_week) {
-            (of_month, "?") if of_month != "?" => parse_days_of_month(of_month).ok_or(Invalid::DayOfMonth)?,
-            ("?", of_week) if of_week != "?" => parse_days_of_week(of_week).ok_or(Invalid::DayOfWeek)?,
-            _ => return Err(Invalid::TwoKindsOfDays),
+            (of_month, "?") if of_month != "?" => parse_days_of_month(of_month).ok_or(InvalidSchedule::DayOfMonth)?,
+            ("?", of_week) if of_week != "?" => parse_days_of_week(of_week).ok_or(InvalidSchedule::DayOfWeek)?,
+            _ => return Err(InvalidSchedule::DayFields),
         };
-        let months = parse_months(month).ok_or(Invalid::Month)?;
+        let months = parse_months(month).ok_or(InvalidSchedule::Month)?;
         if *year != "*" {
-            return Err(Invalid::Year);
+            return Err(InvalidSchedule::Year);
         }
         let cron = Self { first_hour, every_hours, days, months };
-        cron.next_day(0).map(|_| cron).ok_or(Invalid::Never)
+        cron.next_day(0).map(|_| cron).ok_or(InvalidSchedule::Never)
     }
 
     /// Returns the hours of the day at which windows start.
@@ -120,7 +120,7 @@ impl Cron {
     }
 
     /// Returns the longest window, in hours, that never reaches past midnight or into the next window.
-    pub(crate) fn room(&self) -> u64 {
+    pub(crate) fn max_window_hours(&self) -> u64 {
         let last = self.hours().last().unwrap_or(self.first_hour);
         let rest_of_day = 24 - last;
         if last == self.first_hour { rest_of_day } else { rest_of_day.min(self.every_hours.unwrap_or(rest_of_day)) }
@@ -193,8 +193,8 @@ fn parse_days_of_week(field: &str) -> Option<Days> {
     Some(days)
 }
 
-fn parse_months(field: &str) -> Option<Set> {
-    let mut months = Set::default();
+fn parse_months(field: &str) -> Option<BitSet> {
+    let mut months = BitSet::default();
     for item in field.split(',') {
         parse_item(item, MONTHS, &MONTH_NAMES, &mut months)?;
     }
@@ -202,7 +202,7 @@ fn parse_months(field: &str) -> Option<Set> {
 }
 
 /// Parses `*`, `a`, `a-b`, `/n`, `*/n`, `a/n` or `a-b/n` into `set`.
-fn parse_item(item: &str, range: RangeInclusive<u64>, names: &[&str], set: &mut Set) -> Option<()> {
+fn parse_item(item: &str, range: RangeInclusive<u64>, names: &[&str], set: &mut BitSet) -> Option<()> {
     let (span, step) = match item.split_once('/') {
         Some((span, step)) => (span, Some(number(step).filter(|step| *step > 0 && range.contains(step))?)),
         None => (item, None),

@@ -20,6 +20,6 @@ mod rotator;
 mod schedule;
 
 pub use cron::{InvalidTimetable, Timetable};
-pub use planner::{Bounds, Entry, Planner, Progress, Retries, Task, Turn};
-pub use rotator::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
-pub use schedule::{Invalid, Schedule, Window};
+pub use planner::{ConcurrencyLimits, Entry, Planner, Progress, QueueClass, Retries, Task};
+pub use rotator::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
+pub use schedule::{InvalidSchedule, Schedule, Window};

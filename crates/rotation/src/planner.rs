@@ -20,22 +20,22 @@ const SPREAD_OVER: u64 = 4;
 /// whether with retries for a thousand secrets whose database is down, or with windows that cannot start because of
 /// clock skew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Turn {
+pub enum QueueClass {
     /// The target service may already have the new value while applications still get the old one. No step has failed:
     /// a former leader was running the rotation, or a user requested a rollback.
     Interrupted,
     /// Like `Interrupted`, but after a failure.
-    HalfDone,
+    PartiallyApplied,
     /// A rotation that a user requested and that has not changed anything yet.
-    AskedFor,
+    Requested,
     /// A rotation whose window has opened.
     #[default]
     Scheduled,
 }
 
-impl Turn {
+impl QueueClass {
     /// Returns this queue's round-robin rank, given the queue that was served last. Lower ranks are served first.
-    const fn after(self, last: Self) -> u8 {
+    const fn rank_after(self, last: Self) -> u8 {
         match self {
             Self::Interrupted => 0,
             _ => 1 + (self as u8 + 2 - last as u8) % 3,
@@ -47,11 +47,11 @@ impl Turn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// There is nothing to resume.
-    Ended,
+    Idle,
     /// The rotation failed at this time. The next window retries it.
     Failed(Timestamp),
     /// The rotation is in progress, or must continue despite a failure. Its next step does not run before this time.
-    UnderWay(Turn, Timestamp),
+    InProgress(QueueClass, Timestamp),
 }
 
 /// The planner's view of a secret.
@@ -68,7 +68,7 @@ pub struct Entry {
 
 /// Limits on concurrent rotations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bounds {
+pub struct ConcurrencyLimits {
     /// Maximum number of running rotations, across all rotators.
     pub at_once: usize,
     /// Maximum number of rotations to start now, not counting interrupted ones.
@@ -84,7 +84,7 @@ pub struct Task {
 }
 
 /// Identifies a queue by class and rotator.
-type Queue = (Turn, Arc<str>);
+type Queue = (QueueClass, Arc<str>);
 
 /// Tracks all rotating secrets. A planned rotation counts as running until [`Planner::finished`] is called for it.
 ///
@@ -97,7 +97,7 @@ pub struct Planner {
     /// Each secret's position in `waiting`.
     places: BTreeMap<u64, (Queue, Timestamp)>,
     /// The queue class that was served last.
-    last: Turn,
+    last: QueueClass,
     /// Running rotations, with their rotators.
     running: BTreeMap<u64, Arc<str>>,
     busy: BTreeMap<Arc<str>, usize>,
@@ -110,31 +110,31 @@ impl Planner {
             Some(entry) => self.entries.insert(secret, entry),
             None => self.entries.remove(&secret),
         };
-        self.place(secret, now);
+        self.enqueue(secret, now);
     }
 
     /// Returns the rotations to start now. `at_once` returns a rotator's concurrency limit.
-    pub fn plan(&mut self, now: Timestamp, bounds: Bounds, at_once: impl Fn(&str) -> usize) -> Vec<Task> {
+    pub fn plan(&mut self, now: Timestamp, bounds: ConcurrencyLimits, at_once: impl Fn(&str) -> usize) -> Vec<Task> {
         let mut tasks = Vec::new();
         let mut room = bounds.taken_up;
         while self.running.len() < bounds.at_once {
-            let Some((turn, moment, secret)) = self.next_due_in_turn(now, &at_once) else { break };
-            if turn != Turn::Interrupted && room == 0 {
+            let Some((turn, moment, secret)) = self.next_runnable(now, &at_once) else { break };
+            if turn != QueueClass::Interrupted && room == 0 {
                 break;
             }
             match self.entries.get(&secret).and_then(|entry| due(secret, entry, now)) {
                 Some((_, at, window)) if at <= now => {
-                    self.unplace(secret);
+                    self.dequeue(secret);
                     self.start(secret);
                     tasks.push(Task { secret, window });
-                    if turn != Turn::Interrupted {
+                    if turn != QueueClass::Interrupted {
                         self.last = turn;
                         room -= 1;
                     }
                 }
                 // The window has passed since the secret was queued.
                 _ => {
-                    self.place(secret, now);
+                    self.enqueue(secret, now);
                     debug_assert!(
                         self.places.get(&secret).is_none_or(|(_, at)| *at > moment),
                         "planning made no progress"
@@ -154,21 +154,21 @@ impl Planner {
                 self.busy.remove(&rotator);
             }
         }
-        self.place(secret, now);
+        self.enqueue(secret, now);
     }
 
     /// Returns whether another rotation is due and within the concurrency limits.
-    pub fn has_more(&self, now: Timestamp, bounds: Bounds, at_once: impl Fn(&str) -> usize) -> bool {
-        self.running.len() < bounds.at_once && self.next_due_in_turn(now, at_once).is_some()
+    pub fn has_more(&self, now: Timestamp, bounds: ConcurrencyLimits, at_once: impl Fn(&str) -> usize) -> bool {
+        self.running.len() < bounds.at_once && self.next_runnable(now, at_once).is_some()
     }
 
     /// Returns the next due secret whose rotator has capacity: the longest-waiting one in the next queue to be served.
-    fn next_due_in_turn(&self, now: Timestamp, at_once: impl Fn(&str) -> usize) -> Option<(Turn, Timestamp, u64)> {
+    fn next_runnable(&self, now: Timestamp, at_once: impl Fn(&str) -> usize) -> Option<(QueueClass, Timestamp, u64)> {
         let has_room = |rotator: &str| self.busy.get(rotator).copied().unwrap_or(0) < at_once(rotator).max(1);
         let firsts = self.waiting.iter().filter_map(|(queue, waiting)| Some((queue, *waiting.first()?)));
         let due = firsts.filter(|((_, rotator), (at, _))| *at <= now && has_room(rotator));
         due.map(|((turn, _), (at, secret))| (*turn, at, secret))
-            .min_by_key(|(turn, at, secret)| (turn.after(self.last), *at, *secret))
+            .min_by_key(|(turn, at, secret)| (turn.rank_after(self.last), *at, *secret))
     }
 
     fn start(&mut self, secret: u64) {
@@ -178,8 +178,8 @@ impl Planner {
     }
 
     /// Queues a secret, unless its rotation is running.
-    fn place(&mut self, secret: u64, now: Timestamp) {
-        self.unplace(secret);
+    fn enqueue(&mut self, secret: u64, now: Timestamp) {
+        self.dequeue(secret);
         let Some(entry) = self.entries.get(&secret).filter(|_| !self.running.contains_key(&secret)) else { return };
         let Some((turn, at, _)) = due(secret, entry, now) else { return };
         let queue = (turn, entry.rotator.clone());
@@ -187,7 +187,7 @@ impl Planner {
         self.places.insert(secret, (queue, at));
     }
 
-    fn unplace(&mut self, secret: u64) {
+    fn dequeue(&mut self, secret: u64) {
         let Some((queue, at)) = self.places.remove(&secret) else { return };
         let Some(waiting) = self.waiting.get_mut(&queue) else { return };
         waiting.remove(&(at, secret));
@@ -198,25 +198,25 @@ impl Planner {
 }
 
 /// Returns a secret's queue, the time at which it is due, and the window in which its rotation starts.
-fn due(secret: u64, entry: &Entry, now: Timestamp) -> Option<(Turn, Timestamp, Option<Window>)> {
+fn due(secret: u64, entry: &Entry, now: Timestamp) -> Option<(QueueClass, Timestamp, Option<Window>)> {
     let failed = match entry.progress {
-        Progress::UnderWay(turn, not_before) => return Some((turn, not_before, None)),
+        Progress::InProgress(turn, not_before) => return Some((turn, not_before, None)),
         Progress::Failed(at) => Some(at),
-        Progress::Ended => None,
+        Progress::Idle => None,
     };
     let window = entry.schedule.as_ref()?.open_window(entry.counted_from, failed, now)?;
-    Some((Turn::Scheduled, moment_in(secret, window), Some(window)))
+    Some((QueueClass::Scheduled, start_time_in(secret, window), Some(window)))
 }
 
 /// Returns a secret's start time within a window. It differs between secrets but is the same on every node.
-fn moment_in(secret: u64, window: Window) -> Timestamp {
+fn start_time_in(secret: u64, window: Window) -> Timestamp {
     let (start, end) = (window.start.as_millis(), window.end.as_millis());
     let room = (end.saturating_sub(start) / SPREAD_OVER).max(1);
-    Timestamp::from_millis(start + mixed(secret ^ start.rotate_left(32)) % room)
+    Timestamp::from_millis(start + splitmix64(secret ^ start.rotate_left(32)) % room)
 }
 
 /// The output function of SplitMix64 (Steele, Lea, Flood 2014), which scatters consecutive inputs.
-const fn mixed(number: u64) -> u64 {
+const fn splitmix64(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -239,7 +239,7 @@ impl Default for Retries {
 impl Retries {
     /// Returns when to retry a step that has just failed, after `failures_before` earlier failures. Returns `None` if
     /// the retries are exhausted or the window closes first.
-    pub fn next_try(&self, failures_before: u32, now: Timestamp, until: Option<Timestamp>) -> Option<Timestamp> {
+    pub fn next_retry(&self, failures_before: u32, now: Timestamp, until: Option<Timestamp>) -> Option<Timestamp> {
         let pause = self.pauses.get(usize::try_from(failures_before).ok()?)?;
         let pause_ms = u64::try_from(pause.as_millis()).ok()?;
         let at = Timestamp::from_millis(now.as_millis().checked_add(pause_ms)?);

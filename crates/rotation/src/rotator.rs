@@ -14,7 +14,7 @@ use types::{Plaintext, SecretArn, VersionId};
 pub use types::RotationStep as Step;
 
 /// The boxed future returned by [`Rotator`] and [`Store`] methods.
-pub type Answering<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
+pub type RotationFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Failure>> + Send + 'a>>;
 
 #[derive(Clone, Debug)]
 pub struct Invocation {
@@ -41,7 +41,7 @@ impl Failure {
 
 /// A version of the secret being rotated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Which {
+pub enum SecretStage {
     /// AWSCURRENT.
     Current,
     /// AWSPENDING, the version that the rotation creates.
@@ -53,30 +53,30 @@ pub enum Which {
 /// Runs the steps of a rotation.
 pub trait Rotator: fmt::Debug + Send + Sync {
     /// Runs a step. Succeeds if the step was already completed.
-    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()>;
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()>;
 }
 
 /// A built-in rotator's view of the store: one secret, and the master secrets that the rotator may use.
 pub trait Store: Send + Sync {
     /// Returns a version's value, or `None` if the version does not exist or has no value.
-    fn value(&self, which: Which) -> Answering<'_, Option<Plaintext>>;
+    fn value(&self, which: SecretStage) -> RotationFuture<'_, Option<Plaintext>>;
 
     /// Returns the current value of a master secret. Fails unless the rotator was granted access to it.
-    fn master(&self, arn: &str) -> Answering<'_, Plaintext>;
+    fn master(&self, arn: &str) -> RotationFuture<'_, Plaintext>;
 
     /// Generates a password of `length` characters, with at least one of each character class and none of `excluded`.
     ///
     /// # Errors
     /// Fails if the constraints cannot be satisfied.
-    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> Answering<'a, Plaintext>;
+    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> RotationFuture<'a, Plaintext>;
 
     /// Sets the value of the pending version. Does nothing if it already has one.
-    fn put_pending(&self, value: Plaintext) -> Answering<'_, ()>;
+    fn put_pending(&self, value: Plaintext) -> RotationFuture<'_, ()>;
 
     /// Moves AWSCURRENT to the pending version.
-    fn finish(&self) -> Answering<'_, ()>;
+    fn finish(&self) -> RotationFuture<'_, ()>;
 
     /// Fails unless a quorum confirms that this node is the leader. Call this immediately before every statement that
     /// changes an external system, because databases cannot fence a former leader.
-    fn must_lead(&self) -> Answering<'_, ()>;
+    fn confirm_leadership(&self) -> RotationFuture<'_, ()>;
 }

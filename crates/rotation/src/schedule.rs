@@ -11,13 +11,13 @@ use crate::cron::{Cron, Day};
 const MS_PER_HOUR: u64 = 3_600_000;
 const HOURS_PER_DAY: u64 = 24;
 /// The shortest rotation interval. Source: `RotationRulesType` in the AWS API reference.
-const LEAST_HOURS: u64 = 4;
+const MIN_HOURS: u64 = 4;
 /// The maximum of AutomaticallyAfterDays.
-const MOST_DAYS: u64 = 1_000;
+const MAX_DAYS: u64 = 1_000;
 
 /// Invalid rotation rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Invalid {
+pub enum InvalidSchedule {
     #[error(
         "The schedule expression must be of the form rate(Value Unit) or cron(Minutes Hours Day-of-month Month Day-of-week Year)."
     )]
@@ -37,7 +37,7 @@ pub enum Invalid {
     #[error("The Day-of-week field is not valid.")]
     DayOfWeek,
     #[error("Exactly one of the Day-of-month and Day-of-week fields must be ?.")]
-    TwoKindsOfDays,
+    DayFields,
     #[error("The Year field must be *.")]
     Year,
     #[error("The schedule expression matches no date.")]
@@ -72,13 +72,13 @@ impl Window {
 /// A secret's rotation schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    starts: Starts,
+    starts: Recurrence,
     /// The window length. `None` means the rest of the day.
     hours: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Starts {
+enum Recurrence {
     /// At midnight, this many days after the day on which the value last changed.
     EveryDays(u64),
     /// Counted from a fixed midnight, so that windows cannot come too close together.
@@ -90,28 +90,28 @@ impl Schedule {
     /// Creates the schedule for `AutomaticallyAfterDays`.
     ///
     /// # Errors
-    /// [`Invalid::Rate`] if `days` is out of range, and [`Invalid::Duration`] for an invalid duration.
-    pub fn after_days(days: u64, duration: Option<&str>) -> Result<Self, Invalid> {
-        if !(1..=MOST_DAYS).contains(&days) {
-            return Err(Invalid::Rate);
+    /// [`InvalidSchedule::Rate`] if `days` is out of range, and [`InvalidSchedule::Duration`] for an invalid duration.
+    pub fn after_days(days: u64, duration: Option<&str>) -> Result<Self, InvalidSchedule> {
+        if !(1..=MAX_DAYS).contains(&days) {
+            return Err(InvalidSchedule::Rate);
         }
-        Ok(Self { starts: Starts::EveryDays(days), hours: duration.map(duration_hours).transpose()? })
+        Ok(Self { starts: Recurrence::EveryDays(days), hours: duration.map(duration_hours).transpose()? })
     }
 
     /// Parses a `ScheduleExpression`.
     ///
     /// # Errors
     /// Fails if the expression or the duration is invalid, or if the duration does not fit the schedule.
-    pub fn parse(expression: &str, duration: Option<&str>) -> Result<Self, Invalid> {
+    pub fn parse(expression: &str, duration: Option<&str>) -> Result<Self, InvalidSchedule> {
         let starts = match (argument_of("rate", expression), argument_of("cron", expression)) {
             (Some(rate), _) => parse_rate(rate)?,
-            (None, Some(cron)) => Starts::Cron(Cron::parse(cron)?),
-            (None, None) => return Err(Invalid::Expression),
+            (None, Some(cron)) => Recurrence::Cron(Cron::parse(cron)?),
+            (None, None) => return Err(InvalidSchedule::Expression),
         };
         let given = duration.map(duration_hours).transpose()?;
-        if given.is_some_and(|hours| hours > starts.room()) {
-            let is_rate = matches!(starts, Starts::EveryHours(_) | Starts::EveryDays(_));
-            return Err(if is_rate { Invalid::LongerThanRate } else { Invalid::PastMidnight });
+        if given.is_some_and(|hours| hours > starts.max_window_hours()) {
+            let is_rate = matches!(starts, Recurrence::EveryHours(_) | Recurrence::EveryDays(_));
+            return Err(if is_rate { InvalidSchedule::LongerThanRate } else { InvalidSchedule::PastMidnight });
         }
         let hours = given.or(if starts.is_in_hours() { Some(1) } else { None });
         Ok(Self { starts, hours })
@@ -120,9 +120,9 @@ impl Schedule {
     /// Returns the first window that starts after `after`, or `None` if it is beyond the supported calendar range.
     pub fn next_window(&self, after: Timestamp) -> Option<Window> {
         let start_hour = match &self.starts {
-            Starts::EveryDays(days) => (day_of(after) + days).checked_mul(HOURS_PER_DAY)?,
-            Starts::EveryHours(hours) => (hour_of(after) / hours + 1).checked_mul(*hours)?,
-            Starts::Cron(cron) => next_of(cron, hour_of(after))?,
+            Recurrence::EveryDays(days) => (day_of(after) + days).checked_mul(HOURS_PER_DAY)?,
+            Recurrence::EveryHours(hours) => (hour_of(after) / hours + 1).checked_mul(*hours)?,
+            Recurrence::Cron(cron) => next_start_hour(cron, hour_of(after))?,
         };
         let rest_of_day = HOURS_PER_DAY - start_hour % HOURS_PER_DAY;
         let end_hour = start_hour.checked_add(self.hours.unwrap_or(rest_of_day))?;
@@ -142,8 +142,8 @@ impl Schedule {
         if is_open(&first) {
             return Some(first);
         }
-        let each_day = Self { starts: Starts::EveryDays(1), hours: self.hours };
-        let schedule = if let Starts::EveryDays(_) = &self.starts { &each_day } else { self };
+        let each_day = Self { starts: Recurrence::EveryDays(1), hours: self.hours };
+        let schedule = if let Recurrence::EveryDays(_) = &self.starts { &each_day } else { self };
         // No window is longer than a day, so an open one started within the last day. From there the search takes only
         // a few steps.
         let since = now.as_millis().max(failed.map_or(0, Timestamp::as_millis));
@@ -159,24 +159,24 @@ impl Schedule {
     /// 1..=1000.
     pub fn automatically_after_days(&self, after: Timestamp) -> u64 {
         let days = match &self.starts {
-            Starts::EveryDays(days) => *days,
-            Starts::EveryHours(hours) => hours.div_ceil(HOURS_PER_DAY),
-            Starts::Cron(_) => {
-                self.next_window(after).map_or(MOST_DAYS, |window| day_of(window.start).saturating_sub(day_of(after)))
+            Recurrence::EveryDays(days) => *days,
+            Recurrence::EveryHours(hours) => hours.div_ceil(HOURS_PER_DAY),
+            Recurrence::Cron(_) => {
+                self.next_window(after).map_or(MAX_DAYS, |window| day_of(window.start).saturating_sub(day_of(after)))
             }
         };
-        days.clamp(1, MOST_DAYS)
+        days.clamp(1, MAX_DAYS)
     }
 }
 
-impl Starts {
+impl Recurrence {
     /// Returns the longest window, in hours, that never reaches past midnight or into the next window.
-    fn room(&self) -> u64 {
+    fn max_window_hours(&self) -> u64 {
         match self {
             Self::EveryDays(_) => HOURS_PER_DAY,
             // Windows start at every hour of the day that is a multiple of this number.
             Self::EveryHours(hours) => greatest_common_divisor(*hours, HOURS_PER_DAY),
-            Self::Cron(cron) => cron.room(),
+            Self::Cron(cron) => cron.max_window_hours(),
         }
     }
 
@@ -194,20 +194,24 @@ fn argument_of<'a>(name: &str, expression: &'a str) -> Option<&'a str> {
     expression.trim().strip_prefix(name)?.strip_prefix('(')?.strip_suffix(')')
 }
 
-fn parse_rate(rate: &str) -> Result<Starts, Invalid> {
+fn parse_rate(rate: &str) -> Result<Recurrence, InvalidSchedule> {
     let mut words = rate.split_ascii_whitespace();
-    let (Some(value), Some(unit), None) = (words.next(), words.next(), words.next()) else { return Err(Invalid::Rate) };
-    let value = number(value).ok_or(Invalid::Rate)?;
+    let (Some(value), Some(unit), None) = (words.next(), words.next(), words.next()) else {
+        return Err(InvalidSchedule::Rate);
+    };
+    let value = number(value).ok_or(InvalidSchedule::Rate)?;
     match unit {
-        "hour" | "hours" if (LEAST_HOURS..=MOST_DAYS * HOURS_PER_DAY).contains(&value) => Ok(Starts::EveryHours(value)),
-        "day" | "days" if (1..=MOST_DAYS).contains(&value) => Ok(Starts::EveryDays(value)),
-        _ => Err(Invalid::Rate),
+        "hour" | "hours" if (MIN_HOURS..=MAX_DAYS * HOURS_PER_DAY).contains(&value) => {
+            Ok(Recurrence::EveryHours(value))
+        }
+        "day" | "days" if (1..=MAX_DAYS).contains(&value) => Ok(Recurrence::EveryDays(value)),
+        _ => Err(InvalidSchedule::Rate),
     }
 }
 
-fn duration_hours(duration: &str) -> Result<u64, Invalid> {
+fn duration_hours(duration: &str) -> Result<u64, InvalidSchedule> {
     let hours = duration.strip_suffix('h').and_then(number);
-    hours.filter(|hours| (1..=HOURS_PER_DAY).contains(hours)).ok_or(Invalid::Duration)
+    hours.filter(|hours| (1..=HOURS_PER_DAY).contains(hours)).ok_or(InvalidSchedule::Duration)
 }
 
 /// Parses a number that consists only of digits.
@@ -217,7 +221,7 @@ pub(crate) fn number(text: &str) -> Option<u64> {
 }
 
 /// Returns the first hour after `hour` at which a window starts, both in hours since the Unix epoch.
-fn next_of(cron: &Cron, hour: u64) -> Option<u64> {
+fn next_start_hour(cron: &Cron, hour: u64) -> Option<u64> {
     let today = hour / HOURS_PER_DAY;
     let today_matches = Day::of(today).is_some_and(|day| cron.matches(day));
     let later_today = cron.hours().find(|&start| today_matches && start > hour % HOURS_PER_DAY);

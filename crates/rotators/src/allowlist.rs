@@ -4,48 +4,50 @@ use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use rotation::Failure;
-use types::address::is_of_nobody;
+use types::address::is_forbidden_destination;
 use types::{SecretArn, limits};
 
-use crate::config::{Invalid, Reach};
-use crate::connection::ADDRESSES;
+use crate::config::{InvalidConfig, RotatorAllowlist};
+use crate::connection::MAX_ADDRESSES;
 
 /// The suffix of an alternate user's name, following AWS's functions.
 pub(crate) const CLONE_SUFFIX: &str = "_clone";
 
-/// A parsed [`Reach`].
+/// A parsed [`RotatorAllowlist`].
 #[derive(Debug)]
-pub(crate) struct Granted {
+pub(crate) struct ParsedAllowlist {
     hosts: Vec<String>,
     networks: Vec<IpNet>,
     users: Vec<String>,
     master_secrets: Vec<String>,
 }
 
-impl Granted {
-    pub(crate) fn parse(reach: &Reach) -> Result<Self, Invalid> {
-        let Reach { hosts, cidrs, users, master_secrets } = reach;
-        if [hosts, cidrs, users, master_secrets].iter().any(|entries| entries.len() > limits::ROTATOR_REACH) {
-            return Err(Invalid::TooMany);
+impl ParsedAllowlist {
+    pub(crate) fn parse(reach: &RotatorAllowlist) -> Result<Self, InvalidConfig> {
+        let RotatorAllowlist { hosts, cidrs, users, master_secrets } = reach;
+        if [hosts, cidrs, users, master_secrets].iter().any(|entries| entries.len() > limits::ROTATOR_ALLOWLIST_ENTRIES)
+        {
+            return Err(InvalidConfig::TooMany);
         }
         if hosts.is_empty() && cidrs.is_empty() {
-            return Err(Invalid::Nothing("a host or a network that it may connect to"));
+            return Err(InvalidConfig::Missing("a host or a network that it may connect to"));
         }
         if users.is_empty() {
-            return Err(Invalid::Nothing("a user or user pattern that it may change"));
+            return Err(InvalidConfig::Missing("a user or user pattern that it may change"));
         }
-        if users.iter().any(|user| user.is_empty() || user.chars().count() > limits::ROTATOR_REACH_CHARS) {
-            return Err(Invalid::User);
+        if users.iter().any(|user| user.is_empty() || user.chars().count() > limits::ROTATOR_ALLOWLIST_ENTRY_CHARS) {
+            return Err(InvalidConfig::User);
         }
-        let host = |host: &String| if is_host(host) { Ok(canonical(host)) } else { Err(Invalid::Host(host.clone())) };
+        let host =
+            |host: &String| if is_host(host) { Ok(canonical(host)) } else { Err(InvalidConfig::Host(host.clone())) };
         let network = |cidr: &String| {
             // A bare address is a single-host network.
             let alone = || cidr.parse::<IpAddr>().map(IpNet::from);
-            cidr.parse::<IpNet>().or_else(|_| alone()).map_err(|_| Invalid::Cidr(cidr.clone()))
+            cidr.parse::<IpNet>().or_else(|_| alone()).map_err(|_| InvalidConfig::Cidr(cidr.clone()))
         };
         let secret = |arn: &String| {
             let named = arn.starts_with("arn:aws:secretsmanager:") && SecretArn::from_stored(arn).namespace().is_some();
-            if named { Ok(arn.clone()) } else { Err(Invalid::MasterSecret(arn.clone())) }
+            if named { Ok(arn.clone()) } else { Err(InvalidConfig::MasterSecret(arn.clone())) }
         };
         Ok(Self {
             hosts: hosts.iter().map(host).collect::<Result<_, _>>()?,
@@ -69,9 +71,9 @@ impl Granted {
             .map_err(|error| Failure::new(format_args!("the host that the secret names was not found: {error}")))?;
         let may = |address: &SocketAddr| {
             let ip = address.ip();
-            !is_of_nobody(ip) && (named || self.allows_address(ip))
+            !is_forbidden_destination(ip) && (named || self.allows_address(ip))
         };
-        let allowed: Vec<SocketAddr> = found.take(ADDRESSES).filter(may).collect();
+        let allowed: Vec<SocketAddr> = found.take(MAX_ADDRESSES).filter(may).collect();
         if allowed.is_empty() {
             return Err(Failure::new("the rotator may not connect to the addresses of the host that the secret names"));
         }
@@ -93,7 +95,7 @@ impl Granted {
     }
 
     /// Checks that the rotator may change a user, either directly or as the alternate of an allowed user.
-    pub(crate) fn may_change(&self, user: &str) -> Result<(), Failure> {
+    pub(crate) fn check_user(&self, user: &str) -> Result<(), Failure> {
         let allowed = |user: &str| self.users.iter().any(|pattern| matches(pattern, user));
         if allowed(user) || user.strip_suffix(CLONE_SUFFIX).is_some_and(allowed) {
             return Ok(());
@@ -102,7 +104,7 @@ impl Granted {
     }
 
     /// Checks that the rotator may use a master secret.
-    pub(crate) fn may_use(&self, master_secret: &str) -> Result<(), Failure> {
+    pub(crate) fn check_master_secret(&self, master_secret: &str) -> Result<(), Failure> {
         if self.master_secrets.iter().any(|granted| granted == master_secret) {
             return Ok(());
         }
@@ -138,10 +140,10 @@ fn matches(pattern: &str, text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn granted(hosts: &[&str], cidrs: &[&str], users: &[&str]) -> Result<Granted, Invalid> {
+    fn granted(hosts: &[&str], cidrs: &[&str], users: &[&str]) -> Result<ParsedAllowlist, InvalidConfig> {
         let strings = |entries: &[&str]| entries.iter().map(|&entry| entry.to_owned()).collect();
         let (hosts, cidrs, users) = (strings(hosts), strings(cidrs), strings(users));
-        Granted::parse(&Reach { hosts, cidrs, users, master_secrets: Vec::new() })
+        ParsedAllowlist::parse(&RotatorAllowlist { hosts, cidrs, users, master_secrets: Vec::new() })
     }
 
     #[test]
@@ -162,13 +164,13 @@ mod tests {
     fn user_allows_alternate_but_not_vice_versa() {
         let reach = granted(&["db"], &[], &["app", "job_*"]).unwrap();
         for user in ["app", "app_clone", "job_1", "job_1_clone"] {
-            assert!(reach.may_change(user).is_ok(), "{user}");
+            assert!(reach.check_user(user).is_ok(), "{user}");
         }
         for user in ["admin", "admin_clone", "app_clone_clone", "App", "app "] {
-            assert!(reach.may_change(user).is_err(), "{user}");
+            assert!(reach.check_user(user).is_err(), "{user}");
         }
         // Allowing all alternates must not allow `admin` itself.
-        assert!(granted(&["db"], &[], &["*_clone"]).unwrap().may_change("admin").is_err());
+        assert!(granted(&["db"], &[], &["*_clone"]).unwrap().check_user("admin").is_err());
     }
 
     #[tokio::test]
@@ -197,8 +199,8 @@ mod tests {
     fn invalid_allowlist_reports_cause() {
         assert!(granted(&[], &[], &["*"]).unwrap_err().to_string().contains("a host or a network"));
         assert!(granted(&["db"], &[], &[]).unwrap_err().to_string().contains("a user"));
-        assert_eq!(granted(&["a b"], &[], &["*"]).unwrap_err(), Invalid::Host("a b".to_owned()));
-        assert_eq!(granted(&["*"], &[], &["*"]).unwrap_err(), Invalid::Host("*".to_owned()));
-        assert_eq!(granted(&[], &["10.0.0.0/33"], &["*"]).unwrap_err(), Invalid::Cidr("10.0.0.0/33".to_owned()));
+        assert_eq!(granted(&["a b"], &[], &["*"]).unwrap_err(), InvalidConfig::Host("a b".to_owned()));
+        assert_eq!(granted(&["*"], &[], &["*"]).unwrap_err(), InvalidConfig::Host("*".to_owned()));
+        assert_eq!(granted(&[], &["10.0.0.0/33"], &["*"]).unwrap_err(), InvalidConfig::Cidr("10.0.0.0/33".to_owned()));
     }
 }

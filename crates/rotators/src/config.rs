@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::Uri;
 use types::{TlsMode, limits};
 
-use crate::allowlist::Granted;
+use crate::allowlist::ParsedAllowlist;
 
 /// The configuration of a registered rotator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Kind {
     BuiltIn {
         database: Database,
         /// The hosts, users and master secrets that it may use.
-        reach: Reach,
+        reach: RotatorAllowlist,
         /// The minimum TLS mode; a secret can require a stricter one. If unset, it is `verify-full` when a CA is
         /// configured, and otherwise the secret decides.
         tls_mode: Option<TlsMode>,
@@ -54,7 +54,7 @@ pub enum Database {
 /// The hosts, users and master secrets that a built-in rotator may use. A secret names its database, but only this
 /// allowlist permits the connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reach {
+pub struct RotatorAllowlist {
     /// Host names, as written in secrets. `*.db.internal` matches every name with that suffix.
     pub hosts: Vec<String>,
     /// Networks, in CIDR notation.
@@ -68,20 +68,23 @@ pub struct Reach {
 /// An invalid [`Config`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum Invalid {
+pub enum InvalidConfig {
     #[error("{0:?} is neither a host name nor a wildcard such as *.db.internal")]
     Host(String),
     #[error("{0:?} is not a network in CIDR notation, such as 10.1.0.0/16")]
     Cidr(String),
     /// An empty or overlong user pattern.
-    #[error("a user pattern must be 1 to {} characters long", limits::ROTATOR_REACH_CHARS)]
+    #[error("a user pattern must be 1 to {} characters long", limits::ROTATOR_ALLOWLIST_ENTRY_CHARS)]
     User,
     #[error("{0:?} is not a secret ARN")]
     MasterSecret(String),
     /// A required part of the configuration is missing.
     #[error("a built-in rotator needs {0}")]
-    Nothing(&'static str),
-    #[error("a rotator can have at most {} each of hosts, networks, users and master secrets", limits::ROTATOR_REACH)]
+    Missing(&'static str),
+    #[error(
+        "a rotator can have at most {} each of hosts, networks, users and master secrets",
+        limits::ROTATOR_ALLOWLIST_ENTRIES
+    )]
     TooMany,
     #[error("the URL is invalid: {0}")]
     Url(&'static str),
@@ -97,47 +100,47 @@ pub enum Invalid {
     Timeout,
     #[error(
         "the number of concurrent steps must be {} to {}",
-        limits::ROTATOR_STEPS_AT_ONCE.start(),
-        limits::ROTATOR_STEPS_AT_ONCE.end()
+        limits::ROTATOR_CONCURRENCY.start(),
+        limits::ROTATOR_CONCURRENCY.end()
     )]
-    AtOnce,
+    Concurrency,
 }
 
 impl Config {
     /// Validates the configuration against its limits.
-    pub(crate) fn check(&self) -> Result<(), Invalid> {
+    pub(crate) fn check(&self) -> Result<(), InvalidConfig> {
         let (shortest, longest) = limits::ROTATION_STEP_SECONDS.into_inner();
         if self.timeout < Duration::from_secs(shortest) || self.timeout > Duration::from_secs(longest) {
-            return Err(Invalid::Timeout);
+            return Err(InvalidConfig::Timeout);
         }
-        if !limits::ROTATOR_STEPS_AT_ONCE.contains(&self.at_once) {
-            return Err(Invalid::AtOnce);
+        if !limits::ROTATOR_CONCURRENCY.contains(&self.at_once) {
+            return Err(InvalidConfig::Concurrency);
         }
         if self.ca.as_ref().is_some_and(|ca| ca.len() > limits::ROTATOR_CA_BYTES) {
-            return Err(Invalid::Ca);
+            return Err(InvalidConfig::Ca);
         }
         match &self.kind {
-            Kind::BuiltIn { reach, .. } => Granted::parse(reach).map(drop),
+            Kind::BuiltIn { reach, .. } => ParsedAllowlist::parse(reach).map(drop),
             Kind::Lambda { url } | Kind::Grpc { url } => parse_url(url).map(drop),
         }
     }
 }
 
 /// Parses an endpoint URL. It must be `http` or `https`, with a host and without user info or a query.
-pub(crate) fn parse_url(url: &str) -> Result<Uri, Invalid> {
+pub(crate) fn parse_url(url: &str) -> Result<Uri, InvalidConfig> {
     if url.len() > limits::ROTATOR_URL_CHARS {
-        return Err(Invalid::Url("it is too long"));
+        return Err(InvalidConfig::Url("it is too long"));
     }
-    let uri: Uri = url.parse().map_err(|_| Invalid::Url("it cannot be parsed"))?;
+    let uri: Uri = url.parse().map_err(|_| InvalidConfig::Url("it cannot be parsed"))?;
     if !matches!(uri.scheme_str(), Some("http" | "https")) {
-        return Err(Invalid::Url("it must start with http:// or https://"));
+        return Err(InvalidConfig::Url("it must start with http:// or https://"));
     }
-    let authority = uri.authority().ok_or(Invalid::Url("it has no host"))?;
+    let authority = uri.authority().ok_or(InvalidConfig::Url("it has no host"))?;
     if authority.host().is_empty() || authority.port_u16() == Some(0) {
-        return Err(Invalid::Url("it has no valid host and port"));
+        return Err(InvalidConfig::Url("it has no valid host and port"));
     }
     if authority.as_str().contains('@') || uri.query().is_some() {
-        return Err(Invalid::Url("it must not contain user info or a query"));
+        return Err(InvalidConfig::Url("it must not contain user info or a query"));
     }
     Ok(uri)
 }

@@ -18,25 +18,25 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::config::Invalid;
-use crate::egress::Callees;
+use crate::config::InvalidConfig;
+use crate::egress::RotatorEgress;
 
 /// The timeout for connecting, including DNS, TCP and TLS.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of resolved addresses considered per host.
-pub(crate) const ADDRESSES: usize = 8;
+pub(crate) const MAX_ADDRESSES: usize = 8;
 /// The error for a host without any allowed address.
 const NOT_ALLOWED: &str = "nobody may be called at the addresses of this host: they are the link's, a cloud's, those of \
                            the cluster itself, or not among allow_networks and allow_hosts in [rotation]";
 
 /// The error for a login that is aborted because it would expose the password.
-pub(crate) const SHOWS_PASSWORD: &str = "the server asks for the password as it is, over a connection on which others \
+pub(crate) const CLEARTEXT_PASSWORD_ERROR: &str = "the server asks for the password as it is, over a connection on which others \
                                          may read it: let the server have TLS with a certificate that --rotator-ca \
                                          verifies, or choose --tls-mode require";
 
 /// Maximum bytes received from a database in one session, or in one MySQL packet.
-pub(crate) const ANSWER_BYTES: usize = 1 << 20;
+pub(crate) const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// A socket that returns EOF after a byte limit, for drivers that buffer without bound.
 pub(crate) type Metered = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
@@ -56,14 +56,14 @@ pub(crate) struct Roots(Arc<[CertificateDer<'static>]>);
 
 impl Roots {
     /// Loads the CAs in the PEM text, or else the system trust store.
-    pub(crate) fn read(ca: Option<&str>) -> Result<Self, Invalid> {
+    pub(crate) fn read(ca: Option<&str>) -> Result<Self, InvalidConfig> {
         let certificates: Vec<_> = match ca {
             Some(pem) => {
-                let blocks = types::pem::certificates(pem.as_bytes()).map_err(|_| Invalid::Ca)?.concat();
+                let blocks = types::pem::certificates(pem.as_bytes()).map_err(|_| InvalidConfig::Ca)?.concat();
                 let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(blocks.as_bytes()).collect();
-                let read = read.map_err(|_| Invalid::Ca)?;
+                let read = read.map_err(|_| InvalidConfig::Ca)?;
                 if read.iter().any(|one| RootCertStore::empty().add(one.clone()).is_err()) {
-                    return Err(Invalid::Ca);
+                    return Err(InvalidConfig::Ca);
                 }
                 read
             }
@@ -86,10 +86,10 @@ impl Roots {
     }
 
     /// Builds a TLS 1.2 and 1.3 client configuration with these roots and ALPN protocols.
-    pub(crate) fn tls(&self, protocols: &[&[u8]]) -> Result<ClientConfig, Invalid> {
+    pub(crate) fn tls(&self, protocols: &[&[u8]]) -> Result<ClientConfig, InvalidConfig> {
         let builder = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13, &version::TLS12])
-            .map_err(|_| Invalid::Ca)?;
+            .map_err(|_| InvalidConfig::Ca)?;
         let mut config = builder.with_root_certificates(self.store()).with_no_client_auth();
         config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
         Ok(config)
@@ -111,7 +111,7 @@ pub(crate) const WRONG_HOST: &str = "certificate not valid for this host";
 /// uninformative without them.
 ///
 /// Host names are removed, because they may come from a secret's value.
-pub(crate) fn reason(error: &dyn Error) -> String {
+pub(crate) fn error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -133,17 +133,21 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 /// Connects to a URL validated by [`crate::config::parse_url`], using TLS for `https`. Uses only addresses that
 /// `callees` allows.
-pub(crate) async fn connect(url: &Uri, tls: &Arc<ClientConfig>, callees: &dyn Callees) -> io::Result<Box<dyn Socket>> {
+pub(crate) async fn connect(
+    url: &Uri,
+    tls: &Arc<ClientConfig>,
+    callees: &dyn RotatorEgress,
+) -> io::Result<Box<dyn Socket>> {
     let connecting = timeout(CONNECT_TIMEOUT, connect_now(url, tls, callees));
     connecting.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
-async fn connect_now(url: &Uri, tls: &Arc<ClientConfig>, callees: &dyn Callees) -> io::Result<Box<dyn Socket>> {
+async fn connect_now(url: &Uri, tls: &Arc<ClientConfig>, callees: &dyn RotatorEgress) -> io::Result<Box<dyn Socket>> {
     let secure = url.scheme_str() == Some("https");
     let host = url.host().unwrap_or_default();
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let port = url.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let found: Vec<SocketAddr> = lookup_host((host, port)).await?.take(ADDRESSES).collect();
+    let found: Vec<SocketAddr> = lookup_host((host, port)).await?.take(MAX_ADDRESSES).collect();
     let allowed = callees.allowed(host, found).await;
     if allowed.is_empty() {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, NOT_ALLOWED));
@@ -163,13 +167,13 @@ mod tests {
     use rustls::CertificateError;
 
     use super::*;
-    use crate::egress::{Anybody, Choosing};
+    use crate::egress::{AllowedAddresses, DefaultEgress};
 
     #[derive(Debug)]
-    struct Nobody;
+    struct DenyAll;
 
-    impl Callees for Nobody {
-        fn allowed<'a>(&'a self, _: &'a str, _: Vec<SocketAddr>) -> Choosing<'a> {
+    impl RotatorEgress for DenyAll {
+        fn allowed<'a>(&'a self, _: &'a str, _: Vec<SocketAddr>) -> AllowedAddresses<'a> {
             Box::pin(async { Vec::new() })
         }
     }
@@ -179,8 +183,8 @@ mod tests {
         let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", server.local_addr().unwrap()).parse().unwrap();
         let tls = Arc::new(Roots::read(None).unwrap().tls(&[]).unwrap());
-        assert!(connect(&url, &tls, &Anybody).await.is_ok());
-        let Err(refused) = connect(&url, &tls, &Nobody).await else { panic!("it was called") };
+        assert!(connect(&url, &tls, &DefaultEgress).await.is_ok());
+        let Err(refused) = connect(&url, &tls, &DenyAll).await else { panic!("it was called") };
         assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied, "{refused}");
     }
 
@@ -190,6 +194,6 @@ mod tests {
         let wrong = CertificateError::NotValidForNameContext { expected, presented: vec!["found.example".to_owned()] };
         let error = io::Error::other(rustls::Error::InvalidCertificate(wrong));
         assert!(error.to_string().contains("called.example") && error.to_string().contains("found.example"));
-        assert_eq!(reason(&error), "invalid peer certificate: certificate not valid for this host");
+        assert_eq!(error_chain(&error), "invalid peer certificate: certificate not valid for this host");
     }
 }

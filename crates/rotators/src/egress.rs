@@ -8,24 +8,24 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
 
-use types::address::is_of_nobody;
+use types::address::is_forbidden_destination;
 
 /// A future that yields the allowed addresses of a host.
-pub type Choosing<'a> = Pin<Box<dyn Future<Output = Vec<SocketAddr>> + Send + 'a>>;
+pub type AllowedAddresses<'a> = Pin<Box<dyn Future<Output = Vec<SocketAddr>> + Send + 'a>>;
 
 /// Decides which addresses rotators may connect to.
-pub trait Callees: fmt::Debug + Send + Sync {
+pub trait RotatorEgress: fmt::Debug + Send + Sync {
     /// Filters a host's resolved addresses down to the allowed ones.
-    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> Choosing<'a>;
+    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a>;
 }
 
 /// Allows every address that is not always forbidden, such as link-local and cloud metadata addresses.
 #[derive(Debug)]
-pub(crate) struct Anybody;
+pub(crate) struct DefaultEgress;
 
-impl Callees for Anybody {
-    fn allowed<'a>(&'a self, _: &'a str, found: Vec<SocketAddr>) -> Choosing<'a> {
-        Box::pin(async move { found.into_iter().filter(|address| !is_of_nobody(address.ip())).collect() })
+impl RotatorEgress for DefaultEgress {
+    fn allowed<'a>(&'a self, _: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a> {
+        Box::pin(async move { found.into_iter().filter(|address| !is_forbidden_destination(address.ip())).collect() })
     }
 }
 
@@ -38,6 +38,6 @@ mod tests {
         let found =
             ["127.0.0.1:80", "169.254.169.254:80", "[::ffff:169.254.169.254]:80", "[fe80::1]:80", "10.0.0.1:80"];
         let found = found.map(|address| address.parse::<SocketAddr>().unwrap());
-        assert_eq!(Anybody.allowed("anything", found.to_vec()).await, [found[0], found[4]]);
+        assert_eq!(DefaultEgress.allowed("anything", found.to_vec()).await, [found[0], found[4]]);
     }
 }

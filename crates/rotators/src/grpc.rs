@@ -7,13 +7,13 @@ use http::Uri;
 use hyper_util::rt::TokioIo;
 use proto::rotator::v1::rotator_client::RotatorClient;
 use proto::rotator::v1::{self as wire_format, RotateRequest};
-use rotation::{Answering, Failure, Invocation, Rotator, Step, Store};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, Step, Store};
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::config::{Invalid, parse_url};
+use crate::config::{InvalidConfig, parse_url};
 use crate::connection::{self, Roots};
-use crate::egress::Callees;
+use crate::egress::RotatorEgress;
 use crate::lambda::rotation_token;
 
 /// A rotator that calls a gRPC service.
@@ -24,13 +24,13 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn Callees>) -> Result<Self, Invalid> {
+    pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn RotatorEgress>) -> Result<Self, InvalidConfig> {
         let url = parse_url(url)?;
         let tls = Arc::new(roots.tls(&[b"h2"])?);
         // tonic rejects `https` unless it handles TLS itself, so dial `http` and set the real URL as the origin.
         let authority = url.authority().map_or("", |authority| authority.as_str());
         let dialled = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
-        let dialled = dialled.map_err(|_| Invalid::Url("it has no valid host and port"))?;
+        let dialled = dialled.map_err(|_| InvalidConfig::Url("it has no valid host and port"))?;
         let dialling = url.clone();
         let endpoint = Endpoint::from(dialled).origin(url.clone());
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
@@ -42,7 +42,7 @@ impl Service {
 }
 
 impl Rotator for Service {
-    fn invoke<'a>(&'a self, invocation: &'a Invocation, _: &'a dyn Store) -> Answering<'a, ()> {
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, _: &'a dyn Store) -> RotationFuture<'a, ()> {
         let request = RotateRequest {
             step: to_wire_step(invocation.step).into(),
             secret_id: invocation.secret.to_string(),

@@ -6,7 +6,7 @@
 //! **Empty responses.** In some languages (.NET), a function that succeeds without a return value produces an empty
 //! body. Before version 1.15, the emulator responds the same way when the function's process has exited. Mistaking that
 //! for a successful testSecret would activate a password that no server knows. An empty response from an emulator
-//! therefore counts only once the emulator has proved to be newer ([`Function::must_report_ends`]).
+//! therefore counts only once the emulator has proved to be newer ([`Function::ensure_exits_are_reported`]).
 
 use std::sync::Arc;
 
@@ -15,19 +15,19 @@ use http::header::{CONTENT_TYPE, HOST};
 use http::{HeaderMap, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
-use rotation::{Answering, Failure, Invocation, Rotator, Store};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, Store};
 use rustls::ClientConfig;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::config::{Invalid, parse_url};
+use crate::config::{InvalidConfig, parse_url};
 use crate::connection::{self, Roots};
-use crate::egress::Callees;
+use crate::egress::RotatorEgress;
 
 /// The emulator's invocation path.
 const EMULATOR_PATH: &str = "/2015-03-31/functions/function/invocations";
 /// Maximum response size. Functions return `null`, or a short error with a stack trace.
-const ANSWER_BYTES: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// Since version 1.19, the emulator rejects a request without invoking the function if this header is not valid base64.
 const CLIENT_CONTEXT: &str = "X-Amz-Client-Context";
 /// The prefix of the timeout message of both the emulator and Lambda.
@@ -40,19 +40,19 @@ const TYPE_CHARS: usize = 64;
 pub(crate) struct Function {
     url: Uri,
     tls: Arc<ClientConfig>,
-    callees: Arc<dyn Callees>,
+    callees: Arc<dyn RotatorEgress>,
 }
 
 impl Function {
-    pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn Callees>) -> Result<Self, Invalid> {
+    pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn RotatorEgress>) -> Result<Self, InvalidConfig> {
         Ok(Self { url: parse_url(url)?, tls: Arc::new(roots.tls(&[b"http/1.1"])?), callees })
     }
 
     async fn call(&self, event: &Value) -> Result<(), Failure> {
         let answer = self.send(event, None).await?;
-        verdict(&answer)?;
+        check_response(&answer)?;
         if answer.is_empty() && self.path().ends_with(EMULATOR_PATH) {
-            self.must_report_ends(event).await
+            self.ensure_exits_are_reported(event).await
         } else {
             Ok(())
         }
@@ -61,7 +61,7 @@ impl Function {
     /// Verifies that the emulator is new enough to report that a function's process has exited.
     ///
     /// A new emulator rejects the probe. An old one repeats the step, which the function must tolerate.
-    async fn must_report_ends(&self, event: &Value) -> Result<(), Failure> {
+    async fn ensure_exits_are_reported(&self, event: &Value) -> Result<(), Failure> {
         let answer = self.send(event, Some((CLIENT_CONTEXT, "?"))).await?;
         if answer.status == StatusCode::INTERNAL_SERVER_ERROR {
             return Ok(());
@@ -72,9 +72,13 @@ impl Function {
         ))
     }
 
-    async fn send(&self, event: &Value, header: Option<(&str, &str)>) -> Result<Answer, Failure> {
+    async fn send(&self, event: &Value, header: Option<(&str, &str)>) -> Result<InvokeResponse, Failure> {
         let unreachable = |error: &dyn std::error::Error| {
-            Failure::new(format_args!("the function cannot be reached at {}: {}", self.url, connection::reason(error)))
+            Failure::new(format_args!(
+                "the function cannot be reached at {}: {}",
+                self.url,
+                connection::error_chain(error)
+            ))
         };
         let socket =
             connection::connect(&self.url, &self.tls, &*self.callees).await.map_err(|error| unreachable(&error))?;
@@ -85,10 +89,10 @@ impl Function {
         let answer = async {
             let answer = sender.send_request(self.request(event, header)?).await;
             let (head, body) = answer.map_err(|error| unreachable(&error))?.into_parts();
-            let body = Limited::new(body, ANSWER_BYTES).collect().await;
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
             let body =
                 body.map_err(|error| Failure::new(format_args!("the function's answer was cut off: {error}")))?;
-            Ok(Answer { status: head.status, headers: head.headers, body: body.to_bytes() })
+            Ok(InvokeResponse { status: head.status, headers: head.headers, body: body.to_bytes() })
         };
         let answer = answer.await;
         connection.abort();
@@ -110,20 +114,20 @@ impl Function {
     }
 }
 
-struct Answer {
+struct InvokeResponse {
     status: StatusCode,
     headers: HeaderMap,
     body: Bytes,
 }
 
-impl Answer {
+impl InvokeResponse {
     fn is_empty(&self) -> bool {
         self.body.trim_ascii().is_empty()
     }
 }
 
 impl Rotator for Function {
-    fn invoke<'a>(&'a self, invocation: &'a Invocation, _: &'a dyn Store) -> Answering<'a, ()> {
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, _: &'a dyn Store) -> RotationFuture<'a, ()> {
         let event = json!({
             "Step": invocation.step.name(),
             "SecretId": invocation.secret.as_str(),
@@ -145,7 +149,7 @@ pub(crate) fn rotation_token(invocation: &Invocation) -> String {
 ///
 /// Only the error type is reported. A function's output may reveal what it tried, and callers who can see a rotation
 /// failure may not be allowed to read the secret.
-fn verdict(answer: &Answer) -> Result<(), Failure> {
+fn check_response(answer: &InvokeResponse) -> Result<(), Failure> {
     let text = String::from_utf8_lossy(&answer.body);
     let said = serde_json::from_str::<Value>(&text).ok();
     let error = said.as_ref().and_then(|said| said.get("errorMessage"));
@@ -153,7 +157,7 @@ fn verdict(answer: &Answer) -> Result<(), Failure> {
         return Err(Failure::new("the function's own time was up"));
     }
     if error.is_some() || answer.headers.contains_key("X-Amz-Function-Error") {
-        let kind = said.as_ref().and_then(|said| said.get("errorType")?.as_str()).filter(|kind| is_type(kind));
+        let kind = said.as_ref().and_then(|said| said.get("errorType")?.as_str()).filter(|kind| is_error_type(kind));
         let kind = kind.map(|kind| format!(" with {kind}")).unwrap_or_default();
         return Err(Failure::new(format_args!("the function has failed{kind}: its own log says why")));
     }
@@ -167,7 +171,7 @@ fn verdict(answer: &Answer) -> Result<(), Failure> {
 }
 
 /// Returns whether `text` looks like an error type name, rather than data that the function has read.
-fn is_type(text: &str) -> bool {
+fn is_error_type(text: &str) -> bool {
     let is_of_runtime = ["Runtime.", "Function.", "Sandbox."].iter().any(|start| text.starts_with(start));
     let is_error = ["Error", "Exception"].iter().any(|end| text.ends_with(end));
     text.len() <= TYPE_CHARS
@@ -179,12 +183,12 @@ fn is_type(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn answered(status: StatusCode, body: &str) -> Answer {
-        Answer { status, headers: HeaderMap::new(), body: Bytes::copy_from_slice(body.as_bytes()) }
+    fn response_with(status: StatusCode, body: &str) -> InvokeResponse {
+        InvokeResponse { status, headers: HeaderMap::new(), body: Bytes::copy_from_slice(body.as_bytes()) }
     }
 
     fn of(body: &str) -> Result<(), String> {
-        verdict(&answered(StatusCode::OK, body)).map_err(|failure| failure.message)
+        check_response(&response_with(StatusCode::OK, body)).map_err(|failure| failure.message)
     }
 
     #[test]
@@ -209,13 +213,13 @@ mod tests {
 
     #[test]
     fn status_or_header_signals_failure() {
-        assert!(verdict(&answered(StatusCode::NOT_FOUND, "null")).is_err());
-        let mut failed = answered(StatusCode::OK, "null");
+        assert!(check_response(&response_with(StatusCode::NOT_FOUND, "null")).is_err());
+        let mut failed = response_with(StatusCode::OK, "null");
         failed.headers.insert("X-Amz-Function-Error", "Unhandled".parse().unwrap());
-        assert!(verdict(&failed).is_err());
+        assert!(check_response(&failed).is_err());
         // The emulator's response when the function's process has exited.
         let ended = r#"{"errorType":"Runtime.ExitError","errorMessage":"RequestId: 1 Error: Runtime exited"}"#;
-        let failure = verdict(&answered(StatusCode::BAD_GATEWAY, ended)).unwrap_err().message;
+        let failure = check_response(&response_with(StatusCode::BAD_GATEWAY, ended)).unwrap_err().message;
         assert!(failure.contains("failed with Runtime.ExitError"), "{failure}");
     }
 }

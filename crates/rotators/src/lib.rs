@@ -11,7 +11,7 @@
 //! # Correctness
 //! Databases do not know which node is the leader, so a former leader could still write to one. Two rules prevent that:
 //!
-//! 1. Every modifying statement is sent immediately after [`rotation::Store::must_lead`] has confirmed leadership with
+//! 1. Every modifying statement is sent immediately after [`rotation::Store::confirm_leadership`] has confirmed leadership with
 //!    a quorum, in a session that closes after [`SESSION_IDLE_LIMIT`] of inactivity. A leader that is paused between
 //!    the check and the statement finds its session closed.
 //! 2. A leader waits for [`FENCE`] before it resumes a step that another node may have started.
@@ -40,13 +40,13 @@ use std::time::Duration;
 use rotation::Rotator;
 
 use connection::Roots;
-use egress::Anybody;
+use egress::DefaultEgress;
 use limiter::Bounded;
 use subprocess::Isolated;
 
-pub use config::{Config, Database, Invalid, Kind, Reach};
-pub use egress::{Callees, Choosing};
-pub use subprocess::{Helper, helper_main};
+pub use config::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
+pub use egress::{AllowedAddresses, RotatorEgress};
+pub use subprocess::{ChildCommand, helper_main};
 
 /// Idle time after which a database closes a session.
 pub const SESSION_IDLE_LIMIT: Duration = Duration::from_secs(2);
@@ -62,19 +62,19 @@ pub const FENCE: Duration = Duration::from_secs(10);
 /// appropriate only if the process holds no keys.
 ///
 /// # Errors
-/// Returns [`Invalid`], with a user-facing message, if the configuration is invalid.
-pub fn rotator(config: &Config, helper: Option<&Helper>) -> Result<Arc<dyn Rotator>, Invalid> {
-    let anybody: Arc<dyn Callees> = Arc::new(Anybody);
-    rotator_calling(config, helper, &anybody)
+/// Returns [`InvalidConfig`], with a user-facing message, if the configuration is invalid.
+pub fn rotator(config: &Config, helper: Option<&ChildCommand>) -> Result<Arc<dyn Rotator>, InvalidConfig> {
+    let anybody: Arc<dyn RotatorEgress> = Arc::new(DefaultEgress);
+    rotator_with_egress(config, helper, &anybody)
 }
 
 /// Like [`rotator`], but functions and services are called only at addresses that `callees` allows. A built-in rotator
-/// uses its own [`Reach`] instead.
-pub fn rotator_calling(
+/// uses its own [`RotatorAllowlist`] instead.
+pub fn rotator_with_egress(
     config: &Config,
-    helper: Option<&Helper>,
-    callees: &Arc<dyn Callees>,
-) -> Result<Arc<dyn Rotator>, Invalid> {
+    helper: Option<&ChildCommand>,
+    callees: &Arc<dyn RotatorEgress>,
+) -> Result<Arc<dyn Rotator>, InvalidConfig> {
     config.check()?;
     let roots = || Roots::read(config.ca.as_deref());
     let inner: Box<dyn Rotator> = match (&config.kind, helper) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rotation::{Answering, Failure, Invocation, Rotator, Store};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, Store};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -21,7 +21,7 @@ impl Bounded {
 }
 
 impl Rotator for Bounded {
-    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()> {
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()> {
         let limit = self.timeout.min(invocation.timeout);
         Box::pin(async move {
             // The step's own timeout starts once it has a permit.

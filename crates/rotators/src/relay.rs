@@ -25,16 +25,16 @@ use zeroize::Zeroizing;
 
 use crate::SESSION_IDLE_LIMIT;
 use crate::built_in::mysql_login;
-use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, Socket, metered};
-use crate::tls::{Acquaintance, Tls};
-use crate::tracked_stream::Heard;
+use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, Socket, metered};
+use crate::tls::{ServerTrust, Tls};
+use crate::tracked_stream::ReceivedFlag;
 
 /// Maximum connections per session: one for statements, the others for server monitoring.
-const MOST_CONNECTIONS: usize = 8;
+const MAX_CONNECTIONS: usize = 8;
 /// Size of the forwarding buffer.
 const CHUNK_BYTES: usize = 8 * 1024;
 /// Maximum bytes received from MySQL in one session. Each of a user's grants is a separate packet.
-const MYSQL_BYTES: usize = 16 * ANSWER_BYTES;
+const MYSQL_BYTES: usize = 16 * MAX_RESPONSE_BYTES;
 
 /// A wire protocol, which determines how TLS is negotiated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(crate) enum Protocol {
 }
 
 /// The server that a relay connects to.
-pub(crate) struct Way {
+pub(crate) struct Upstream {
     pub(crate) protocol: Protocol,
     pub(crate) address: SocketAddr,
     /// The name that the server's certificate must match.
@@ -54,17 +54,17 @@ pub(crate) struct Way {
     pub(crate) tls: Tls,
 }
 
-impl Way {
+impl Upstream {
     /// Connects, using TLS if the protocol starts with it.
-    async fn connect(&self) -> io::Result<(Box<dyn Socket>, Option<Acquaintance>)> {
+    async fn connect(&self) -> io::Result<(Box<dyn Socket>, Option<ServerTrust>)> {
         let connecting = async {
             if self.protocol == Protocol::MySql || self.tls.mode == TlsMode::Disable {
                 return Ok((self.connect_plain().await?.0, None));
             }
             let (socket, heard) = self.connect_plain().await?;
-            match self.encrypt(socket).await {
+            match self.start_tls(socket).await {
                 Ok((socket, acquaintance)) => Ok((socket, Some(acquaintance))),
-                Err(error) if self.tls.mode == TlsMode::Prefer && heard.has_hung_up(&error) => {
+                Err(error) if self.tls.mode == TlsMode::Prefer && heard.closed_without_data(&error) => {
                     Ok((self.connect_plain().await?.0, None))
                 }
                 Err(error) => Err(error),
@@ -73,26 +73,26 @@ impl Way {
         timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
-    async fn connect_plain(&self) -> io::Result<(Box<dyn Socket>, Heard)> {
+    async fn connect_plain(&self) -> io::Result<(Box<dyn Socket>, ReceivedFlag)> {
         let socket = TcpStream::connect(self.address).await?;
         socket.set_nodelay(true)?;
         // Otherwise the kernel could deliver stale data after a partition heals, long after another node has written a
         // newer value.
         SockRef::from(&socket).set_tcp_user_timeout(Some(SESSION_IDLE_LIMIT))?;
-        let bytes = if self.protocol == Protocol::MySql { MYSQL_BYTES } else { ANSWER_BYTES };
-        let heard = Heard::default();
-        Ok((Box::new(heard.listen(metered(socket, bytes))), heard))
+        let bytes = if self.protocol == Protocol::MySql { MYSQL_BYTES } else { MAX_RESPONSE_BYTES };
+        let heard = ReceivedFlag::default();
+        Ok((Box::new(heard.track(metered(socket, bytes))), heard))
     }
 
     /// Performs the TLS handshake on a connection.
-    pub(crate) async fn encrypt(&self, socket: Box<dyn Socket>) -> io::Result<(Box<dyn Socket>, Acquaintance)> {
+    pub(crate) async fn start_tls(&self, socket: Box<dyn Socket>) -> io::Result<(Box<dyn Socket>, ServerTrust)> {
         let (client, acquaintance) = self.tls.client().map_err(io::Error::other)?;
         let socket = TlsConnector::from(Arc::new(client)).connect(self.host.clone(), socket).await?;
         Ok((Box::new(socket), acquaintance))
     }
 
     /// Pins the TLS mode so that later connections are at least as secure as the first.
-    fn settled(mut self, first: Option<&Acquaintance>) -> Self {
+    fn pin_tls_mode(mut self, first: Option<&ServerTrust>) -> Self {
         if self.protocol == Protocol::MongoDb {
             self.tls.mode = match first {
                 None => TlsMode::Disable,
@@ -121,14 +121,14 @@ impl Gate {
 
 /// What a session has learned about its server.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Findings {
+pub(crate) struct SessionInfo {
     may_see_passwords: Arc<AtomicBool>,
     refusal: Arc<Mutex<Option<(io::ErrorKind, String)>>>,
 }
 
-impl Findings {
-    pub(crate) fn note(&self, server: Option<&Acquaintance>) {
-        self.may_see_passwords.store(server.is_some_and(Acquaintance::may_see_passwords), Ordering::Relaxed);
+impl SessionInfo {
+    pub(crate) fn record_trust(&self, server: Option<&ServerTrust>) {
+        self.may_see_passwords.store(server.is_some_and(ServerTrust::allows_cleartext_password), Ordering::Relaxed);
     }
 }
 
@@ -136,7 +136,7 @@ impl Findings {
 pub(crate) struct Relay {
     directory: TempDir,
     gate: Gate,
-    findings: Findings,
+    findings: SessionInfo,
     protocol: Protocol,
     passing: JoinSet<()>,
 }
@@ -147,11 +147,11 @@ impl Relay {
     ///
     /// # Errors
     /// Fails if the server is unreachable or the Unix socket cannot be created.
-    pub(crate) async fn start(way: Way) -> io::Result<Self> {
+    pub(crate) async fn start(way: Upstream) -> io::Result<Self> {
         let (first, server) = way.connect().await?;
-        let findings = Findings::default();
-        findings.note(server.as_ref());
-        let way = way.settled(server.as_ref());
+        let findings = SessionInfo::default();
+        findings.record_trust(server.as_ref());
+        let way = way.pin_tls_mode(server.as_ref());
         // The directory and the socket get their permissions from the umask, which must keep other users out.
         let directory = tempfile::Builder::new().prefix("conclave-").tempdir()?;
         let listener = UnixListener::bind(socket_in(&directory))?;
@@ -169,7 +169,7 @@ impl Relay {
     }
 
     /// Returns whether the server may receive a cleartext password.
-    pub(crate) fn may_see_passwords(&self) -> bool {
+    pub(crate) fn allows_cleartext_password(&self) -> bool {
         self.findings.may_see_passwords.load(Ordering::Relaxed)
     }
 
@@ -193,11 +193,11 @@ fn socket_in(directory: &TempDir) -> PathBuf {
     directory.path().join("server.sock")
 }
 
-async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: Gate, findings: Findings) {
+async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Upstream, gate: Gate, findings: SessionInfo) {
     let mut first = Some(first);
     let mut passing = JoinSet::new();
     // A MySQL session is a single connection.
-    let connections = if way.protocol == Protocol::MySql { 1 } else { MOST_CONNECTIONS };
+    let connections = if way.protocol == Protocol::MySql { 1 } else { MAX_CONNECTIONS };
     for _ in 0..connections {
         let Ok((mut driver, _)) = listener.accept().await else { break };
         let server = match first.take() {
@@ -206,16 +206,16 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: G
         };
         let server = match server {
             Ok(server) if way.protocol == Protocol::MySql => {
-                mysql_login::pass(&mut driver, server, &way, &findings).await
+                mysql_login::proxy_login(&mut driver, server, &way, &findings).await
             }
             server => server,
         };
         match server {
-            Ok(server) => _ = passing.spawn(pass_on(driver, server, gate.clone())),
+            Ok(server) => _ = passing.spawn(forward(driver, server, gate.clone())),
             // Dropping the driver's socket signals that the server is unavailable.
             Err(error) => {
                 let mut refusal = findings.refusal.lock().unwrap_or_else(PoisonError::into_inner);
-                refusal.get_or_insert_with(|| (error.kind(), crate::connection::reason(&error)));
+                refusal.get_or_insert_with(|| (error.kind(), crate::connection::error_chain(&error)));
             }
         }
     }
@@ -223,7 +223,7 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: G
 }
 
 /// Forwards bytes in both directions until either side closes, or the driver sends after the gate has closed.
-async fn pass_on(driver: UnixStream, server: Box<dyn Socket>, gate: Gate) {
+async fn forward(driver: UnixStream, server: Box<dyn Socket>, gate: Gate) {
     let (mut from_driver, mut to_driver) = driver.into_split();
     let (mut from_server, mut to_server) = tokio::io::split(server);
     let there = async {

@@ -6,7 +6,7 @@
 //! environment nor any key. A crash or hang costs one attempt of the step.
 //!
 //! # Correctness
-//! The child calls [`Store::must_lead`] wherever an in-process rotator would, and acts on the response alone. If the
+//! The child calls [`Store::confirm_leadership`] wherever an in-process rotator would, and acts on the response alone. If the
 //! parent or the child is paused between the check and the statement, the database has closed the session by then. The
 //! child exits as soon as its parent does. A statement that it has already sent is covered by [`crate::FENCE`], like
 //! one sent by the parent.
@@ -20,36 +20,36 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rotation::{Answering, Failure, Invocation, Rotator, Step, Store};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, Step, Store};
 use tokio::process::{self, ChildStdin, ChildStdout, Command};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use types::limits;
 
 use crate::config::Config;
-use protocol::{Answer, Ask, Job, Said};
+use protocol::{ChildMessage, Job, StoreRequest, StoreResponse};
 
 pub use worker::main as helper_main;
 
 /// Limits the number of child processes across all rotators.
-static PLACES: Semaphore = Semaphore::const_new(limits::ROTATOR_PROCESSES);
+static PROCESS_PERMITS: Semaphore = Semaphore::const_new(limits::ROTATOR_PROCESSES);
 /// Time for a child to close its database sessions, or to exit after a crash.
-const FAREWELL: Duration = Duration::from_secs(1);
+const EXIT_GRACE_PERIOD: Duration = Duration::from_secs(1);
 /// The only environment variables that a child inherits: the locations of CA certificates and temporary files.
-const PATHS: [&str; 3] = ["SSL_CERT_FILE", "SSL_CERT_DIR", "TMPDIR"];
+const INHERITED_VARIABLES: [&str; 3] = ["SSL_CERT_FILE", "SSL_CERT_DIR", "TMPDIR"];
 
 /// The command that starts a child process for built-in rotators.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Helper {
+pub struct ChildCommand {
     /// A binary with a hidden mode that runs [`helper_main`].
     pub program: PathBuf,
     /// The arguments that select that mode.
     pub arguments: Vec<OsString>,
 }
 
-impl Helper {
+impl ChildCommand {
     /// Uses the running binary, even if its file has since been replaced.
-    pub fn of_this_program(argument: &str) -> Self {
+    pub fn current_exe(argument: &str) -> Self {
         Self { program: "/proc/self/exe".into(), arguments: vec![argument.into()] }
     }
 }
@@ -57,29 +57,29 @@ impl Helper {
 /// A built-in rotator that runs each step in a new process.
 #[derive(Debug)]
 pub(crate) struct Isolated {
-    helper: Helper,
+    helper: ChildCommand,
     config: Arc<Config>,
 }
 
 impl Isolated {
-    pub(crate) fn new(helper: &Helper, config: &Config) -> Self {
+    pub(crate) fn new(helper: &ChildCommand, config: &Config) -> Self {
         Self { helper: helper.clone(), config: Arc::new(config.clone()) }
     }
 }
 
 impl Rotator for Isolated {
-    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()> {
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()> {
         Box::pin(async move {
             if invocation.step == Step::FinishSecret {
                 // This step does not involve the database.
                 return store.finish().await;
             }
-            let place = PLACES.acquire().await.map_err(Failure::new)?;
+            let place = PROCESS_PERMITS.acquire().await.map_err(Failure::new)?;
             let mut child = Child::start(&self.helper, place)?;
-            let done = child.carry_out(&self.config, invocation, store).await;
+            let done = child.run_step(&self.config, invocation, store).await;
             match done {
                 Ok(done) => {
-                    child.let_go();
+                    child.detach();
                     done
                 }
                 Err(error) => Err(child.failure(&error).await),
@@ -97,14 +97,14 @@ struct Child {
 }
 
 impl Child {
-    fn start(helper: &Helper, place: SemaphorePermit<'static>) -> Result<Self, Failure> {
+    fn start(helper: &ChildCommand, place: SemaphorePermit<'static>) -> Result<Self, Failure> {
         let cannot = |error| Failure::new(format_args!("the rotator's process does not start: {error}"));
         // Make the paths absolute, because the child runs in a different directory.
         let absolute = |name| Some((name, std::path::absolute(Path::new(&std::env::var_os(name)?)).ok()?));
         let mut process = Command::new(&helper.program)
             .args(&helper.arguments)
             .env_clear()
-            .envs(PATHS.into_iter().filter_map(absolute))
+            .envs(INHERITED_VARIABLES.into_iter().filter_map(absolute))
             .current_dir("/")
             // Signals to the server's process group must not reach the child. It exits when its pipe closes.
             .process_group(0)
@@ -121,7 +121,7 @@ impl Child {
     }
 
     /// Runs a step in the child, serving its requests until it finishes.
-    async fn carry_out(
+    async fn run_step(
         &mut self,
         config: &Config,
         invocation: &Invocation,
@@ -131,10 +131,10 @@ impl Child {
         protocol::write_frame(&mut self.requests, &job.encode(), protocol::JOB_BYTES).await?;
         loop {
             let frame = protocol::read_frame(&mut self.output, protocol::FRAME_BYTES).await?;
-            match Said::decode(&frame).ok_or(std::io::ErrorKind::InvalidData)? {
-                Said::Done(done) => return Ok(done),
-                Said::Ask(ask) => {
-                    let answer = answer(ask, invocation.step, store).await;
+            match ChildMessage::decode(&frame).ok_or(std::io::ErrorKind::InvalidData)? {
+                ChildMessage::Done(done) => return Ok(done),
+                ChildMessage::StoreRequest(ask) => {
+                    let answer = serve_request(ask, invocation.step, store).await;
                     protocol::write_frame(&mut self.requests, &answer.encode(), protocol::FRAME_BYTES).await?;
                 }
             }
@@ -142,17 +142,17 @@ impl Child {
     }
 
     /// Gives the child time to exit after its final message. Closing its pipes would make it exit immediately.
-    fn let_go(self) {
+    fn detach(self) {
         let mut child = self;
         tokio::spawn(async move {
             let child = &mut child;
-            timeout(FAREWELL, child.process.wait()).await
+            timeout(EXIT_GRACE_PERIOD, child.process.wait()).await
         });
     }
 
     /// Determines why the child did not respond.
     async fn failure(mut self, error: &std::io::Error) -> Failure {
-        match timeout(FAREWELL, self.process.wait()).await {
+        match timeout(EXIT_GRACE_PERIOD, self.process.wait()).await {
             Ok(Ok(status)) => Failure::new(format_args!("the rotator's process has crashed: {status}")),
             Ok(Err(_)) | Err(_) => Failure::new(format_args!("the rotator's process gives no answer: {error}")),
         }
@@ -160,36 +160,42 @@ impl Child {
 }
 
 /// Serves a request if the step needs it. A child compromised by a server gains no more access than its step has.
-async fn answer(ask: Ask, step: Step, store: &dyn Store) -> Answer {
+async fn serve_request(ask: StoreRequest, step: Step, store: &dyn Store) -> StoreResponse {
     let answered = match (ask, step) {
-        (Ask::Value(which), _) => store.value(which).await.map(Answer::Value),
-        (Ask::Master(arn), Step::SetSecret) => store.master(&arn).await.map(|value| Answer::Value(Some(value))),
-        (Ask::RandomPassword { length, excluded }, Step::CreateSecret | Step::SetSecret) => {
-            let length = usize::try_from(length).unwrap_or(usize::MAX);
-            store.random_password(length, &excluded).await.map(|value| Answer::Value(Some(value)))
+        (StoreRequest::Value(which), _) => store.value(which).await.map(StoreResponse::Value),
+        (StoreRequest::Master(arn), Step::SetSecret) => {
+            store.master(&arn).await.map(|value| StoreResponse::Value(Some(value)))
         }
-        (Ask::PutPending(value), Step::CreateSecret) => store.put_pending(value).await.map(|()| Answer::Done),
-        (Ask::MustLead, Step::SetSecret) => store.must_lead().await.map(|()| Answer::Done),
+        (StoreRequest::RandomPassword { length, excluded }, Step::CreateSecret | Step::SetSecret) => {
+            let length = usize::try_from(length).unwrap_or(usize::MAX);
+            store.random_password(length, &excluded).await.map(|value| StoreResponse::Value(Some(value)))
+        }
+        (StoreRequest::PutPending(value), Step::CreateSecret) => {
+            store.put_pending(value).await.map(|()| StoreResponse::Done)
+        }
+        (StoreRequest::ConfirmLeadership, Step::SetSecret) => {
+            store.confirm_leadership().await.map(|()| StoreResponse::Done)
+        }
         _ => Err(Failure::new(format_args!("{} has no need of that", step.name()))),
     };
-    answered.unwrap_or_else(|failure| Answer::Failed(failure.message))
+    answered.unwrap_or_else(|failure| StoreResponse::Failed(failure.message))
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Mutex;
 
-    use rotation::Which;
+    use rotation::SecretStage;
     use types::Plaintext;
 
     use super::*;
 
     /// A store that records its calls.
     #[derive(Default)]
-    struct Noting(Mutex<Vec<&'static str>>);
+    struct RecordingStore(Mutex<Vec<&'static str>>);
 
-    impl Noting {
-        fn note<T>(&self, what: &'static str, answer: T) -> Answering<'_, T>
+    impl RecordingStore {
+        fn note<T>(&self, what: &'static str, answer: T) -> RotationFuture<'_, T>
         where
             T: Send + 'static,
         {
@@ -198,28 +204,28 @@ mod tests {
         }
     }
 
-    impl Store for Noting {
-        fn value(&self, _: Which) -> Answering<'_, Option<Plaintext>> {
+    impl Store for RecordingStore {
+        fn value(&self, _: SecretStage) -> RotationFuture<'_, Option<Plaintext>> {
             self.note("value", None)
         }
 
-        fn master(&self, _: &str) -> Answering<'_, Plaintext> {
+        fn master(&self, _: &str) -> RotationFuture<'_, Plaintext> {
             self.note("master", Plaintext::new(Vec::new()))
         }
 
-        fn random_password<'a>(&'a self, _: usize, _: &'a str) -> Answering<'a, Plaintext> {
+        fn random_password<'a>(&'a self, _: usize, _: &'a str) -> RotationFuture<'a, Plaintext> {
             self.note("random password", Plaintext::new(Vec::new()))
         }
 
-        fn put_pending(&self, _: Plaintext) -> Answering<'_, ()> {
+        fn put_pending(&self, _: Plaintext) -> RotationFuture<'_, ()> {
             self.note("put pending", ())
         }
 
-        fn finish(&self) -> Answering<'_, ()> {
+        fn finish(&self) -> RotationFuture<'_, ()> {
             self.note("finish", ())
         }
 
-        fn must_lead(&self) -> Answering<'_, ()> {
+        fn confirm_leadership(&self) -> RotationFuture<'_, ()> {
             self.note("must lead", ())
         }
     }
@@ -231,15 +237,15 @@ mod tests {
             (Step::SetSecret, &["value", "master", "random password", "must lead"]),
             (Step::TestSecret, &["value"]),
         ] {
-            let store = Noting::default();
+            let store = RecordingStore::default();
             for ask in [
-                Ask::Value(Which::Current),
-                Ask::Master("arn".to_owned()),
-                Ask::RandomPassword { length: 1, excluded: String::new() },
-                Ask::PutPending(Plaintext::new(Vec::new())),
-                Ask::MustLead,
+                StoreRequest::Value(SecretStage::Current),
+                StoreRequest::Master("arn".to_owned()),
+                StoreRequest::RandomPassword { length: 1, excluded: String::new() },
+                StoreRequest::PutPending(Plaintext::new(Vec::new())),
+                StoreRequest::ConfirmLeadership,
             ] {
-                answer(ask, step, &store).await;
+                serve_request(ask, step, &store).await;
             }
             assert_eq!(*store.0.lock().unwrap(), needed, "{step:?}");
         }

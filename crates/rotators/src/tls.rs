@@ -15,30 +15,30 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme, version};
 use types::TlsMode;
 
-use crate::config::Invalid;
+use crate::config::InvalidConfig;
 use crate::connection::{Roots, provider};
 
 /// The CAs for database certificates. The system trust store is loaded on first use.
 #[derive(Clone, Debug)]
-pub(crate) struct Authorities {
+pub(crate) struct TrustAnchors {
     given: Option<Roots>,
     /// Holds `None` if the system has no CAs, in which case no certificate is valid.
     chain: Arc<OnceLock<Option<Arc<WebPkiServerVerifier>>>>,
 }
 
-impl Authorities {
+impl TrustAnchors {
     /// Uses the CAs in the PEM text, or else the system trust store.
-    pub(crate) fn read(ca: Option<&str>) -> Result<Self, Invalid> {
+    pub(crate) fn read(ca: Option<&str>) -> Result<Self, InvalidConfig> {
         Ok(Self { given: ca.map(|ca| Roots::read(Some(ca))).transpose()?, chain: Arc::default() })
     }
 
     /// Returns whether CAs were configured, as opposed to using the system trust store.
-    pub(crate) const fn are_given(&self) -> bool {
+    pub(crate) const fn is_configured(&self) -> bool {
         self.given.is_some()
     }
 
     /// Returns whether this exact certificate was configured as a CA.
-    fn are_given_with(&self, certificate: &CertificateDer<'_>) -> bool {
+    fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
         self.given.as_ref().is_some_and(|given| given.has(certificate))
     }
 
@@ -56,19 +56,19 @@ impl Authorities {
 #[derive(Clone, Debug)]
 pub(crate) struct Tls {
     pub(crate) mode: TlsMode,
-    pub(crate) authorities: Authorities,
+    pub(crate) authorities: TrustAnchors,
 }
 
 impl Tls {
     /// Returns the client configuration for one handshake, and a handle that receives its verification result.
-    pub(crate) fn client(&self) -> Result<(ClientConfig, Acquaintance), Error> {
-        let acquaintance = Acquaintance { is_demanded: self.mode >= TlsMode::Require, is_verified: Arc::default() };
+    pub(crate) fn client(&self) -> Result<(ClientConfig, ServerTrust), Error> {
+        let acquaintance = ServerTrust { is_demanded: self.mode >= TlsMode::Require, is_verified: Arc::default() };
         let demand = match self.mode {
-            TlsMode::VerifyFull => Demand::Host,
-            TlsMode::VerifyCa => Demand::Authority,
+            TlsMode::VerifyFull => Verification::Host,
+            TlsMode::VerifyCa => Verification::Authority,
             // As in PostgreSQL clients, configuring a CA implies that certificates should be verified.
-            _ if self.authorities.are_given() => Demand::Authority,
-            TlsMode::Disable | TlsMode::Prefer | TlsMode::Require => Demand::Nothing,
+            _ if self.authorities.is_configured() => Verification::Authority,
+            TlsMode::Disable | TlsMode::Prefer | TlsMode::Require => Verification::Nothing,
         };
         let verifier = Verifier {
             authorities: self.authorities.clone(),
@@ -87,27 +87,27 @@ impl Tls {
 
 /// How far a server is trusted after the handshake.
 #[derive(Clone, Debug)]
-pub(crate) struct Acquaintance {
+pub(crate) struct ServerTrust {
     /// True if the mode requires TLS. The mode then also defines which certificates are acceptable.
     is_demanded: bool,
     is_verified: Arc<AtomicBool>,
 }
 
-impl Acquaintance {
+impl ServerTrust {
     /// Returns whether the certificate chains to a trusted CA and matches the host.
     pub(crate) fn is_verified(&self) -> bool {
         self.is_verified.load(Ordering::Relaxed)
     }
 
     /// Returns whether the server may receive a cleartext password.
-    pub(crate) fn may_see_passwords(&self) -> bool {
+    pub(crate) fn allows_cleartext_password(&self) -> bool {
         self.is_demanded || self.is_verified()
     }
 }
 
 /// How much of a certificate must be verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Demand {
+enum Verification {
     Nothing,
     Authority,
     Host,
@@ -115,8 +115,8 @@ enum Demand {
 
 #[derive(Debug)]
 struct Verifier {
-    authorities: Authorities,
-    demand: Demand,
+    authorities: TrustAnchors,
+    demand: Verification,
     provider: Arc<CryptoProvider>,
     is_verified: Arc<AtomicBool>,
 }
@@ -135,7 +135,7 @@ impl ServerCertVerifier for Verifier {
             None => Err(CertificateError::UnknownIssuer.into()),
         };
         let verified = match verified {
-            Err(error) if is_of_authority(&error) && self.authorities.are_given_with(end_entity) => {
+            Err(error) if is_ca_used_as_end_entity(&error) && self.authorities.contains(end_entity) => {
                 let certificate = ParsedCertificate::try_from(end_entity)?;
                 verify_server_name(&certificate, server_name).map(|()| ServerCertVerified::assertion())
             }
@@ -146,7 +146,10 @@ impl ServerCertVerifier for Verifier {
                 self.is_verified.store(true, Ordering::Relaxed);
                 Ok(verified)
             }
-            Err(error) if self.demand == Demand::Nothing || self.demand == Demand::Authority && is_of_name(&error) => {
+            Err(error)
+                if self.demand == Verification::Nothing
+                    || self.demand == Verification::Authority && is_name_mismatch(&error) =>
+            {
                 Ok(ServerCertVerified::assertion())
             }
             Err(error) => Err(error),
@@ -178,12 +181,12 @@ impl ServerCertVerifier for Verifier {
 
 /// Returns whether the error is a CA certificate used as a server certificate, as `openssl req -x509` generates. The
 /// validity period has already been checked. rustls has no variant for this error.
-fn is_of_authority(error: &Error) -> bool {
+fn is_ca_used_as_end_entity(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(CertificateError::Other(other)) if other.to_string() == "CaUsedAsEndEntity")
 }
 
 /// Returns whether only the host name is wrong. The name is checked last.
-const fn is_of_name(error: &Error) -> bool {
+const fn is_name_mismatch(error: &Error) -> bool {
     matches!(
         error,
         Error::InvalidCertificate(CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. })
@@ -197,7 +200,7 @@ mod tests {
     use super::*;
 
     /// Generates a self-signed server certificate that is also a CA, as in PostgreSQL's manual.
-    fn own_certificate() -> rcgen::Certificate {
+    fn self_signed_certificate() -> rcgen::Certificate {
         let mut params = CertificateParams::new(["db".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.self_signed(&KeyPair::generate().unwrap()).unwrap()
@@ -205,14 +208,14 @@ mod tests {
 
     #[test]
     fn configured_self_signed_certificate_is_trusted() {
-        let (own, other) = (own_certificate(), own_certificate());
+        let (own, other) = (self_signed_certificate(), self_signed_certificate());
         for (given, demand, host, is_good) in [
-            (&own, Demand::Host, "db", true),
-            (&own, Demand::Host, "db2", false),
-            (&own, Demand::Authority, "db2", true),
-            (&other, Demand::Authority, "db", false),
+            (&own, Verification::Host, "db", true),
+            (&own, Verification::Host, "db2", false),
+            (&own, Verification::Authority, "db2", true),
+            (&other, Verification::Authority, "db", false),
         ] {
-            let authorities = Authorities::read(Some(&given.pem())).unwrap();
+            let authorities = TrustAnchors::read(Some(&given.pem())).unwrap();
             let is_verified = Arc::<AtomicBool>::default();
             let verifier = Verifier { authorities, demand, provider: provider(), is_verified: is_verified.clone() };
             let name = ServerName::try_from(host).unwrap();

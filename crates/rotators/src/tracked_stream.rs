@@ -10,27 +10,27 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A shared flag that is set once a byte has been received.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Heard(Arc<AtomicBool>);
+pub(crate) struct ReceivedFlag(Arc<AtomicBool>);
 
-impl Heard {
-    pub(crate) fn listen<S>(&self, socket: S) -> Listened<S> {
-        Listened { socket, heard: self.clone() }
+impl ReceivedFlag {
+    pub(crate) fn track<S>(&self, socket: S) -> TrackedStream<S> {
+        TrackedStream { socket, heard: self.clone() }
     }
 
     /// Returns whether the peer closed the connection without sending anything.
-    pub(crate) fn has_hung_up(&self, error: &io::Error) -> bool {
+    pub(crate) fn closed_without_data(&self, error: &io::Error) -> bool {
         use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
         !self.0.load(Ordering::Relaxed) && matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
     }
 }
 
-/// A stream that sets its [`Heard`] flag on the first byte read.
-pub(crate) struct Listened<S> {
+/// A stream that sets its [`ReceivedFlag`] flag on the first byte read.
+pub(crate) struct TrackedStream<S> {
     socket: S,
-    heard: Heard,
+    heard: ReceivedFlag,
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Listened<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TrackedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(cx, buf))?;
@@ -41,7 +41,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Listened<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Listened<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.socket).poll_write(cx, buf)
     }

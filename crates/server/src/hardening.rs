@@ -10,15 +10,15 @@ use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpabl
 use types::limits;
 
 /// Warnings about failed hardening steps, buffered because logging is not yet initialized.
-static REFUSALS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+static PENDING_WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-fn refused(what: String) {
-    REFUSALS.lock().unwrap_or_else(PoisonError::into_inner).push(what);
+fn defer_warning(what: String) {
+    PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).push(what);
 }
 
 /// Logs the buffered hardening warnings.
-pub(crate) fn log_refusals() {
-    for refusal in REFUSALS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+pub(crate) fn log_pending_warnings() {
+    for refusal in PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
         tracing::warn!("{refusal}");
     }
 }
@@ -30,16 +30,16 @@ pub fn process(name: &str) {
     // errors.
     let _unnamed = std::fs::write("/proc/self/comm", name);
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
-        refused(format!("cannot make the process non-dumpable: {error}"));
+        defer_warning(format!("cannot make the process non-dumpable: {error}"));
     }
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }) {
-        refused(format!("cannot disable core dumps: {error}"));
+        defer_warning(format!("cannot disable core dumps: {error}"));
     }
-    key_service::memory::on_refused(|error| {
+    key_service::memory::on_lock_failure(|error| {
         tracing::warn!(%error, "memory that holds keys is not locked and may be swapped out");
     });
     lock_pages();
-    allow_open_files();
+    raise_open_file_limit();
 }
 
 /// Returns the client connection limit, which reserves file descriptors for the log and for peers. A log error stops
@@ -55,7 +55,7 @@ fn connections_within(open_files: Option<u64>) -> usize {
 }
 
 /// Raises the soft limit on open files, which defaults to 1,024 on most systems. Each connection uses one.
-fn allow_open_files() {
+fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let wanted = u64::try_from(limits::OPEN_FILES).unwrap_or(u64::MAX);
     if limit.current.is_none_or(|current| current >= wanted) {
@@ -63,11 +63,11 @@ fn allow_open_files() {
     }
     let allowed = limit.maximum.map_or(wanted, |maximum| maximum.min(wanted));
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(allowed), maximum: limit.maximum }) {
-        refused(format!("cannot raise the limit on open files: {error}"));
+        defer_warning(format!("cannot raise the limit on open files: {error}"));
     }
     let connections = client_connections();
     if connections < limits::CLIENT_CONNECTIONS {
-        refused(format!(
+        defer_warning(format!(
             "the limit on open files allows only {connections} client connections; raise it to allow more"
         ));
     }
@@ -76,12 +76,12 @@ fn allow_open_files() {
 fn lock_pages() {
     // With a finite limit, later allocations would fail rather than stay unlocked, so do not lock at all.
     if getrlimit(Resource::Memlock).current.is_some() {
-        refused("memory is not locked: the limit on locked memory is not `unlimited`".to_owned());
+        defer_warning("memory is not locked: the limit on locked memory is not `unlimited`".to_owned());
         return;
     }
     let flags = MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT;
     if let Err(error) = rustix::mm::mlockall(flags) {
-        refused(format!("memory is not locked: {error}"));
+        defer_warning(format!("memory is not locked: {error}"));
     }
 }
 

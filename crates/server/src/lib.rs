@@ -19,10 +19,10 @@ mod signals;
 mod startup;
 mod tls;
 
-pub use crate::audit::trail::{FOLDER, anchors};
+pub use crate::audit::trail::{AUDIT_DIR, anchors};
 pub use crate::clock::SystemClock;
 pub use crate::config::Config;
 pub use crate::node::{Outcome, run};
 pub use crate::options::Options;
-pub use crate::seal::providers::{AtHand, barrier};
+pub use crate::seal::providers::{AvailableProviders, barrier};
 pub use crate::startup::check::CheckReport;

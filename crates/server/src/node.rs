@@ -16,15 +16,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use consensus::{KnownPeers, Member, Patience, PeerTrust, Replica, ReplicaConfig};
+use consensus::{KnownPeers, Member, PeerTrust, Replica, ReplicaConfig, Timeouts};
 use key_service::Barrier;
 use net::tls::PeerDialer;
-use service::{Counts, Service};
+use service::{RequestMetrics, Service};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 use version::VERSION;
 
-use crate::audit::trail::{self, OfPeers};
+use crate::audit::trail::{self, PeerTrailSource};
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::hardening;
@@ -35,7 +35,7 @@ use crate::listeners::{
     CLIENT_PORT, PEER_PORT, Port, bind, client, client_limits, serve_peers_on, stop_serving, unavailable,
 };
 use crate::logging::{RAFT_IS_STOPPED, filter, log_to_stderr};
-use crate::metrics::{self, Metrics, OwnPort, Sources};
+use crate::metrics::{self, MetricSources, Metrics, MetricsPort};
 use crate::options::Options;
 use crate::runtime;
 use crate::seal::keyring::Custody;
@@ -46,13 +46,13 @@ use crate::startup::check::CheckReport;
 use crate::startup::validation::{Prepared, Services};
 use crate::startup::{ballast, bootstrap, check, diagnosis};
 use crate::tls::Tls;
-use crate::tls::renewal::{self, Keeper};
+use crate::tls::renewal::{self, CertificateRenewer};
 
 /// When sealing, the timeout for each shutdown step, such as draining responses or writing the checkpoint.
-const SEAL_PATIENCE: Duration = Duration::from_secs(1);
+const SEAL_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long shutdown waits for the last audit records.
-const TRAIL_PATIENCE: Duration = Duration::from_secs(5);
+const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a successful [`run`].
 #[derive(Debug)]
@@ -76,32 +76,32 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
         return runtime.block_on(Box::pin(check::run(prepared, args.levels))).map(Outcome::Checked);
     }
     let Prepared { config, keeper, services, defects, warnings } = prepared;
-    hardening::log_refusals();
+    hardening::log_pending_warnings();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     defects.iter().for_each(|defect| tracing::error!("starting with a setting that cannot work: {defect:#}"));
     match runtime.block_on(Box::pin(serve(config, keeper, services, args)))? {
-        End::Stopped => Ok(Outcome::Stopped),
-        End::AtItsStart => {
+        ExitReason::Stopped => Ok(Outcome::Stopped),
+        ExitReason::InterruptedDuringStartup => {
             // Do not wait for a large state that may still be loading.
             runtime.shutdown_background();
             Ok(Outcome::Stopped)
         }
-        End::Sealed => Err(begin_anew()),
+        ExitReason::Sealed => Err(reexec()),
     }
 }
 
 /// Why a node stopped serving.
-enum End {
+enum ExitReason {
     Stopped,
     /// A signal arrived before the node started serving.
-    AtItsStart,
+    InterruptedDuringStartup,
     /// The node must restart sealed.
     Sealed,
 }
 
 /// Re-executes the binary with the same arguments and PID. This discards the address space, including any copies of
 /// keys that libraries have left in it. Returns only on failure.
-fn begin_anew() -> anyhow::Error {
+fn reexec() -> anyhow::Error {
     let mut arguments = std::env::args_os();
     let mut command = Command::new("/proc/self/exe");
     if let Some(name) = arguments.next() {
@@ -113,13 +113,13 @@ fn begin_anew() -> anyhow::Error {
 }
 
 /// The components of a node that is unsealed and ready to start serving.
-struct Opened {
+struct OpenedNode {
     client_port: Port,
     peer_port: Port,
-    metrics_port: OwnPort,
+    metrics_port: MetricsPort,
     console: Option<ConsolePort>,
     tls: Tls,
-    keeper: Arc<Mutex<Keeper>>,
+    keeper: Arc<Mutex<CertificateRenewer>>,
     barrier: Arc<Barrier>,
     term_count: Arc<TermCount>,
     custody: Arc<Custody>,
@@ -129,19 +129,19 @@ struct Opened {
 /// Unseals the node and opens its storage. Returns `None` if a termination signal arrives first.
 async fn open(
     config: &Arc<Config>,
-    keeper: Keeper,
+    keeper: CertificateRenewer,
     args: &Options,
     signals: &Signals,
-) -> anyhow::Result<Option<Opened>> {
+) -> anyhow::Result<Option<OpenedNode>> {
     let mut client_port = Port::Bound(bind(config.client.listen).context(CLIENT_PORT)?);
     let mut peer_port = Port::Bound(bind(config.peer.listen).context(PEER_PORT)?);
     tokio::spawn(keeper.certificates().clone().watch());
-    let (tls, keeper) = (keeper.tls().clone(), keeper.work()?);
-    let metrics_port = OwnPort::begin(config.metrics.listen, &tls.client)?;
-    let console = ConsolePort::begin(config, &tls)?;
+    let (tls, keeper) = (keeper.tls().clone(), keeper.spawn()?);
+    let metrics_port = MetricsPort::start(config.metrics.listen, &tls.client)?;
+    let console = ConsolePort::start(config, &tls)?;
     let attempt = tokio::select! {
         attempt = sealed::first_attempt(config) => attempt?,
-        () = signals.come() => return Ok(None),
+        () = signals.wait() => return Ok(None),
     };
     let barrier = match attempt {
         Ok(barrier) => barrier,
@@ -159,7 +159,7 @@ async fn open(
     if args.rejoin {
         set_aside(config, &tls.dialer)?;
     }
-    ballast::give_up(&config.node.data_dir);
+    ballast::release(&config.node.data_dir);
     let term_count =
         TermCount::resume(&config.node.data_dir, barrier.clone()).context("cannot load the barrier key usage count")?;
     let term_count = Arc::new(term_count);
@@ -170,7 +170,7 @@ async fn open(
         data_dir: config.node.data_dir.clone(),
         dial: config.peer.dial.clone(),
         timing: config.raft.timing(),
-        patience: Patience::default(),
+        patience: Timeouts::default(),
         barrier: barrier.clone(),
         dialer: tls.dialer.clone(),
         clock: Arc::new(SystemClock),
@@ -180,11 +180,11 @@ async fn open(
     };
     let replica = tokio::select! {
         replica = Box::pin(Replica::start(replica_config, config.storage.tuning())) => replica,
-        () = signals.come() => return Ok(None),
+        () = signals.wait() => return Ok(None),
     };
     let replica =
-        replica.map_err(|error| diagnosis::not_started(error, &config.node.data_dir, &config.keys.keyring))?;
-    Ok(Some(Opened {
+        replica.map_err(|error| diagnosis::explain_start_error(error, &config.node.data_dir, &config.keys.keyring))?;
+    Ok(Some(OpenedNode {
         client_port,
         peer_port,
         metrics_port,
@@ -198,23 +198,40 @@ async fn open(
     }))
 }
 
-async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &Options) -> anyhow::Result<End> {
+async fn serve(
+    config: Arc<Config>,
+    keeper: CertificateRenewer,
+    services: Services,
+    args: &Options,
+) -> anyhow::Result<ExitReason> {
     let signals = Signals::listen()?;
     let Services { sinks, key_sources, rotation, monitoring, other_ports } = services;
-    let Some(opened) = Box::pin(open(&config, keeper, args, &signals)).await? else { return Ok(End::AtItsStart) };
-    let Opened { client_port, peer_port, metrics_port, console, tls, keeper, barrier, term_count, custody, replica } =
-        opened;
+    let Some(opened) = Box::pin(open(&config, keeper, args, &signals)).await? else {
+        return Ok(ExitReason::InterruptedDuringStartup);
+    };
+    let OpenedNode {
+        client_port,
+        peer_port,
+        metrics_port,
+        console,
+        tls,
+        keeper,
+        barrier,
+        term_count,
+        custody,
+        replica,
+    } = opened;
     let certificates = keeper.lock().await.unseal(&replica, SystemTime::now());
-    tokio::spawn(renewal::heed(keeper, replica.access_changes()));
-    let (counts, clock) = (Arc::new(Counts::begin()?), Arc::new(SystemClock));
+    tokio::spawn(renewal::watch_client_trust(keeper, replica.access_changes()));
+    let (counts, clock) = (Arc::new(RequestMetrics::begin()?), Arc::new(SystemClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
     let trail = trail::open(&config, barrier.clone()).await.context("cannot open the audit trail")?;
-    trail::write_beginnings(&replica, &trail);
-    custody.look_after(trail.clone());
-    replica.show_trail(Arc::new(OfPeers { trail: trail.clone(), durable: config.audit.durable }));
-    tokio::spawn(trail::keep_copies(replica.clone(), trail.clone()));
-    tokio::spawn(trail::keep_anchors(replica.clone(), trail.clone()));
+    trail::enable_intent_records(&replica, &trail);
+    custody.set_trail(trail.clone());
+    replica.register_trail(Arc::new(PeerTrailSource { trail: trail.clone(), durable: config.audit.durable }));
+    tokio::spawn(trail::run_replication(replica.clone(), trail.clone()));
+    tokio::spawn(trail::run_anchoring(replica.clone(), trail.clone()));
     let sinks = sinks.start(&config.node.data_dir, &trail)?;
     let shared = trail.clone();
     let service = Service::new(
@@ -228,15 +245,16 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
         reads,
         shared,
     );
-    trail.heed(service.requests_under_way());
-    custody.tell_transfers(service.record_of_terms());
+    trail.set_load_gauge(service.in_flight());
+    custody.set_transfer_observer(service.term_transfer_recorder());
 
-    service.fetch_keys_from(key_sources, other_ports.clone());
-    service.keep_backups(other_ports);
+    service.restrict_key_sources(key_sources, other_ports.clone());
+    service.spawn_backup_scheduler(other_ports);
     service.rotate(rotation);
     service.monitor(monitoring, sinks.max_lag(&trail));
-    let terms_health = service.keep_terms(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
-    let metrics = Metrics::new(Sources {
+    let terms_health =
+        service.start_term_maintenance(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
+    let metrics = Metrics::new(MetricSources {
         service: service.clone(),
         counts,
         barrier: barrier.clone(),
@@ -248,8 +266,8 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
         data_dir: config.node.data_dir.clone(),
         clients: OnceLock::new(),
     });
-    metrics_port.show(&metrics);
-    tokio::spawn(metrics::load::note(metrics.clone()));
+    metrics_port.set_metrics(&metrics);
+    tokio::spawn(metrics::load::sample_periodically(metrics.clone()));
     if let Some(console) = console {
         console.open(&service);
     }
@@ -280,36 +298,36 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
 
     let member =
         Member { peer_address: config.peer.advertise.clone(), client_address: config.client.advertise.clone() };
-    tokio::spawn(term_count.keep(replica.clone()));
+    tokio::spawn(term_count.run(replica.clone()));
     let data_dir = config.node.data_dir.clone();
-    tokio::task::spawn_blocking(move || ballast::keep(&data_dir));
+    tokio::task::spawn_blocking(move || ballast::reserve(&data_dir));
     let (cluster, keyring) = (config.cluster.id, config.keys.keyring.clone());
-    tokio::spawn(root_certificates::keep(replica.access_changes(), keyring.clone(), cluster));
+    tokio::spawn(root_certificates::sync_with_state(replica.access_changes(), keyring.clone(), cluster));
     let started = bootstrap::run(&replica, &barrier, config.cluster.bootstrap_file.as_deref(), member);
-    tokio::spawn(known_peers::keep(replica.clone(), config.node.data_dir.clone()));
+    tokio::spawn(known_peers::sync_periodically(replica.clone(), config.node.data_dir.clone()));
     let ended = tokio::select! {
-        () = signals.come() => Ok(End::Stopped),
-        () = custody.sealing() => Ok(End::Sealed),
+        () = signals.wait() => Ok(ExitReason::Stopped),
+        () = custody.sealing() => Ok(ExitReason::Sealed),
         failure = replica.failed() => Err(anyhow::anyhow!("the node has failed: {failure}")),
-        condemned = replica.condemned() => Err(condemned.into()),
-        failure = never_unless_failed(started) => Err(failure),
+        condemned = replica.tombstoned() => Err(condemned.into()),
+        failure = wait_for_error(started) => Err(failure),
     };
-    if matches!(ended, Ok(End::Sealed)) {
+    if matches!(ended, Ok(ExitReason::Sealed)) {
         service.record_seal();
     }
     // Order matters: resign first, so that the next leader serves the in-flight requests. Those requests need the
     // replica, and stopping the replica ends the peer streams.
     stopping.cancel();
     // Skip the leadership transfer when sealing: the other nodes are being sealed too.
-    if matches!(ended, Ok(End::Stopped)) {
+    if matches!(ended, Ok(ExitReason::Stopped)) {
         replica.resign().await;
     }
-    let patience = if matches!(ended, Ok(End::Sealed)) { SEAL_PATIENCE } else { Duration::MAX };
+    let patience = if matches!(ended, Ok(ExitReason::Sealed)) { SEAL_STEP_TIMEOUT } else { Duration::MAX };
     if tokio::time::timeout(patience, stop_serving(&stop_clients, clients)).await.is_err() {
         tracing::warn!("sealing before all client connections have closed");
     }
     let settled = trail::settle_notes(trail.clone(), config.audit.durable);
-    if tokio::time::timeout(patience.min(TRAIL_PATIENCE), settled).await.is_err() {
+    if tokio::time::timeout(patience.min(AUDIT_FLUSH_TIMEOUT), settled).await.is_err() {
         tracing::warn!("stopping before the intent records held for peers were persisted");
     }
     // Acknowledged writes are already durable. Interrupting a checkpoint here is equivalent to a crash, and sealing
@@ -320,32 +338,32 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     }
     stop_serving(&stop_peers, peers).await;
     // Requests wait for their audit records only if they change state or return a value, so others may be unflushed.
-    match tokio::time::timeout(patience.min(TRAIL_PATIENCE), trail.flush().durable()).await {
+    match tokio::time::timeout(patience.min(AUDIT_FLUSH_TIMEOUT), trail.flush().durable()).await {
         Ok(Ok(())) => {}
         Ok(Err(reason)) => tracing::warn!(%reason, "the last audit records were lost"),
         Err(_) => tracing::warn!("stopping before the last audit records reached the disk"),
     }
-    if tokio::time::timeout(patience.min(TRAIL_PATIENCE), sinks.drain()).await.is_err() {
+    if tokio::time::timeout(patience.min(AUDIT_FLUSH_TIMEOUT), sinks.drain()).await.is_err() {
         tracing::warn!(
             "an audit sink has not confirmed the last records; they will be sent again after the next start"
         );
     }
     // The node may next start sealed, and then this file is its only way to recognize root.
-    if let Err(error) = root_certificates::note(&keyring, cluster, &replica.local_state()) {
+    if let Err(error) = root_certificates::write_if_changed(&keyring, cluster, &replica.local_state()) {
         tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
     }
     // The log records its commit index with a delay. After long downtime, this file may be the only source of the
     // peers' keys.
-    known_peers::note(&replica, &config.node.data_dir, KnownPeers::default());
+    known_peers::write_if_changed(&replica, &config.node.data_dir, KnownPeers::default());
     tracing::info!("node stopped");
     match ended {
         // A signal that arrives during sealing means exit rather than restart.
-        Ok(End::Sealed) if signals.have_come().await => Ok(End::Stopped),
+        Ok(ExitReason::Sealed) if signals.was_received().await => Ok(ExitReason::Stopped),
         ended => ended,
     }
 }
 
-async fn never_unless_failed(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Error {
+async fn wait_for_error(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Error {
     match work.await {
         Ok(()) => std::future::pending().await,
         Err(error) => error,
@@ -359,11 +377,11 @@ fn set_aside(config: &Config, dialer: &PeerDialer) -> anyhow::Result<()> {
         consensus::set_aside(&config.node.data_dir, config.node.id, &stamp).context("the node cannot rejoin")?;
     // The node CA may have been rotated since the previous node was a member. Fall back to the new node's CA files
     // until the cluster reports otherwise.
-    known_peers::forget(&config.node.data_dir)?;
-    PeerTrust::default().give(dialer)?;
+    known_peers::remove(&config.node.data_dir)?;
+    PeerTrust::default().apply_trust(dialer)?;
     match aside {
         Some(aside) => {
-            term_usage::forget(&config.node.data_dir)?;
+            term_usage::remove_count_file(&config.node.data_dir)?;
             tracing::warn!(aside = %aside.display(), node = %config.node.id, "moved the previous node's data aside; add this node with `conclave cluster add-node`");
         }
         None => tracing::info!("no previous data to move aside"),

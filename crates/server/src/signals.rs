@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 /// How long the runtime may take to observe a signal that has already been delivered.
-const LAST_LOOK: Duration = Duration::from_millis(10);
+const DELIVERY_GRACE: Duration = Duration::from_millis(10);
 
 /// Latches SIGINT and SIGTERM, so that they can be observed later.
 #[derive(Clone)]
@@ -30,13 +30,13 @@ impl Signals {
     }
 
     /// Waits for the first signal. Returns immediately if one has already been received.
-    pub(crate) async fn come(&self) {
+    pub(crate) async fn wait(&self) {
         self.0.cancelled().await;
     }
 
     /// Returns whether a signal has been received.
-    pub(crate) async fn have_come(&self) -> bool {
-        timeout(LAST_LOOK, self.come()).await.is_ok()
+    pub(crate) async fn was_received(&self) -> bool {
+        timeout(DELIVERY_GRACE, self.wait()).await.is_ok()
     }
 }
 
@@ -49,9 +49,9 @@ mod tests {
     #[tokio::test]
     async fn signal_is_latched_without_waiter() {
         let signals = Signals::listen().unwrap();
-        assert!(!signals.have_come().await);
+        assert!(!signals.was_received().await);
         kill_process(getpid(), Signal::TERM).unwrap();
-        signals.come().await;
-        assert!(signals.have_come().await && signals.clone().have_come().await);
+        signals.wait().await;
+        assert!(signals.was_received().await && signals.clone().was_received().await);
     }
 }

@@ -45,9 +45,9 @@ mod tests;
 
 pub use ::cloudwatch::{Prices, TrialKind};
 pub use admin::backups::{
-    BackupPieces, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
+    BackupDownload, BackupStatus, DescribeBackupsOutput, ListBackupsOutput, RecoverSecretOutput, RewrapBackupOutput,
 };
-pub use admin::barrier_terms::{ChangedTerms, TermKeeper, Terms, TermsHealth, resealed_for};
+pub use admin::barrier_terms::{ChangedTerms, KeyringEditor, Terms, TermsHealth, resealed_for};
 pub use admin::certificates::{AuthorityStatus, EndingClient, ListCertificatesOutput, NodeCertificate};
 pub use admin::cluster::{
     CheckpointOutput, ClusterStatus, DigestOutput, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, StateDigest,
@@ -64,24 +64,24 @@ pub use audit::caller_name;
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};
 pub use cloudwatch::{MailServer, MailTls, Monitoring, MonitoringSettings, NotifySettings};
 pub use consensus::Role;
-pub use console::{ConsolePlace, LoadSample, SessionTimes, SignIn, Visitor};
+pub use console::{ConsoleEndpoint, LoadSample, SessionTimeouts, SignIn, Visitor};
 pub use iam::policy_lint::policy_warnings;
 pub use key_service::ProviderKind;
-pub use kms::shredding::{KeyFate, KeyRemains, ShredStatus};
+pub use kms::shredding::{KeyLifecycle, KeyRemains, ShredStatus};
 pub use operations::{Request, UseCases};
 pub use pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
-pub use pipeline::audit::{Counts, Ending, Record, Recorder, Totals, TracingRecorder, TurnedAway};
+pub use pipeline::audit::{Record, Recorder, Rejected, RequestMetrics, RequestOutcome, Totals, TracingRecorder};
 pub use pipeline::authorize::{Action, Decision, Effect};
-pub use pipeline::caller::{Answer, CallSignature, Caller, Credential, SignatureCheck};
+pub use pipeline::caller::{CallSignature, Caller, Credential, ServiceResponse, SignatureCheck};
 pub use pipeline::consistency::RelaxedReads;
 pub use pipeline::egress::Destinations;
-pub use pipeline::intake::{Held, Intake};
+pub use pipeline::intake::{Intake, IntakePermit};
 pub use pipeline::request_id::new_request_id;
 pub use pipeline::throttle::{Rate, ServiceLimits};
 pub use policy::Kind as PolicyKind;
 pub use rotation::RotationSettings;
 pub use rotation::runtime::RotationCounts;
-pub use secrets::watch::Watching;
+pub use secrets::watch::WatchStream;
 pub use service::{Clock, Service};
 #[cfg(any(test, fuzzing))]
 pub use sts::fuzz;

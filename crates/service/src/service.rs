@@ -8,7 +8,7 @@ use consensus::Replica;
 use types::NodeId;
 
 use crate::pipeline::Pipeline;
-use crate::pipeline::egress::{Destinations, Reach};
+use crate::pipeline::egress::{Destinations, EgressPolicy};
 use crate::pipeline::intake::Intake;
 
 /// This node's clock, for times that are not replicated: signature dates and timestamps in synthesized responses.
@@ -35,25 +35,25 @@ impl Service {
 
     /// Returns a callback that writes an audit record when this node sends its barrier key terms to a sealed member.
     /// The callback does not keep the service alive.
-    pub fn record_of_terms(&self) -> impl Fn(NodeId, SocketAddr) + Send + Sync + use<> {
+    pub fn term_transfer_recorder(&self) -> impl Fn(NodeId, SocketAddr) + Send + Sync + use<> {
         let pipeline = Arc::downgrade(&self.pipeline);
         move |member, address| {
             if let Some(pipeline) = pipeline.upgrade() {
-                pipeline.recording.gives_terms(member, address);
+                pipeline.recording.peer_unsealed(member, address);
             }
         }
     }
 
     /// Returns a live gauge of the requests in flight on this node.
-    pub fn requests_under_way(&self) -> Arc<AtomicUsize> {
+    pub fn in_flight(&self) -> Arc<AtomicUsize> {
         self.pipeline.throttle.in_flight.clone()
     }
 
     /// Builds an egress policy that allows `destinations`, except for the cluster itself.
-    pub(crate) fn reach(&self, destinations: Destinations, ports: Vec<u16>) -> Reach {
+    pub(crate) fn reach(&self, destinations: Destinations, ports: Vec<u16>) -> EgressPolicy {
         let replica = self.replica().clone();
         let members = Box::new(move || replica.members().into_values().collect());
-        Reach::outside_cluster(destinations, ports, members)
+        EgressPolicy::outside_cluster(destinations, ports, members)
     }
 
     /// Returns the replica, for health checks and administration.

@@ -10,7 +10,7 @@ use types::Region;
 use crate::admin::backups::BackupState;
 use crate::admin::seal::{KeyCustody, Providers};
 use crate::cloudwatch::Monitor;
-use crate::console::{ConsolePlace, Hashing, Load, Searches};
+use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
 use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
 use crate::pipeline::consistency::RelaxedReads;
@@ -46,12 +46,12 @@ impl Service {
         pipeline.recording.unsealed();
         let pipeline = Arc::new(pipeline);
         let witness = Arc::downgrade(&pipeline);
-        pipeline.replicated.witness_purges(move |purged| {
+        pipeline.replicated.on_purge(move |purged| {
             if let Some(pipeline) = witness.upgrade() {
                 pipeline.recording.purged(purged);
             }
         });
-        tasks::spawn(crate::pipeline::audit::keep(Arc::downgrade(&pipeline)));
+        tasks::spawn(crate::pipeline::audit::flush_pending_records(Arc::downgrade(&pipeline)));
         tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&pipeline)));
         Self { pipeline, intake: Intake::default() }
     }
@@ -79,7 +79,7 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     // Set by `Service::monitor`.
     extensions.insert(OnceLock::<Monitor>::new());
     // Set if the node serves the console.
-    extensions.insert(OnceLock::<ConsolePlace>::new());
+    extensions.insert(OnceLock::<ConsoleEndpoint>::new());
     extensions.insert(Hashing::default());
     extensions.insert(Load::default());
     extensions.insert(Searches::default());

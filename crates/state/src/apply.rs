@@ -10,8 +10,8 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretArn, StagingLabel, 
 
 use crate::cluster::quotas::Quota;
 use crate::command::{
-    Bootstrap, By, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
-    RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
+    ApplyContext, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge,
+    PutSecretValue, RestoreSecret, TagResource, UntagResource, UpdateSecret, UpdateSecretVersionStage,
 };
 use crate::iam::{AccessKey, Binding, CertificateName, Cluster, Holder, Owner};
 use crate::kms::{EncryptionKey, KeyManager, KeyState, rewrap_labelled};
@@ -24,7 +24,7 @@ use crate::rotation::config::{self, Rotation};
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretUid, Version, VersionEntry};
 use crate::secrets::update_stage;
-use crate::secrets::version_quota::make_room;
+use crate::secrets::version_quota::evict_for_new_version;
 use crate::secrets::versions::Versions;
 use crate::state::State;
 
@@ -42,31 +42,32 @@ impl State {
         if let Some(known) = self.proposals.result(&proposal) {
             return known.outcome.clone();
         }
-        if self.proposals.may_have_forgotten(decided_at) {
+        if self.proposals.may_have_evicted(decided_at) {
             // This rejection need not be stored: the floor never decreases, so every retry is rejected too.
             return Err(Refusal::Forgotten);
         }
         (self.stamped, self.applying) = (stamped, index);
         let outcome = self.perform(index, &principal, decided_at, command);
         (self.stamped, self.applying) = (Timestamp::ZERO, 0);
-        self.proposals.remember(ProposalResult { index, at: self.time, proposal, outcome: outcome.clone() });
+        self.proposals.insert_result(ProposalResult { index, at: self.time, proposal, outcome: outcome.clone() });
         outcome
     }
 
     fn perform(&mut self, index: u64, principal: &Principal, decided_at: u64, command: Command) -> Outcome {
-        self.must_allow(&command)?;
-        if self.is_under_retired_term(&command, decided_at) || !self.still_holds(principal, decided_at, &command) {
+        self.check_level(&command)?;
+        if self.is_under_retired_term(&command, decided_at) || !self.preconditions_hold(principal, decided_at, &command)
+        {
             return Err(Refusal::Conflict);
         }
-        self.keys_of_values_are_enabled(&command)?;
-        let before = self.with_facts_before(&command);
-        let outcome = self.carry_out(By { principal, index }, command);
-        before.iter().for_each(|before| self.note_facts(index, before));
+        self.check_wrapping_keys_enabled(&command)?;
+        let before = self.secret_before_attribute_change(&command);
+        let outcome = self.execute_command(ApplyContext { principal, index }, command);
+        before.iter().for_each(|before| self.track_attribute_change(index, before));
         outcome
     }
 
     /// Returns whether the identity, key and policy with which the command was authorized are unchanged.
-    fn still_holds(&self, principal: &Principal, decided_at: u64, command: &Command) -> bool {
+    fn preconditions_hold(&self, principal: &Principal, decided_at: u64, command: &Command) -> bool {
         if matches!(command, Command::Bootstrap(_)) {
             return true;
         }
@@ -90,7 +91,7 @@ impl State {
             root_changed_at: index,
         }));
         let access_key = AccessKey {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             id: command.access_key_id,
             secret: command.access_key_secret,
             owner: Owner::Root(account),
@@ -100,7 +101,7 @@ impl State {
         };
         self.put_access_key(access_key);
         let binding = Binding {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             name: CertificateName::Uri(command.root_certificate_uri),
             holder: Holder::Root(account),
             pinned_ca: None,
@@ -109,7 +110,7 @@ impl State {
         };
         self.put_binding(binding);
         let key = EncryptionKey {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             id: default_key,
             account,
             region: None,
@@ -128,7 +129,7 @@ impl State {
             ended_grants: Vec::new(),
         };
         self.put_key(key);
-        self.take_level(command.level, false);
+        self.store_level(command.level, false);
         Ok(Applied::Bootstrapped)
     }
 
@@ -137,14 +138,14 @@ impl State {
             if self.is_replica(existing) {
                 return Err(name_exists(&command.name).into());
             }
-            return created_before(existing, &command).map(|applied| self.created(existing, applied));
+            return replay_create(existing, &command).map(|applied| self.created(existing, applied));
         }
         if self.arns.get(&command.arn).is_some() {
             // The proposer retries with a new ARN suffix.
             return Err(Refusal::Conflict);
         }
-        self.must_have_room_for(&command)?;
-        let (uid, index) = (SecretUid(self.draw_uid()), self.change_index());
+        self.check_create_quotas(&command)?;
+        let (uid, index) = (SecretUid(self.allocate_uid()), self.change_index());
         let mut secret = Secret {
             uid,
             namespace: command.namespace,
@@ -170,12 +171,12 @@ impl State {
         let version = command.value.is_some().then_some(command.token);
         if let (Some(token), Some(value)) = (&version, command.value) {
             labels::attach(&mut secret.labels, token, &[StagingLabel::Current], true);
-            let part = secret.draw_part();
+            let part = secret.allocate_part();
             let author = self.author(principal, secret.namespace.account);
             secret.versions.push(VersionEntry::unread(part, token.clone(), self.time, value, author));
         }
         let secret = Arc::new(secret);
-        self.index(secret.clone());
+        self.insert_secret(secret.clone());
         self.replicate_new(&secret, &command.add_replicas);
         Ok(self.created(&secret, written(&secret, version)))
     }
@@ -183,14 +184,14 @@ impl State {
     pub(crate) fn put_secret_value(&mut self, principal: &Principal, command: PutSecretValue) -> Outcome {
         let PutSecretValue { target, token, value, stages, expected_current } = command;
         let secret = self.live_secret(&target)?;
-        if *principal == Principal::System && secret.holder(&StagingLabel::Pending) != Some(&token) {
+        if *principal == Principal::System && secret.version_with_label(&StagingLabel::Pending) != Some(&token) {
             // The cluster is writing for a rotation that has since finished or been cancelled.
             return Err(Refusal::Conflict);
         }
         if was_written_before(secret, &token, &value)? {
             return Ok(written(secret, Some(token)));
         }
-        must_have_current(secret, expected_current.as_ref())?;
+        check_expected_version(secret, expected_current.as_ref())?;
         let next = self.with_value(secret, principal, &token, value, &stages)?;
         let applied = written(&next, Some(token));
         self.change(next);
@@ -210,7 +211,7 @@ impl State {
                 (next, Some(token))
             }
         };
-        must_have_current(secret, expected_current.as_ref())?;
+        check_expected_version(secret, expected_current.as_ref())?;
         if kms_key_id.is_some() {
             next.key_changed_at = index;
         }
@@ -238,15 +239,15 @@ impl State {
         if *principal == Principal::System && !self.is_finishing(secret, command.move_to.as_ref()) {
             return Err(Refusal::Conflict);
         }
-        let labels = update_stage::updated(secret, command)?;
-        self.must_have_no_more_labels(secret, &labels)?;
+        let labels = update_stage::labels_after_update(secret, command)?;
+        self.check_label_quota(secret, &labels)?;
         let next = Secret { labels, ..secret.as_ref().clone() };
         Ok(self.change_unless_same(next))
     }
 
     pub(crate) fn restore_secret(&mut self, command: &RestoreSecret) -> Outcome {
         let secret = self.secret_by_arn(&command.target).ok_or(Refusal::Conflict)?;
-        self.must_be_no_replica(secret)?;
+        self.ensure_not_replica(secret)?;
         let next = Secret { deletion: None, ..secret.as_ref().clone() };
         Ok(self.change_unless_same(next))
     }
@@ -264,7 +265,7 @@ impl State {
 
     pub(crate) fn delete_secret(&mut self, command: &DeleteSecret) -> Outcome {
         let secret = self.secret_by_arn(&command.target).ok_or(Refusal::Conflict)?.clone();
-        self.must_be_no_replica(&secret)?;
+        self.ensure_not_replica(&secret)?;
         if self.is_replicated(&secret) {
             // On retry, the proposer sees the replicas and can word the error with the identifier that the caller used.
             return Err(Refusal::Conflict);
@@ -292,7 +293,7 @@ impl State {
     /// Log time is not used here, because one leader with a fast clock advances it permanently. A window must have
     /// expired according to both the leader that appended the command and the quorum behind `not_after`.
     pub(crate) fn purge_due(&mut self, command: &Purge) -> Applied {
-        if self.is_held() {
+        if self.is_paused_after_restore() {
             return Applied::Purged;
         }
         let now = self.stamped.min(command.not_after);
@@ -309,7 +310,7 @@ impl State {
     /// Returns a command's target secret. Fails if it is a replica or is scheduled for deletion.
     pub(crate) fn live_secret(&self, target: &SecretArn) -> Result<&Arc<Secret>, Refusal> {
         let secret = self.unscheduled_secret(target)?;
-        self.must_be_no_replica(secret)?;
+        self.ensure_not_replica(secret)?;
         Ok(secret)
     }
 
@@ -325,14 +326,14 @@ impl State {
     pub(crate) fn change(&mut self, mut next: Secret) {
         next.last_changed = self.time.max(next.last_changed.next());
         if let Some(before) = self.secrets.get(&next.uid) {
-            config::follow(before, &mut next, self.stamped);
+            config::update_rotation_times(before, &mut next, self.stamped);
             // Most secrets have never been rotated, so spare their writes the reference count update.
             if before.rotation.is_some() {
                 let before = before.clone();
-                self.follow_by_job(&before, &mut next);
+                self.reconcile_rotation_job(&before, &mut next);
             }
         }
-        self.note_change(&mut next);
+        self.stamp_change(&mut next);
         self.replace(next);
     }
 
@@ -361,13 +362,13 @@ impl State {
         let mut next = secret.clone();
         labels::attach(&mut next.labels, token, stages, !secret.has_labelled_value());
         self.keep_pending(secret, &mut next.labels);
-        self.must_have_no_more_labels(secret, &next.labels)?;
+        self.check_label_quota(secret, &next.labels)?;
         let author = self.author(principal, secret.namespace.account);
         match secret.version(token) {
-            Some(placeholder) => next.versions.replace(filled(placeholder, value, author)),
+            Some(placeholder) => next.versions.replace(fill_placeholder(placeholder, value, author)),
             None => {
-                make_room(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
-                let entry = VersionEntry::unread(next.draw_part(), token.clone(), self.time, value, author);
+                evict_for_new_version(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
+                let entry = VersionEntry::unread(next.allocate_part(), token.clone(), self.time, value, author);
                 next.versions.push(entry);
             }
         }
@@ -377,30 +378,30 @@ impl State {
 
     /// Fails with LimitExceeded if `labels` exceeds both the quota and the secret's current label count. AWS's built-in
     /// labels do not count.
-    pub(crate) fn must_have_no_more_labels(&self, secret: &Secret, labels: &Labels) -> Result<(), ApiError> {
+    pub(crate) fn check_label_quota(&self, secret: &Secret, labels: &Labels) -> Result<(), ApiError> {
         let most = self.quota(Quota::LabelsPerSecret);
-        let own = |labels: &Labels| labels.iter().filter(|(label, _)| !label.is_of_aws()).count();
+        let own = |labels: &Labels| labels.iter().filter(|(label, _)| !label.is_aws_defined()).count();
         if own(labels) > own(&secret.labels).max(most) { Err(label_quota()) } else { Ok(()) }
     }
 
     /// Fails with LimitExceeded if a new secret would exceed the tag, replica or per-region secret quota.
-    fn must_have_room_for(&self, command: &CreateSecret) -> Result<(), ApiError> {
+    fn check_create_quotas(&self, command: &CreateSecret) -> Result<(), ApiError> {
         let with_code = |error| ApiError { code: ErrorCode::LimitExceeded, ..error };
         if command.tags.len() > self.quota(Quota::TagsPerSecret) {
             return Err(tag_quota());
         }
-        self.must_take_one_more(&command.namespace)?;
-        self.must_take_replicas(&command.namespace, &command.name, None, &command.add_replicas).map_err(with_code)
+        self.check_secret_quota(&command.namespace)?;
+        self.check_replica_quotas(&command.namespace, &command.name, None, &command.add_replicas).map_err(with_code)
     }
 
     /// Fails with LimitExceeded if the region has reached its secret quota.
-    pub(crate) fn must_take_one_more(&self, namespace: &Namespace) -> Result<(), ApiError> {
+    pub(crate) fn check_secret_quota(&self, namespace: &Namespace) -> Result<(), ApiError> {
         let most = self.quota(Quota::SecretsPerRegion);
         let count = self.namespaces.get(namespace).map_or(0, |index| index.by_creation.len());
         if count >= most { Err(secret_quota(&namespace.region, most)) } else { Ok(()) }
     }
 
-    pub(crate) const fn draw_uid(&mut self) -> u64 {
+    pub(crate) const fn allocate_uid(&mut self) -> u64 {
         let uid = self.next_uid;
         self.next_uid += 1;
         uid
@@ -408,13 +409,13 @@ impl State {
 }
 
 /// Handles CreateSecret for an existing name. Succeeds only for an idempotent retry of the original request.
-fn created_before(secret: &Secret, command: &CreateSecret) -> Outcome {
+fn replay_create(secret: &Secret, command: &CreateSecret) -> Outcome {
     if secret.is_scheduled_for_deletion() {
         return Err(name_scheduled_for_deletion().into());
     }
     let version = secret.version(&command.token).map(|entry| &entry.version);
     match (version.and_then(|version| version.value.as_ref()), &command.value) {
-        (Some(kept), Some(value)) if is_same(kept, value) => Ok(written(secret, Some(command.token.clone()))),
+        (Some(kept), Some(value)) if is_same_value(kept, value) => Ok(written(secret, Some(command.token.clone()))),
         (Some(_), _) => Err(token_in_use(&command.token, &secret.arn).into()),
         (None, None) if secret.create_token == command.token => Ok(written(secret, None)),
         (None, _) => Err(name_exists(&command.name).into()),
@@ -428,14 +429,14 @@ fn created_before(secret: &Secret, command: &CreateSecret) -> Outcome {
 fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -> Result<bool, ApiError> {
     match secret.version(token).and_then(|entry| entry.version.value.as_ref()) {
         None => Ok(false),
-        Some(kept) if is_same(kept, value) => Ok(true),
+        Some(kept) if is_same_value(kept, value) => Ok(true),
         Some(_) => Err(token_in_use(token, &secret.arn)),
     }
 }
 
 /// Rejects a conditional write if the current version is not the expected one.
-fn must_have_current(secret: &Secret, expected: Option<&VersionId>) -> Result<(), ApiError> {
-    if expected.is_none() || secret.holder(&StagingLabel::Current) == expected {
+fn check_expected_version(secret: &Secret, expected: Option<&VersionId>) -> Result<(), ApiError> {
+    if expected.is_none() || secret.version_with_label(&StagingLabel::Current) == expected {
         return Ok(());
     }
     let text = "The secret has another current version than the request expects. Nothing was changed.";
@@ -444,7 +445,7 @@ fn must_have_current(secret: &Secret, expected: Option<&VersionId>) -> Result<()
 
 /// Returns whether two encrypted values have the same plaintext. Ciphertexts always differ, so this compares the
 /// fingerprints, which also cover the value kind.
-fn is_same(kept: &SealedValue, value: &SealedValue) -> bool {
+fn is_same_value(kept: &SealedValue, value: &SealedValue) -> bool {
     kept.kind == value.kind && bool::from(kept.fingerprint.ct_eq(&value.fingerprint))
 }
 
@@ -454,7 +455,7 @@ pub(crate) fn written(secret: &Secret, version: Option<VersionId>) -> Applied {
 }
 
 /// Returns the placeholder version with its value and author filled in.
-fn filled(placeholder: &VersionEntry, value: SealedValue, author: Option<Arc<str>>) -> VersionEntry {
+fn fill_placeholder(placeholder: &VersionEntry, value: SealedValue, author: Option<Arc<str>>) -> VersionEntry {
     let Version { part, ref id, created, value: _, sealed_under: _, author: _ } = *placeholder.version;
     let full = Arc::new(Version { part, id: id.clone(), created, value: Some(value), sealed_under: None, author });
     VersionEntry::new(full, placeholder.last_accessed)

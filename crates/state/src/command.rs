@@ -29,7 +29,7 @@ use crate::iam::account::{ChangeAccount, PurgeAccount};
 use crate::iam::sign_in::{EndSession, NotePassword, PutLoginProfile};
 use crate::iam::{ChangeIdentity, KeysUsed};
 use crate::kms::{
-    ChangeKey, CreateAlias, CreateKey, DeleteAlias, PurgeKeys, RewrapDataKeys, UpdateAlias, Uses, UsesKeys,
+    ChangeKey, CreateAlias, CreateKey, DeleteAlias, KeyDependencies, PurgeKeys, RewrapDataKeys, UpdateAlias, UsesKeys,
     VersionWraps, WrapForReplica,
 };
 use crate::outcome::Outcome;
@@ -67,7 +67,7 @@ pub struct Envelope {
 
 /// The context in which a command is applied.
 #[derive(Clone, Copy)]
-pub(crate) struct By<'a> {
+pub(crate) struct ApplyContext<'a> {
     pub(crate) principal: &'a Principal,
     /// The command's log index.
     pub(crate) index: u64,
@@ -136,24 +136,24 @@ macro_rules! commands {
             }
 
             /// Returns the encryption keys that the command uses.
-            pub(crate) fn uses(&self) -> Uses<'_> {
+            pub(crate) fn uses(&self) -> KeyDependencies<'_> {
                 match self {
                     $(Self::$kind(command) => command.uses(),)+
-                    $(Self::$other(_))|+ => Uses::default(),
+                    $(Self::$other(_))|+ => KeyDependencies::default(),
                 }
             }
         }
 
         impl State {
             /// Executes a command. The caller has checked that the state it was authorized against is unchanged.
-            pub(crate) fn carry_out(&mut self, by: By<'_>, command: Command) -> Outcome {
+            pub(crate) fn execute_command(&mut self, by: ApplyContext<'_>, command: Command) -> Outcome {
                 match command {
                     $(Command::$kind(command) => {
-                        let perform: fn(&mut Self, By<'_>, $kind) -> Outcome = $perform;
+                        let perform: fn(&mut Self, ApplyContext<'_>, $kind) -> Outcome = $perform;
                         perform(self, by, command)
                     })+
                     $(Command::$other(command) => {
-                        let perform: fn(&mut Self, By<'_>, $other) -> Outcome = $other_perform;
+                        let perform: fn(&mut Self, ApplyContext<'_>, $other) -> Outcome = $other_perform;
                         perform(self, by, command)
                     })+
                 }
@@ -240,7 +240,7 @@ commands! {
         /// new level receives it.
         SetLevel: |state, _, command| state.set_level(&command);
         /// Garbage-collects old proposal results and tombstones.
-        Forget from 2: |state, _, command| Ok(state.forget(&command));
+        Forget from 2: |state, _, command| Ok(state.collect_garbage(&command));
         /// Installs new cluster CAs.
         SetAuthorities from 2: |state, _, command| state.set_authorities(command);
         /// Stops trusting a previous CA.
@@ -250,7 +250,7 @@ commands! {
         /// Adds or removes a client CA.
         ChangeClientAuthority from 2: |state, _, command| state.change_client_authority(command);
         /// Resumes rotations and scheduled deletions after a restore.
-        Resume from 2: |state, _, command| state.end_hold(&command);
+        Resume from 2: |state, _, command| state.resume_after_restore(&command);
         /// Sets or removes the backup schedule.
         SetBackupSchedule from level: |state, by, command| state.set_backup_schedule(by.index, command);
         /// Records the result of a backup.

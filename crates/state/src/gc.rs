@@ -9,7 +9,7 @@ use crate::outcome::Applied;
 use crate::state::State;
 
 /// Up to this many old results do not justify a command, which would leave a result of its own.
-const FEW_RESULTS: usize = 16;
+const GC_RESULT_THRESHOLD: usize = 16;
 
 /// Removes one batch of old proposal results and expired tombstones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,16 +21,16 @@ pub struct Forget {
 
 impl State {
     /// Returns `true` if there is enough garbage at `now` to justify a [`Forget`] command.
-    pub fn has_to_forget(&self, results_through: u64, now: Timestamp) -> bool {
-        self.proposals.has_more_than(FEW_RESULTS, results_through) || self.changes.is_oldest_outdated(now)
+    pub fn needs_gc(&self, results_through: u64, now: Timestamp) -> bool {
+        self.proposals.has_more_than(GC_RESULT_THRESHOLD, results_through) || self.changes.is_oldest_expired(now)
     }
 
-    pub(crate) fn forget(&mut self, command: &Forget) -> Applied {
-        for _ in 0..limits::FORGOTTEN_PER_COMMAND {
+    pub(crate) fn collect_garbage(&mut self, command: &Forget) -> Applied {
+        for _ in 0..limits::GC_ENTRIES_PER_COMMAND {
             if self.proposals.oldest().is_some_and(|index| index <= command.results_through) {
-                self.proposals.forget_oldest();
-            } else if self.changes.is_oldest_outdated(self.time) {
-                self.changes.forget_oldest();
+                self.proposals.evict_oldest();
+            } else if self.changes.is_oldest_expired(self.time) {
+                self.changes.evict_oldest();
             } else {
                 break;
             }

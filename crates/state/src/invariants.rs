@@ -24,51 +24,51 @@ type Checked = Result<(), BrokenInvariant>;
 impl State {
     /// Checks all invariants and returns the first violation. The cost is proportional to the size of the state.
     pub fn invariants(&self) -> Checked {
-        self.invariants_of_the_whole()?;
+        self.check_global_invariants()?;
         for (uid, secret) in &self.secrets {
-            self.invariant_secret_is_found(*uid, secret)?;
-            self.invariant_rotation_is_found(secret)?;
-            self.invariants_of_secret(secret)?;
+            self.check_secret_indexed(*uid, secret)?;
+            self.invariant_rotation_is_indexed(secret)?;
+            self.check_secret_invariants(secret)?;
             self.invariant_wraps_are_for_replicas(secret)?;
         }
         Ok(())
     }
 
     /// Checks the invariants that are not specific to one secret. This is comparatively cheap.
-    pub(crate) fn invariants_of_the_whole(&self) -> Checked {
-        self.invariant_nothing_is_before_the_cluster()?;
-        self.invariant_numbers_are_used_once()?;
-        self.invariant_things_are_of_accounts()?;
+    pub(crate) fn check_global_invariants(&self) -> Checked {
+        self.check_empty_before_bootstrap()?;
+        self.check_uids_unique()?;
+        self.check_accounts_exist()?;
         self.check_rows()?;
-        self.invariant_indexes_hold_nothing_else()?;
-        self.invariant_memory_of_proposals_is_in_order()?;
-        self.invariant_rotations_are_of_secrets()?;
-        self.invariant_keys_are_found()?;
-        self.invariant_identities_are_found()?;
-        self.invariant_replicas_are_found()?;
-        self.replicas.shown.iter().try_for_each(|(uid, shown)| self.invariant_secret_is_found(*uid, shown))
+        self.check_index_sizes()?;
+        self.check_proposal_order()?;
+        self.invariant_rotation_index_matches_secrets()?;
+        self.check_key_indexes()?;
+        self.check_identity_index()?;
+        self.invariant_no_stale_replica_entries()?;
+        self.replicas.shown.iter().try_for_each(|(uid, shown)| self.check_secret_indexed(*uid, shown))
     }
 
     /// Checks the internal consistency of one secret.
-    pub(crate) fn invariants_of_secret(&self, secret: &Secret) -> Checked {
-        invariant_each_label_is_on_one_existing_version(secret)?;
-        invariant_versions_are_in_order(secret)?;
-        invariant_a_labelled_value_means_a_current_one(secret)?;
-        self.invariant_dates_are_in_order(secret)
+    pub(crate) fn check_secret_invariants(&self, secret: &Secret) -> Checked {
+        check_labels(secret)?;
+        check_version_order(secret)?;
+        check_current_version(secret)?;
+        self.check_secret_timestamps(secret)
     }
 
     /// Before bootstrap, the state holds only log time, proposal results and boot records.
-    fn invariant_nothing_is_before_the_cluster(&self) -> Checked {
+    fn check_empty_before_bootstrap(&self) -> Checked {
         let may_be_there = |kind| matches!(kind, RecordKind::Counters | RecordKind::Proposal | RecordKind::NodeBoot);
         let mut others = RecordKind::all().filter(|kind| !may_be_there(*kind));
         let holds = self.cluster.is_some() || others.all(|kind| self.records_of(kind).next().is_none());
-        require(holds, || RecordKey::single(RecordKind::Cluster), "is missing")
+        require(holds, || RecordKey::singleton(RecordKind::Cluster), "is missing")
     }
 
     /// UIDs are unique and below `next_uid`.
-    fn invariant_numbers_are_used_once(&self) -> Checked {
+    fn check_uids_unique(&self) -> Checked {
         let mut used = BTreeSet::new();
-        let kinds = RecordKind::all().filter(|kind| kind.draws_numbers());
+        let kinds = RecordKind::all().filter(|kind| kind.allocates_uid());
         for (key, _) in kinds.flat_map(|kind| self.records_of(kind)) {
             require(key.id < self.next_uid, || key, "has a UID that was never allocated")?;
             require(used.insert(key.id), || key, "has the same UID as another record")?;
@@ -81,7 +81,7 @@ impl State {
     }
 
     /// Every secret and replica is indexed by UID, name, ARN and, if scheduled for deletion, deletion date.
-    fn invariant_secret_is_found(&self, uid: SecretUid, secret: &Secret) -> Checked {
+    fn check_secret_indexed(&self, uid: SecretUid, secret: &Secret) -> Checked {
         let index = self.namespaces.get(&secret.namespace);
         let found = secret.uid == uid
             && self.arns.get(&secret.arn) == Some(&uid)
@@ -92,7 +92,7 @@ impl State {
     }
 
     /// The indexes have exactly one entry per secret or replica.
-    fn invariant_indexes_hold_nothing_else(&self) -> Checked {
+    fn check_index_sizes(&self) -> Checked {
         let found = self.secrets.len() + self.replicas.shown.len();
         let named: usize = self.namespaces.values().map(|index| index.by_name.len()).sum();
         let listed: usize = self.namespaces.values().map(|index| index.by_creation.len()).sum();
@@ -102,34 +102,34 @@ impl State {
             && self.namespaces.values().all(|index| !index.by_name.is_empty());
         require(
             alike,
-            || RecordKey::single(RecordKind::Secret),
+            || RecordKey::singleton(RecordKind::Secret),
             "has an index whose size does not match the number of secrets",
         )
     }
 
     /// Proposal results are in time order, and the ID index has no extra entries.
-    fn invariant_memory_of_proposals_is_in_order(&self) -> Checked {
+    fn check_proposal_order(&self) -> Checked {
         let memory = &self.proposals;
         let is_in_order = memory.by_index.values().is_sorted_by_key(|result| result.at);
         let holds = is_in_order && memory.by_id.len() == memory.by_index.len();
         require(
             holds,
-            || RecordKey::single(RecordKind::Proposal),
+            || RecordKey::singleton(RecordKind::Proposal),
             "is out of time order or does not match the proposal ID index",
         )
     }
 
     /// Every account that owns a secret, key or identity exists.
-    fn invariant_things_are_of_accounts(&self) -> Checked {
+    fn check_accounts_exist(&self) -> Checked {
         let of_secrets = self.namespaces.keys().map(|namespace| namespace.account);
         let of_keys = self.keys.by_id.values().map(|key| key.account);
-        let mut owners = of_secrets.chain(of_keys).chain(self.owners_of_identities());
-        require(owners.all(|id| self.has_account(id)), || RecordKey::single(RecordKind::Account), "is missing")
+        let mut owners = of_secrets.chain(of_keys).chain(self.identity_accounts());
+        require(owners.all(|id| self.has_account(id)), || RecordKey::singleton(RecordKind::Account), "is missing")
     }
 
     /// A secret's last change is not before its creation, and nothing was created after log time. A promoted replica
     /// may be newer than the versions that it inherited.
-    fn invariant_dates_are_in_order(&self, secret: &Secret) -> Checked {
+    fn check_secret_timestamps(&self, secret: &Secret) -> Checked {
         let made = secret.versions.iter().all(|entry| entry.version.created <= self.time);
         let holds = made && secret.created <= secret.last_changed && secret.created <= self.time;
         require(holds, || key_of(secret), "has inconsistent timestamps")
@@ -137,7 +137,7 @@ impl State {
 }
 
 /// Labels are sorted and unique, and refer to existing versions.
-fn invariant_each_label_is_on_one_existing_version(secret: &Secret) -> Checked {
+fn check_labels(secret: &Secret) -> Checked {
     let once = secret.labels.is_sorted_by(|(a, _), (b, _)| a < b);
     require(once, || key_of(secret), "has unsorted or duplicate labels")?;
     let held = secret.labels.iter().all(|(_, holder)| secret.version(holder).is_some());
@@ -145,7 +145,7 @@ fn invariant_each_label_is_on_one_existing_version(secret: &Secret) -> Checked {
 }
 
 /// Versions are sorted by part, all parts are below `next_part`, and version IDs are unique.
-fn invariant_versions_are_in_order(secret: &Secret) -> Checked {
+fn check_version_order(secret: &Secret) -> Checked {
     let sorted = secret.versions.iter().is_sorted_by(|a, b| a.version.part < b.version.part);
     let below = secret.versions.last().is_none_or(|last| last.version.part < secret.next_part);
     require(sorted && below, || key_of(secret), "has versions out of order")?;
@@ -155,8 +155,8 @@ fn invariant_versions_are_in_order(secret: &Secret) -> Checked {
 }
 
 /// A secret with a labelled value has an AWSCURRENT version.
-fn invariant_a_labelled_value_means_a_current_one(secret: &Secret) -> Checked {
-    let holds = !secret.has_labelled_value() || secret.holder(&StagingLabel::Current).is_some();
+fn check_current_version(secret: &Secret) -> Checked {
+    let holds = !secret.has_labelled_value() || secret.version_with_label(&StagingLabel::Current).is_some();
     require(holds, || key_of(secret), "has a labelled value but no AWSCURRENT version")
 }
 

@@ -107,10 +107,10 @@ pub use iam::account::{Account, AccountChange, AccountState, ChangeAccount, NewA
 pub use iam::credential::{CredentialKind, Parent, Revocation};
 pub use iam::sign_in::{EndSession, EndedSession, LoginProfile, NotePassword, Password, PutLoginProfile};
 pub use iam::{
-    AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, HeldPolicy, Holder,
-    IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, ManagedPolicy,
-    NewBinding, NewGroup, NewPolicy, NewRole, NewUser, Owner, Permissions, PolicyRef, PolicyVersion, PrincipalPolicies,
-    Role, User,
+    AccessKey, Binding, BuiltInPolicy, CertificateName, ChangeIdentity, Cluster, Document, Group, Holder,
+    IdentityApplied, IdentityChange, IdentityRefusal, InlinePolicy, KeyUse, KeysUsed, LastUse, LoadedPolicy,
+    ManagedPolicy, NewBinding, NewGroup, NewPolicy, NewRole, NewUser, Owner, Permissions, PolicyRef, PolicyVersion,
+    PrincipalPolicies, Role, User,
 };
 pub use iam::{EnabledFor, MfaChange, MfaDevice, NewMfaDevice, OidcProvider, ProviderFacts, TokenReview};
 pub use invariants::BrokenInvariant;
@@ -123,18 +123,18 @@ pub use kms::{
 };
 pub use outcome::{Applied, Outcome, Refusal};
 pub use proposal_results::{ProposalResult, Proposals};
-pub use restore::epoch::{Ancestor, FormerMember, Found, Founding, Lineage, Resume};
-pub use restore::revocations::Ended;
+pub use restore::epoch::{Ancestor, FormerMember, Founding, Lineage, RestoreParams, Resume};
+pub use restore::revocations::RevocationCounts;
 pub use rotation::config::{CancelRotateSecret, RotateSecret, Rotation, RotationRules, RotationSchedule};
 pub use rotation::job::{
     ChangeRotation, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
     Rotations,
 };
 pub use rotation::rotator::{
-    CreateRotator, Database, DeleteRotator, Reach, RegisteredRotator, RotatorKind, RotatorTerms,
+    CreateRotator, Database, DeleteRotator, RegisteredRotator, RotatorAllowlist, RotatorKind, RotatorTerms,
 };
 pub use secrets::change_history::{BeginHistory, GoneSecret, History};
-pub use secrets::date_order::{DateOrder, DateOrdering, DatedPlace, SecretDate};
+pub use secrets::date_order::{DateOrder, DateOrdering, DatePosition, SecretDate};
 pub use secrets::provenance::PastRotations;
 pub use secrets::replication::{
     AddReplicas, RegionStatus, RemoveRegionsFromReplication, Replica, ReplicaRegion, ReplicaStatus,

@@ -40,7 +40,7 @@ impl Proposals {
     }
 
     /// Returns `true` if a command authorized at `decided_at` may have an earlier attempt whose result was evicted.
-    pub const fn may_have_forgotten(&self, decided_at: u64) -> bool {
+    pub const fn may_have_evicted(&self, decided_at: u64) -> bool {
         decided_at < self.forgotten_through
     }
 
@@ -58,7 +58,7 @@ impl Proposals {
     }
 
     /// Stores a result, then evicts those that exceed the count limit or have expired as of this result's time.
-    pub(crate) fn remember(&mut self, result: ProposalResult) {
+    pub(crate) fn insert_result(&mut self, result: ProposalResult) {
         let now = result.at;
         self.by_id.insert(result.proposal, result.index);
         self.by_index.put(result);
@@ -68,7 +68,7 @@ impl Proposals {
             if !too_many && !too_old {
                 return;
             }
-            self.forget_oldest();
+            self.evict_oldest();
         }
     }
 
@@ -82,7 +82,7 @@ impl Proposals {
         self.by_index.range(..=through).nth(count).is_some()
     }
 
-    pub(crate) fn forget_oldest(&mut self) {
+    pub(crate) fn evict_oldest(&mut self) {
         let oldest = self.by_index.get_min().map(|(index, oldest)| (*index, oldest.proposal));
         if let Some((index, proposal)) = oldest {
             self.by_index.remove(&index);
@@ -92,7 +92,7 @@ impl Proposals {
     }
 
     /// Evicts all results, as if they had expired.
-    pub(crate) fn forget_all(&mut self) {
+    pub(crate) fn evict_all(&mut self) {
         self.forgotten_through = self.by_index.get_max().map_or(self.forgotten_through, |(last, _)| *last);
         (self.by_index, self.by_id) = (Table::default(), OrdMap::new());
     }

@@ -50,7 +50,7 @@ pub(crate) fn rotation_is_incomplete() -> ApiError {
 }
 
 /// Uses InvalidParameter because RotateSecret has no ResourceExistsException.
-pub(crate) fn token_of_a_value(token: &VersionId, arn: &SecretArn) -> ApiError {
+pub(crate) fn rotation_token_in_use(token: &VersionId, arn: &SecretArn) -> ApiError {
     ApiError { code: ErrorCode::InvalidParameter, ..token_in_use(token, arn) }
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn no_such_version(version: &VersionId) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, message)
 }
 
-pub(crate) fn holder_not_named(label: &StagingLabel, holder: &VersionId) -> ApiError {
+pub(crate) fn remove_from_version_required(label: &StagingLabel, holder: &VersionId) -> ApiError {
     let message = format!(
         "The parameter RemoveFromVersionId can't be empty. Staging label {label} is currently attached to version \
          {holder}, so you must explicitly reference that version in RemoveFromVersionId."
@@ -82,7 +82,7 @@ pub(crate) fn holder_not_named(label: &StagingLabel, holder: &VersionId) -> ApiE
     ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
-pub(crate) fn other_holder(label: &StagingLabel) -> ApiError {
+pub(crate) fn remove_from_version_mismatch(label: &StagingLabel) -> ApiError {
     let message = format!(
         "When you move staging label {label}, if you specify RemoveFromVersionId, it must be set to the version that \
          currently has the staging label {label}."
@@ -90,11 +90,11 @@ pub(crate) fn other_holder(label: &StagingLabel) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
-pub(crate) fn label_not_there(label: &StagingLabel, version: &VersionId) -> ApiError {
+pub(crate) fn label_not_found(label: &StagingLabel, version: &VersionId) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, format!("Version stage {label} not found in version {version}"))
 }
 
-pub(crate) fn current_must_move() -> ApiError {
+pub(crate) fn cannot_remove_current() -> ApiError {
     ApiError::new(
         ErrorCode::InvalidParameter,
         "You can only move staging label AWSCURRENT to a different secret version. It can't be completely removed.",

@@ -1,7 +1,7 @@
 //! The whole replicated state, in persistent maps: a clone is O(1) and is a consistent read.
 //!
 //! Values that follow from records, such as a replica's view of its primary or the next rotation date, are computed and
-//! never stored. A record that belongs to a secret must be handled in `State::purge` and `State::copy_belongings`; the
+//! never stored. A record that belongs to a secret must be handled in `State::purge` and `State::copy_dependent_records`; the
 //! compiler does not detect an omission there.
 
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use crate::kms::{EncryptionKey, Keys};
 use crate::proposal_results::Proposals;
 use crate::restore::epoch::Founding;
 use crate::rotation::job::Rotations;
-use crate::secrets::arn_index::Arns;
-use crate::secrets::change_history::Changes;
+use crate::secrets::arn_index::ArnIndex;
+use crate::secrets::change_history::ChangeHistory;
 use crate::secrets::provenance::PastRotations;
 use crate::secrets::replication::Replicas;
 use crate::secrets::resource_policy::ResourcePolicy;
@@ -74,10 +74,10 @@ pub struct State {
     pub(crate) policies: Table<ResourcePolicy>,
     pub(crate) replicas: Replicas,
     /// The change history that watches resume from.
-    pub(crate) changes: Changes,
+    pub(crate) changes: ChangeHistory,
     pub(crate) rotations: Rotations,
     pub(crate) namespaces: OrdMap<Namespace, NamespaceIndex>,
-    pub(crate) arns: Arns,
+    pub(crate) arns: ArnIndex,
     /// Secrets scheduled for deletion, ordered by due time.
     pub(crate) scheduled: OrdSet<(Timestamp, SecretUid)>,
     pub(crate) proposals: Proposals,
@@ -136,7 +136,7 @@ impl State {
         match id {
             SecretId::Name(name) => self.secret_named(namespace, name),
             SecretId::Arn(arn) => self.secret_by_arn(arn).filter(|secret| secret.namespace == *namespace),
-            SecretId::Nowhere => None,
+            SecretId::Unresolvable => None,
         }
     }
 
@@ -169,7 +169,7 @@ impl State {
     ///
     /// The comparison is by pointer, so it returns `false` for equal states that were not derived from each other.
     /// `earlier` must have been retained in the meantime, because a map with no other owner is modified in place.
-    pub fn grants_the_same_as(&self, earlier: &Self) -> bool {
+    pub fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
         // Destructure exhaustively so that a new field must be considered. Everything except secrets and log
         // bookkeeping belongs in the comparison.
         let Self {
@@ -209,34 +209,34 @@ impl State {
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
             && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
             && accounts.ptr_eq(&earlier.accounts)
-            && identities.grant_the_same_as(&earlier.identities)
-            && keys.grant_the_same_as(&earlier.keys)
+            && identities.is_authorization_unchanged(&earlier.identities)
+            && keys.is_authorization_unchanged(&earlier.keys)
             && policies.ptr_eq(&earlier.policies)
     }
 
     /// Inserts a secret into the map and all indexes. Its UID, name and ARN must be unused.
-    pub(crate) fn index(&mut self, secret: Arc<Secret>) {
-        self.enter(&secret);
-        self.insert_unfound(secret);
+    pub(crate) fn insert_secret(&mut self, secret: Arc<Secret>) {
+        self.add_to_lookups(&secret);
+        self.insert_unindexed(secret);
     }
 
     /// Inserts a secret without adding it to the name and ARN indexes.
-    pub(crate) fn insert_unfound(&mut self, secret: Arc<Secret>) {
+    pub(crate) fn insert_unindexed(&mut self, secret: Arc<Secret>) {
         self.schedule(&secret);
-        self.note_rotation(&secret);
+        self.update_rotation_index(&secret);
         self.secrets.insert(secret.uid, secret);
     }
 
     /// Adds a secret or replica to the name, ARN and creation-order indexes.
-    pub(crate) fn enter(&mut self, secret: &Secret) {
+    pub(crate) fn add_to_lookups(&mut self, secret: &Secret) {
         let index = self.namespaces.entry(secret.namespace.clone()).or_default();
         index.by_name.insert(secret.name.clone(), secret.uid);
         index.by_creation.insert(secret.uid);
         self.arns.insert(&secret.arn, secret.uid);
     }
 
-    /// Reverses [`Self::enter`].
-    pub(crate) fn leave(&mut self, secret: &Secret) {
+    /// Reverses [`Self::add_to_lookups`].
+    pub(crate) fn remove_from_lookups(&mut self, secret: &Secret) {
         self.end_stretch(secret);
         self.arns.remove(&secret.arn);
         let Some(index) = self.namespaces.get_mut(&secret.namespace) else { return };
@@ -249,11 +249,11 @@ impl State {
 
     /// Replaces a secret with an updated copy, which must have the same name and ARN.
     pub(crate) fn replace(&mut self, secret: Secret) {
-        self.follow_usage(&secret);
+        self.track_usage_change(&secret);
         let secret = Arc::new(secret);
         let before = self.secrets.insert(secret.uid, secret.clone());
         self.refresh_replicas(&secret);
-        self.note_rotation(&secret);
+        self.update_rotation_index(&secret);
         if let Some(before) = before.filter(|before| before.deletion != secret.deletion) {
             self.unschedule(&before);
             self.schedule(&secret);
@@ -273,17 +273,17 @@ impl State {
     }
 
     /// Copies a primary's dependent records to a promoted replica.
-    pub(crate) fn copy_belongings(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
+    pub(crate) fn copy_dependent_records(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
         self.copy_policy(index, primary, promoted);
     }
 
     /// Removes a secret and its dependent records from the map and all indexes, freeing its name.
     pub(crate) fn purge(&mut self, secret: &Secret) {
         self.secrets.remove(&secret.uid);
-        self.forget_rotation(secret.uid);
+        self.remove_rotation_state(secret.uid);
         self.drop_policy(secret.uid);
         self.unschedule(secret);
-        self.leave(secret);
-        self.note_gone(secret);
+        self.remove_from_lookups(secret);
+        self.record_tombstone(secret);
     }
 }

@@ -8,7 +8,7 @@
 //! * A `oneof` also maps to an enum, with one variant per field. An empty message becomes a unit variant, and a message
 //!   in [`INLINE`] becomes a struct variant with the message's fields.
 //!
-//! [`NAMES`] lists the names that differ, and [`BY_HAND`] lists the types that the codec converts manually. The output
+//! [`NAMES`] lists the names that differ, and [`MANUAL_CONVERSIONS`] lists the types that the codec converts manually. The output
 //! is `conversions.rs` in `OUT_DIR`. It converts each field through the `InSchema` trait.
 
 use protox::prost_reflect::{
@@ -77,7 +77,7 @@ const INLINE: &str = "
     UseMfaCode VersionOfPolicy Written";
 
 /// Messages, enums and `oneof`s that have a different shape in `state`, or no type there.
-const BY_HAND: &str = "
+const MANUAL_CONVERSIONS: &str = "
     AccessKey AccountState AddReplicas ApiError Binding BuiltInRotator ContextPair ContextPairs Document EncryptionKey
     GrantTerms IdentityRefused KeyDetails KeyRefused Label ManagedPolicy NamedPrincipal Outcome Outcome.api_error
     Outcome.conflict Outcome.forgotten Outcome.identity_refused Outcome.key_refused PackEntry Quotas RewrapJob RotationEnd
@@ -88,15 +88,16 @@ pub(super) fn write(descriptors: &FileDescriptorSet) -> Result<String, Descripto
     let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
     let mut out = String::new();
     for message in pool.all_messages() {
-        let oneofs = message.oneofs().filter(|oneof| !oneof.is_synthetic() && !is_in(BY_HAND, oneof.full_name()));
+        let oneofs =
+            message.oneofs().filter(|oneof| !oneof.is_synthetic() && !is_in(MANUAL_CONVERSIONS, oneof.full_name()));
         oneofs.for_each(|oneof| write_oneof(&mut out, &oneof));
         // The codec converts top-level messages, which start with a format version, manually.
         let has_type = message.fields().len() > 0 && message.get_field_by_name("format").is_none();
-        if has_type && !is_in(INLINE, message.full_name()) && !is_in(BY_HAND, message.full_name()) {
+        if has_type && !is_in(INLINE, message.full_name()) && !is_in(MANUAL_CONVERSIONS, message.full_name()) {
             write_message(&mut out, &message);
         }
     }
-    let enums = pool.all_enums().filter(|of| !is_in(BY_HAND, of.full_name()));
+    let enums = pool.all_enums().filter(|of| !is_in(MANUAL_CONVERSIONS, of.full_name()));
     enums.for_each(|of| write_enum(&mut out, &of));
     Ok(out)
 }
@@ -182,7 +183,7 @@ fn write_oneof(out: &mut String, oneof: &OneofDescriptor) {
     let form = format!("pb::{}::{}", snake_case(message.name()), camel_case(oneof.name()));
     let (mut to, mut from, mut others) = (String::new(), String::new(), "");
     for field in oneof.fields() {
-        if is_in(BY_HAND, field.full_name()) {
+        if is_in(MANUAL_CONVERSIONS, field.full_name()) {
             others = "_ => return Err(DecodeError::Invalid(field)),\n";
             continue;
         }

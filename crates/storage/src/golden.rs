@@ -39,7 +39,7 @@ use types::{
     SecretName, StagingLabel, Tag, Timestamp, ValueKind, VersionId,
 };
 
-use crate::backup::{BackupReader, Founding};
+use crate::backup::{BackupReader, ClusterEpoch};
 use crate::codec::{
     CheckpointHead, begin_pack, decode_envelope, decode_head, decode_outcome, decode_pack, decode_proposal,
     decode_record, encode_envelope, encode_head, encode_outcome, encode_proposal, encode_record, push_entry,
@@ -750,7 +750,7 @@ fn golden_backup_loads_with_original_keyfile() {
     let (golden, snapshot) = (golden!("backup"), golden!("snapshot"));
     let begin = || BackupReader::begin(golden.bytes("file")).unwrap();
     let header = begin().header().clone();
-    let founding = Founding { epoch: 1, lineage: header.cluster.0 };
+    let founding = ClusterEpoch { epoch: 1, lineage: header.cluster.0 };
     assert_eq!((header.founding, header.level, header.index, header.at), (founding, Level::FIRST, 300, at(0)));
     assert_eq!(header.keyring.provider_added(header.keyring.providers().next().unwrap()), Some(at(0)));
 
@@ -758,6 +758,6 @@ fn golden_backup_loads_with_original_keyfile() {
     let checked = begin().check(&barrier).unwrap();
     snapshot.check("digest", &checked.content.digest);
     assert_eq!(checked.sum, begin().finish().unwrap());
-    let received = begin().receive(&barrier).unwrap();
+    let received = begin().load_state(&barrier).unwrap();
     assert_eq!((received.head, crate::digest(&received.state)), (head(), checked.content.digest));
 }

@@ -45,10 +45,10 @@ pub use key_service::{Barrier, Keyring, OpenError, SealedKind, TermPublicKey, Tr
 
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::conformance;
-pub use checkpoint::{Damage, Holdings, Loaded, SledStateStore, StateStore, StateStoreError};
+pub use checkpoint::{Damage, LoadedCheckpoint, RetainedData, SledStateStore, StateStore, StateStoreError};
 #[cfg(any(test, feature = "testing"))]
 pub use checkpoint::{MemoryDisk, MemoryStateStore};
 pub use digest::digest;
 pub use head::Head;
-pub use log_codec::{KeptEnvelope, LogCodec, PayloadError, payload_term};
-pub use snapshot::{Checked, Chunks, Received, SnapshotError, SnapshotReceiver, SnapshotSource};
+pub use log_codec::{CachedEnvelope, LogCodec, PayloadError, payload_term};
+pub use snapshot::{Chunks, ReceivedSnapshot, SnapshotError, SnapshotReceiver, SnapshotSource, VerifiedSnapshot};

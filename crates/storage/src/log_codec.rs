@@ -34,7 +34,7 @@ pub enum PayloadError {
     Decode(#[from] DecodeError),
     /// The envelope's proposal ID differs from the payload's prefix.
     #[error("the log payload's proposal ID does not match its contents")]
-    OtherProposal,
+    ProposalMismatch,
 }
 
 /// Encrypts and decrypts log payloads.
@@ -46,7 +46,7 @@ pub struct LogCodec {
 
 /// Guard that caches a payload's plaintext envelope until the payload is opened or the guard is dropped.
 #[must_use]
-pub struct KeptEnvelope<'a> {
+pub struct CachedEnvelope<'a> {
     codec: &'a LogCodec,
     proposal: ProposalId,
     payload: Bytes,
@@ -61,7 +61,7 @@ impl LogCodec {
     /// [`types::limits::LOG_PAYLOAD_BYTES`].
     pub fn seal_command(&self, envelope: &Envelope) -> Bytes {
         let proposal = &envelope.proposal.id.0;
-        self.barrier.seal_behind(proposal, SealedKind::LogPayload, proposal, &encode_envelope(envelope)).into()
+        self.barrier.seal_with_prefix(proposal, SealedKind::LogPayload, proposal, &encode_envelope(envelope)).into()
     }
 
     /// Caches `envelope`, so that this codec and its clones need not decrypt `payload`, which [`Self::seal_command`]
@@ -70,20 +70,20 @@ impl LogCodec {
     /// # Correctness
     /// The cache matches only this exact buffer, not equal bytes. It compares addresses, and no other buffer can have
     /// the same address while the entry holds a reference.
-    pub fn keep(&self, payload: &Bytes, envelope: &Envelope) -> KeptEnvelope<'_> {
-        self.kept().insert(envelope.proposal.id, (payload.clone(), envelope.clone()));
-        KeptEnvelope { codec: self, proposal: envelope.proposal.id, payload: payload.clone() }
+    pub fn cache_envelope(&self, payload: &Bytes, envelope: &Envelope) -> CachedEnvelope<'_> {
+        self.lock_cache().insert(envelope.proposal.id, (payload.clone(), envelope.clone()));
+        CachedEnvelope { codec: self, proposal: envelope.proposal.id, payload: payload.clone() }
     }
 
-    fn kept(&self) -> MutexGuard<'_, HashMap<ProposalId, (Bytes, Envelope)>> {
+    fn lock_cache(&self) -> MutexGuard<'_, HashMap<ProposalId, (Bytes, Envelope)>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes and returns the cached envelope of `payload`.
-    fn take_kept(&self, proposal: &ProposalId, payload: &Bytes) -> Option<Envelope> {
-        let mut kept = self.kept();
+    fn take_cached(&self, proposal: &ProposalId, payload: &Bytes) -> Option<Envelope> {
+        let mut kept = self.lock_cache();
         let (of, _) = kept.get(proposal)?;
-        if !is_same(of, payload) {
+        if !is_same_buffer(of, payload) {
             return None;
         }
         kept.remove(proposal).map(|(_, envelope)| envelope)
@@ -92,12 +92,12 @@ impl LogCodec {
     /// Decrypts and decodes a command.
     pub fn open_command(&self, payload: &Bytes) -> Result<Envelope, PayloadError> {
         let (proposal, sealed) = payload.split_first_chunk::<PROPOSAL_BYTES>().ok_or(PayloadError::TooShort)?;
-        if let Some(envelope) = self.take_kept(&ProposalId(*proposal), payload) {
+        if let Some(envelope) = self.take_cached(&ProposalId(*proposal), payload) {
             return Ok(envelope);
         }
         let mut opened = self.barrier.open(SealedKind::LogPayload, proposal, sealed)?;
         let envelope = decode_envelope_from(std::mem::take(&mut *opened).into())?;
-        if envelope.proposal.id.0 == *proposal { Ok(envelope) } else { Err(PayloadError::OtherProposal) }
+        if envelope.proposal.id.0 == *proposal { Ok(envelope) } else { Err(PayloadError::ProposalMismatch) }
     }
 
     /// Encrypts the membership of the entry at `index`.
@@ -112,9 +112,9 @@ impl LogCodec {
     }
 }
 
-impl Drop for KeptEnvelope<'_> {
+impl Drop for CachedEnvelope<'_> {
     fn drop(&mut self) {
-        drop(self.codec.take_kept(&self.proposal, &self.payload));
+        drop(self.codec.take_cached(&self.proposal, &self.payload));
     }
 }
 
@@ -128,7 +128,7 @@ pub fn payload_term(payload: &Payload) -> Option<u32> {
 }
 
 /// Returns whether two handles point to the same bytes in memory.
-fn is_same(one: &Bytes, other: &Bytes) -> bool {
+fn is_same_buffer(one: &Bytes, other: &Bytes) -> bool {
     one.as_ptr() == other.as_ptr() && one.len() == other.len()
 }
 
@@ -142,9 +142,9 @@ impl fmt::Debug for LogCodec {
     }
 }
 
-impl fmt::Debug for KeptEnvelope<'_> {
+impl fmt::Debug for CachedEnvelope<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "KeptEnvelope({})", self.proposal)
+        write!(f, "CachedEnvelope({})", self.proposal)
     }
 }
 
@@ -174,7 +174,7 @@ mod tests {
         let marked = Envelope { stamped: types::Timestamp::ZERO, ..envelope.clone() };
         let payload = codec.seal_command(&envelope);
 
-        let kept = codec.keep(&payload, &marked);
+        let kept = codec.cache_envelope(&payload, &marked);
         let equal = Bytes::copy_from_slice(&payload);
         assert_eq!(codec.open_command(&equal).unwrap(), envelope);
         assert_eq!(codec.open_command(&payload.slice(..payload.len() - 1)), Err(OpenError::NotAuthentic.into()));
@@ -182,16 +182,16 @@ mod tests {
         assert_eq!(codec.open_command(&payload).unwrap(), envelope);
         drop(kept);
 
-        drop(codec.keep(&payload, &marked));
+        drop(codec.cache_envelope(&payload, &marked));
         assert_eq!(codec.open_command(&payload).unwrap(), envelope);
 
         // A retry of the same proposal.
-        let first = codec.keep(&equal, &marked);
-        let second = codec.keep(&payload, &marked);
+        let first = codec.cache_envelope(&equal, &marked);
+        let second = codec.cache_envelope(&payload, &marked);
         drop(first);
         assert_eq!(codec.open_command(&payload).unwrap(), marked);
         drop(second);
-        assert!(codec.kept().is_empty());
+        assert!(codec.lock_cache().is_empty());
     }
 
     #[test]
@@ -204,7 +204,7 @@ mod tests {
         let envelope = golden::envelope();
         let sealed = codec.barrier.seal(SealedKind::LogPayload, &[9; 16], &encode_envelope(&envelope));
         let renamed = [[9; 16].as_slice(), &sealed].concat();
-        assert_eq!(codec.open_command(&renamed.into()), Err(PayloadError::OtherProposal));
+        assert_eq!(codec.open_command(&renamed.into()), Err(PayloadError::ProposalMismatch));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use types::{ClusterId, Timestamp};
 
 /// Free space that tmpfs must have to be used. sled blocks forever on a full file system.
-const ROOM_BYTES: u64 = 512 << 20;
+const MIN_TMPFS_FREE_BYTES: u64 = 512 << 20;
 
 /// Creates a temporary directory that is deleted on drop.
 ///
@@ -17,7 +17,7 @@ const ROOM_BYTES: u64 = 512 << 20;
 pub fn directory() -> TempDir {
     let memory = Path::new("/dev/shm");
     let free = rustix::fs::statvfs(memory).map_or(0, |free| free.f_bavail.saturating_mul(free.f_frsize));
-    let made = if free > ROOM_BYTES { TempDir::new_in(memory) } else { TempDir::new() };
+    let made = if free > MIN_TMPFS_FREE_BYTES { TempDir::new_in(memory) } else { TempDir::new() };
     made.expect("a temporary directory can be created")
 }
 

@@ -182,7 +182,7 @@ impl<K: PoolKey> Ledger<K> {
 
     fn enqueue(&mut self, key: K) -> Result<oneshot::Receiver<Permit<K>>, Exhausted> {
         if self.waiting() >= self.limits.waiters {
-            self.make_room_for(&key)?;
+            self.free_queue_slot(&key)?;
         }
         let (waiter, granted) = oneshot::channel();
         match self.queues.iter_mut().find(|(queued, _)| *queued == key) {
@@ -197,7 +197,7 @@ impl<K: PoolKey> Ledger<K> {
     }
 
     /// Frees a slot in a full queue by removing cancelled waiters or evicting a waiter of the key with the most.
-    fn make_room_for(&mut self, key: &K) -> Result<(), Exhausted> {
+    fn free_queue_slot(&mut self, key: &K) -> Result<(), Exhausted> {
         self.queues.retain_mut(|(_, queue)| {
             queue.retain(|waiter| !waiter.is_closed());
             !queue.is_empty()

@@ -7,7 +7,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::signed_client::{Answer, SignedClient, SignedConnection};
+use crate::signed_client::{AwsResponse, SignedClient, SignedConnection};
 
 /// Number of concurrent requests.
 const WRITERS: usize = 16;
@@ -58,11 +58,11 @@ impl Caller {
     }
 
     /// Sends `call` and fails unless the response is a success.
-    pub async fn ask(&mut self, call: &Call) -> Result<Answer> {
+    pub async fn send(&mut self, call: &Call) -> Result<AwsResponse> {
         let client = match call.service {
             Service::Secrets => self.client.clone(),
             Service::Kms => self.client.kms(),
-            Service::Iam => self.client.of_iam(),
+            Service::Iam => self.client.for_iam(),
         };
         let request = match call.service {
             Service::Secrets | Service::Kms => client.request(call.operation, &call.body),
@@ -86,7 +86,7 @@ pub async fn fill(client: &SignedClient, calls: Vec<Call>) -> Result<()> {
         writers.spawn(async move {
             let mut caller = Caller::new(&client).await?;
             for call in &part {
-                caller.ask(call).await?;
+                caller.send(call).await?;
             }
             anyhow::Ok(())
         });

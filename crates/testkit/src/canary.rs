@@ -24,7 +24,7 @@ static PAGE: [u8; 4096] = [0; 4096];
 
 /// The encoding in which a needle was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
+pub enum NeedleEncoding {
     Raw,
     /// Base64, at one of three alignments.
     Base64,
@@ -45,7 +45,7 @@ pub struct Finding {
     /// The byte offset of the match.
     pub offset: u64,
     pub label: String,
-    pub form: Form,
+    pub form: NeedleEncoding,
 }
 
 impl fmt::Display for Finding {
@@ -67,7 +67,7 @@ pub struct Scan {
 pub struct Canary {
     needles: Vec<(String, Vec<u8>)>,
     /// The needle index and encoding of each pattern.
-    patterns: Vec<(usize, Form)>,
+    patterns: Vec<(usize, NeedleEncoding)>,
     automaton: AhoCorasick,
     longest: usize,
 }
@@ -84,7 +84,7 @@ impl Canary {
         let mut texts: Vec<Vec<u8>> = Vec::new();
         for (index, (label, needle)) in needles.iter().enumerate() {
             ensure!(needle.len() >= NEEDLE_BYTES, "needle {label} is so short that it could match by chance");
-            for (form, text) in forms(needle) {
+            for (form, text) in encodings(needle) {
                 patterns.push((index, form));
                 texts.push(text);
             }
@@ -100,15 +100,15 @@ impl Canary {
         let mut scan = Scan::default();
         let mut waiting: Vec<PathBuf> = roots.into_iter().map(|root| root.as_ref().to_owned()).collect();
         while let Some(path) = waiting.pop() {
-            let Some(metadata) = existing(fs::symlink_metadata(&path), &path)? else { continue };
+            let Some(metadata) = ignore_not_found(fs::symlink_metadata(&path), &path)? else { continue };
             self.scan_name(&path, &mut scan);
             if metadata.is_dir() {
-                let Some(entries) = existing(fs::read_dir(&path), &path)? else { continue };
+                let Some(entries) = ignore_not_found(fs::read_dir(&path), &path)? else { continue };
                 for entry in entries {
                     waiting.push(entry?.path());
                 }
             } else if metadata.is_file() {
-                let Some(file) = existing(File::open(&path), &path)? else { continue };
+                let Some(file) = ignore_not_found(File::open(&path), &path)? else { continue };
                 self.scan_file(file, &path, &mut scan).with_context(|| format!("cannot read {}", path.display()))?;
             }
         }
@@ -120,7 +120,7 @@ impl Canary {
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
         for found in self.automaton.find_overlapping_iter(name) {
             let (needle, _) = self.patterns[found.pattern().as_usize()];
-            scan.findings.push(self.finding(path, 0, needle, Form::FileName));
+            scan.findings.push(self.finding(path, 0, needle, NeedleEncoding::FileName));
         }
     }
 
@@ -149,29 +149,29 @@ impl Canary {
         }
     }
 
-    fn finding(&self, file: &Path, offset: u64, needle: usize, form: Form) -> Finding {
+    fn finding(&self, file: &Path, offset: u64, needle: usize, form: NeedleEncoding) -> Finding {
         Finding { file: file.to_owned(), offset, label: self.needles[needle].0.clone(), form }
     }
 }
 
 /// Returns every encoding of `needle` to search for.
-fn forms(needle: &[u8]) -> Vec<(Form, Vec<u8>)> {
+fn encodings(needle: &[u8]) -> Vec<(NeedleEncoding, Vec<u8>)> {
     let lower = hex::encode(needle);
     let mut all = vec![
-        (Form::Raw, needle.to_vec()),
-        (Form::HexUpper, lower.to_uppercase().into_bytes()),
-        (Form::HexLower, lower.into_bytes()),
+        (NeedleEncoding::Raw, needle.to_vec()),
+        (NeedleEncoding::HexUpper, lower.to_uppercase().into_bytes()),
+        (NeedleEncoding::HexLower, lower.into_bytes()),
     ];
     for alignment in 0..3 {
-        all.push((Form::Base64, base64_core(&STANDARD_NO_PAD, needle, alignment)));
-        all.push((Form::Base64Url, base64_core(&URL_SAFE_NO_PAD, needle, alignment)));
+        all.push((NeedleEncoding::Base64, base64_core(&STANDARD_NO_PAD, needle, alignment)));
+        all.push((NeedleEncoding::Base64Url, base64_core(&URL_SAFE_NO_PAD, needle, alignment)));
     }
     if let Ok(text) = std::str::from_utf8(needle) {
-        all.push((Form::Utf16Le, text.encode_utf16().flat_map(u16::to_le_bytes).collect()));
-        all.push((Form::Utf16Be, text.encode_utf16().flat_map(u16::to_be_bytes).collect()));
+        all.push((NeedleEncoding::Utf16Le, text.encode_utf16().flat_map(u16::to_le_bytes).collect()));
+        all.push((NeedleEncoding::Utf16Be, text.encode_utf16().flat_map(u16::to_be_bytes).collect()));
     }
     // Remove identical encodings, which would report each match twice.
-    let mut distinct: Vec<(Form, Vec<u8>)> = Vec::new();
+    let mut distinct: Vec<(NeedleEncoding, Vec<u8>)> = Vec::new();
     for (form, text) in all {
         if distinct.iter().all(|(_, known)| *known != text) {
             distinct.push((form, text));
@@ -191,7 +191,7 @@ fn base64_core(engine: &impl Engine, needle: &[u8], alignment: usize) -> Vec<u8>
     text.get(from..to).unwrap_or_default().to_vec()
 }
 
-fn existing<T>(result: std::io::Result<T>, path: &Path) -> Result<Option<T>> {
+fn ignore_not_found<T>(result: std::io::Result<T>, path: &Path) -> Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
@@ -206,7 +206,7 @@ mod tests {
     /// A needle that encodes differently in the two base64 alphabets.
     const NEEDLE: &[u8] = b"canary~~~\xff\xfe\xfb-4711-????";
 
-    fn findings(content: &[u8]) -> Vec<(u64, Form)> {
+    fn findings(content: &[u8]) -> Vec<(u64, NeedleEncoding)> {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("below")).unwrap();
         fs::write(dir.path().join("below/file"), content).unwrap();
@@ -226,10 +226,13 @@ mod tests {
     #[test]
     fn finds_raw_and_hex() {
         let second = (3 + NEEDLE.len() + 3) as u64;
-        assert_eq!(findings(&[b"abc", NEEDLE, b"xyz", NEEDLE].concat()), [(3, Form::Raw), (second, Form::Raw)]);
+        assert_eq!(
+            findings(&[b"abc", NEEDLE, b"xyz", NEEDLE].concat()),
+            [(3, NeedleEncoding::Raw), (second, NeedleEncoding::Raw)]
+        );
         let lower = hex::encode(NEEDLE);
-        assert_eq!(findings(format!("0:{lower}").as_bytes()), [(2, Form::HexLower)]);
-        assert_eq!(findings(lower.to_uppercase().as_bytes()), [(0, Form::HexUpper)]);
+        assert_eq!(findings(format!("0:{lower}").as_bytes()), [(2, NeedleEncoding::HexLower)]);
+        assert_eq!(findings(lower.to_uppercase().as_bytes()), [(0, NeedleEncoding::HexUpper)]);
     }
 
     #[test]
@@ -238,9 +241,9 @@ mod tests {
             for after in 0..4 {
                 let whole = [vec![b'<'; before], NEEDLE.to_vec(), vec![b'>'; after]].concat();
                 let standard = findings(STANDARD_NO_PAD.encode(&whole).as_bytes());
-                assert!(matches!(standard[..], [(_, Form::Base64)]), "{before} {after} {standard:?}");
+                assert!(matches!(standard[..], [(_, NeedleEncoding::Base64)]), "{before} {after} {standard:?}");
                 let url = findings(URL_SAFE_NO_PAD.encode(&whole).as_bytes());
-                assert!(matches!(url[..], [(_, Form::Base64Url)]), "{before} {after} {url:?}");
+                assert!(matches!(url[..], [(_, NeedleEncoding::Base64Url)]), "{before} {after} {url:?}");
             }
         }
     }
@@ -251,8 +254,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("text");
         for (form, bytes) in [
-            (Form::Utf16Le, "x a/name/that/is/long".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()),
-            (Form::Utf16Be, "x a/name/that/is/long".encode_utf16().flat_map(u16::to_be_bytes).collect()),
+            (
+                NeedleEncoding::Utf16Le,
+                "x a/name/that/is/long".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>(),
+            ),
+            (NeedleEncoding::Utf16Be, "x a/name/that/is/long".encode_utf16().flat_map(u16::to_be_bytes).collect()),
         ] {
             fs::write(&file, bytes).unwrap();
             let scan = canary.scan([&file]).unwrap();
@@ -268,7 +274,7 @@ mod tests {
             let mut content = vec![0; WINDOW_BYTES - back];
             content.extend_from_slice(NEEDLE);
             content.resize(2 * WINDOW_BYTES + 7, 0);
-            assert_eq!(findings(&content), [((WINDOW_BYTES - back) as u64, Form::Raw)], "{back}");
+            assert_eq!(findings(&content), [((WINDOW_BYTES - back) as u64, NeedleEncoding::Raw)], "{back}");
         }
     }
 
@@ -277,7 +283,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("x-payroll-password-x"), b"").unwrap();
         let scan = Canary::new([("name", "payroll-password")]).unwrap().scan([dir.path()]).unwrap();
-        assert!(matches!(&scan.findings[..], [Finding { form: Form::FileName, .. }]));
+        assert!(matches!(&scan.findings[..], [Finding { form: NeedleEncoding::FileName, .. }]));
     }
 
     #[test]

@@ -31,7 +31,7 @@ use crate::links::Links;
 use crate::process::{Program, belongs_to, is_alive, is_stopped, signal};
 use crate::provision::Provision;
 use crate::signed_client::SignedClient;
-use crate::wait::{PATIENCE, until, until_async};
+use crate::wait::{WAIT_TIMEOUT, until, until_async};
 
 /// Number of lines of each log to print when a test fails.
 const SHOWN_LOG_LINES: usize = 40;
@@ -193,7 +193,7 @@ impl Cluster {
 
     /// Reads the current nodes from `nodes.json`, in file order.
     pub fn nodes(&self) -> Result<Vec<Node>> {
-        nodes_of(&self.dir)
+        read_nodes(&self.dir)
     }
 
     /// Reads the current entry for node `id` from `nodes.json`.
@@ -213,7 +213,7 @@ impl Cluster {
             signal(node.pid, Signal::KILL);
         }
         for node in &nodes {
-            until(&format!("node {} to exit", node.id), PATIENCE, || Ok((!is_alive(node.pid)).then_some(())))?;
+            until(&format!("node {} to exit", node.id), WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(())))?;
         }
         Ok(())
     }
@@ -222,7 +222,7 @@ impl Cluster {
     pub fn pause(&self, id: u64) -> Result<()> {
         let node = self.node(id)?;
         signal(node.pid, Signal::STOP);
-        until(&format!("node {id} to pause"), PATIENCE, || Ok(is_stopped(node.pid).then_some(())))
+        until(&format!("node {id} to pause"), WAIT_TIMEOUT, || Ok(is_stopped(node.pid).then_some(())))
     }
 
     /// Resumes a paused node. Has no effect on a running or dead node.
@@ -292,15 +292,15 @@ impl Cluster {
 
     /// Returns a Rust client for all nodes, authenticated as root.
     pub fn client(&self) -> Result<Client> {
-        self.client_of(self.nodes()?)
+        self.client_for(self.nodes()?)
     }
 
     /// Returns a Rust client pinned to one node.
     pub fn client_at(&self, id: u64) -> Result<Client> {
-        self.client_of([self.node(id)?])
+        self.client_for([self.node(id)?])
     }
 
-    fn client_of(&self, nodes: impl IntoIterator<Item = Node>) -> Result<Client> {
+    fn client_for(&self, nodes: impl IntoIterator<Item = Node>) -> Result<Client> {
         let builder = Client::builder()
             .endpoints(nodes.into_iter().map(|node| node.client_addr))
             .ca_pem(self.file("CONCLAVE_CA")?)
@@ -321,7 +321,7 @@ impl Cluster {
     }
 
     /// Returns a channel authenticated with a new client certificate for `uri`, as issued by `operator issue-client`.
-    pub fn channel_by(&self, id: u64, uri: &str) -> Result<Channel> {
+    pub fn channel_as(&self, id: u64, uri: &str) -> Result<Channel> {
         let of_operator = |name: &str| fs::read_to_string(self.dir.join("operator").join(name));
         let key = PrivateKeyPem::new(of_operator("client-ca.key")?);
         let authority = CertificateAuthority::from_pem(&of_operator("client-ca.pem")?, key)?;
@@ -351,7 +351,7 @@ impl Cluster {
     }
 
     /// Returns the cached admin channel to a node.
-    fn kept_channel(&self, id: u64) -> Result<Channel> {
+    fn cached_channel(&self, id: u64) -> Result<Channel> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(match channels.entry(id) {
             Entry::Occupied(kept) => kept.get().clone(),
@@ -379,7 +379,7 @@ impl Cluster {
             if except == Some(id) {
                 continue;
             }
-            let mut admin = ClusterClient::new(self.kept_channel(id)?);
+            let mut admin = ClusterClient::new(self.cached_channel(id)?);
             let asked = tokio::time::timeout(ADMIN_TIMEOUT, admin.status(StatusRequest {})).await;
             if let Ok(Ok(response)) = asked {
                 return Ok(Some(response.into_inner().nodes));
@@ -388,25 +388,25 @@ impl Cluster {
         Ok(None)
     }
 
-    /// Waits up to [`PATIENCE`] for a leader other than `except` and returns its ID.
+    /// Waits up to [`WAIT_TIMEOUT`] for a leader other than `except` and returns its ID.
     pub async fn leader(&self, except: Option<u64>) -> Result<u64> {
-        until_async("a leader", PATIENCE, async || {
+        until_async("a leader", WAIT_TIMEOUT, async || {
             let nodes = self.status(except).await?.unwrap_or_default();
-            let leader = nodes.iter().find(|node| leads(node) && Some(node.id) != except);
+            let leader = nodes.iter().find(|node| is_leader(node) && Some(node.id) != except);
             Ok(leader.map(|node| node.id))
         })
         .await
     }
 
-    /// Waits up to [`PATIENCE`] until every member is reachable, there is a leader, and all have applied the highest
+    /// Waits up to [`WAIT_TIMEOUT`] until every member is reachable, there is a leader, and all have applied the highest
     /// commit index seen at that point.
     pub async fn settled(&self) -> Result<()> {
         let count = self.ids()?.len();
         let mut target = None;
-        until_async("all nodes to catch up", PATIENCE, async || {
+        until_async("all nodes to catch up", WAIT_TIMEOUT, async || {
             let nodes = self.status(None).await?.unwrap_or_default();
             let facts: Vec<&NodeFacts> = nodes.iter().filter_map(|node| node.facts.as_ref()).collect();
-            if facts.len() != count || nodes.len() != count || !nodes.iter().any(leads) {
+            if facts.len() != count || nodes.len() != count || !nodes.iter().any(is_leader) {
                 return Ok(None);
             }
             let target = *target.get_or_insert_with(|| facts.iter().map(|node| node.committed).max().unwrap_or(0));
@@ -419,12 +419,12 @@ impl Cluster {
     /// during the call.
     ///
     /// # Errors
-    /// Fails if two nodes have different digests at the same index, or do not converge within [`PATIENCE`].
+    /// Fails if two nodes have different digests at the same index, or do not converge within [`WAIT_TIMEOUT`].
     pub async fn common_digest(&self) -> Result<StateDigest> {
         let ids = self.ids()?;
         let first = *ids.first().context("nodes.json is empty")?;
-        until_async("all nodes to apply the same index", PATIENCE, async || {
-            let mut admin = ClusterClient::new(self.kept_channel(first)?);
+        until_async("all nodes to apply the same index", WAIT_TIMEOUT, async || {
+            let mut admin = ClusterClient::new(self.cached_channel(first)?);
             let asked = tokio::time::timeout(ADMIN_TIMEOUT, admin.digest(DigestRequest {})).await;
             let Ok(Ok(response)) = asked else { return Ok(None) };
             let states: Vec<StateDigest> = response.into_inner().nodes.into_iter().filter_map(state).collect();
@@ -442,7 +442,7 @@ impl Cluster {
     pub fn terminate(&mut self) -> Result<Option<i32>> {
         resume_all(&self.dir);
         signal(self.dev.id(), Signal::TERM);
-        let status = until("dev to exit", PATIENCE, || Ok(self.dev.try_wait()?))?;
+        let status = until("dev to exit", WAIT_TIMEOUT, || Ok(self.dev.try_wait()?))?;
         Ok(status.code())
     }
 }
@@ -472,7 +472,7 @@ impl Drop for Cluster {
     }
 }
 
-fn leads(node: &NodeStatus) -> bool {
+fn is_leader(node: &NodeStatus) -> bool {
     node.facts.as_ref().is_some_and(|facts| facts.role() == Role::Leader)
 }
 
@@ -493,7 +493,7 @@ fn ready_line(output: std::process::ChildStdout, mut log: fs::File) -> Result<St
             let _gone = sender.send(line);
         }
     });
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         let line = receiver.recv_timeout(left).context("dev exited or timed out before becoming ready")?;
@@ -516,14 +516,14 @@ fn environment(dir: &Path, home: &Path) -> Result<BTreeMap<String, String>> {
     Ok(after)
 }
 
-fn nodes_of(dir: &Path) -> Result<Vec<Node>> {
+fn read_nodes(dir: &Path) -> Result<Vec<Node>> {
     let path = dir.join("nodes.json");
     let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
     let parsed: Value = serde_json::from_str(&text).context("nodes.json is not JSON")?;
-    parsed.as_array().context("nodes.json is not an array")?.iter().map(node_of).collect()
+    parsed.as_array().context("nodes.json is not an array")?.iter().map(parse_node).collect()
 }
 
-fn node_of(entry: &Value) -> Result<Node> {
+fn parse_node(entry: &Value) -> Result<Node> {
     let number =
         |name: &str| entry[name].as_u64().with_context(|| format!("nodes.json: {name} is not a number in {entry}"));
     let text = |name: &str| {
@@ -562,7 +562,7 @@ fn resume_all(dir: &Path) {
 }
 
 fn signal_all(dir: &Path, which: Signal) {
-    for node in nodes_of(dir).unwrap_or_default() {
+    for node in read_nodes(dir).unwrap_or_default() {
         if belongs_to(node.pid, dir) {
             signal(node.pid, which);
         }
@@ -572,7 +572,7 @@ fn signal_all(dir: &Path, which: Signal) {
 /// Returns the last lines of every log under `dir`.
 fn logs(dir: &Path) -> String {
     let mut files = vec![("dev".to_owned(), dir.join("dev.log"))];
-    files.extend(nodes_of(dir).unwrap_or_default().into_iter().map(|node| (format!("node {}", node.id), node.log)));
+    files.extend(read_nodes(dir).unwrap_or_default().into_iter().map(|node| (format!("node {}", node.id), node.log)));
     let mut shown = String::new();
     for (name, path) in files {
         let text = fs::read(&path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();

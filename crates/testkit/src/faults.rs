@@ -14,18 +14,18 @@ use rustix::process::Signal;
 use crate::cluster::Cluster;
 use crate::links::Links;
 use crate::process::{is_alive, signal};
-use crate::wait::{PATIENCE, until};
+use crate::wait::{WAIT_TIMEOUT, until};
 
 /// Range of fault durations, from less than one election to several.
-const LASTS_MS: std::ops::Range<u64> = 200..1_500;
+const DURATION_MS: std::ops::Range<u64> = 200..1_500;
 /// One in this many faults overlaps with a second one.
-const JOINED: u8 = 4;
+const OVERLAP_ONE_IN: u8 = 4;
 /// Timeout for a leadership transfer. It does not have to succeed, because the attempt is the fault.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Identifies a node by its role at the time of the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum NodeRole {
     Leader,
     /// The follower with the lower ID.
     Follower,
@@ -36,28 +36,28 @@ pub enum Part {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// SIGKILL.
-    Kill(Part),
+    Kill(NodeRole),
     /// SIGKILL to all nodes at once.
     KillAll,
     /// SIGTERM. A leader transfers leadership before it exits.
-    Stop(Part),
+    Stop(NodeRole),
     /// SIGSTOP.
-    Pause(Part),
+    Pause(NodeRole),
     /// Blocks messages from the first node to the second.
-    OneWay(Part, Part),
+    OneWay(NodeRole, NodeRole),
     /// Blocks all messages from the node.
-    Mute(Part),
+    Mute(NodeRole),
     /// Blocks all messages to the node.
-    Deaf(Part),
+    Deaf(NodeRole),
     /// Partitions the node from all others.
-    Isolate(Part),
+    Isolate(NodeRole),
     /// Asks the leader to transfer leadership.
     Transfer,
 }
 
 /// A fault and its duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Planned {
+pub struct PlannedFault {
     pub fault: Fault,
     /// A second fault that starts halfway through.
     pub joined_by: Option<Fault>,
@@ -67,7 +67,7 @@ pub struct Planned {
 
 /// The faults of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan(pub Vec<Planned>);
+pub struct Plan(pub Vec<PlannedFault>);
 
 impl Plan {
     /// Returns whether the plan includes network faults.
@@ -78,15 +78,15 @@ impl Plan {
     }
 
     /// Generates at least `count` faults, including one of every kind.
-    pub fn draw(random: &mut Rng, count: usize) -> Self {
+    pub fn generate(random: &mut Rng, count: usize) -> Self {
         let mut faults = vec![
-            Fault::Kill(Part::Leader),
+            Fault::Kill(NodeRole::Leader),
             Fault::Kill(follower(random)),
             Fault::KillAll,
-            Fault::Stop(Part::Leader),
-            Fault::Pause(Part::Leader),
+            Fault::Stop(NodeRole::Leader),
+            Fault::Pause(NodeRole::Leader),
             one_way(random),
-            Fault::Isolate(Part::Leader),
+            Fault::Isolate(NodeRole::Leader),
             Fault::Transfer,
         ];
         while faults.len() < count {
@@ -94,9 +94,9 @@ impl Plan {
         }
         random.shuffle(&mut faults);
         let planned = faults.into_iter().map(|fault| {
-            let joins = random.u8(..JOINED) == 0;
+            let joins = random.u8(..OVERLAP_ONE_IN) == 0;
             let second = if random.bool() { Fault::Kill(follower(random)) } else { Fault::Pause(follower(random)) };
-            Planned { fault, joined_by: joins.then_some(second), lasts: lasts(random) }
+            PlannedFault { fault, joined_by: joins.then_some(second), lasts: random_duration(random) }
         });
         Self(planned.collect())
     }
@@ -104,7 +104,7 @@ impl Plan {
     /// Generates `count` non-overlapping faults of one kind, for debugging. Fails if `kind` is unknown.
     pub fn only(random: &mut Rng, count: usize, kind: &str) -> Result<Self> {
         let mut one = || {
-            let part = if random.bool() { Part::Leader } else { follower(random) };
+            let part = if random.bool() { NodeRole::Leader } else { follower(random) };
             let fault = match kind {
                 "kill" => Fault::Kill(part),
                 "kill-all" => Fault::KillAll,
@@ -115,32 +115,32 @@ impl Plan {
                 "transfer" => Fault::Transfer,
                 _ => bail!("unknown fault {kind:?}"),
             };
-            Ok(Planned { fault, joined_by: None, lasts: lasts(random) })
+            Ok(PlannedFault { fault, joined_by: None, lasts: random_duration(random) })
         };
         Ok(Self((0..count).map(|_| one()).collect::<Result<_>>()?))
     }
 }
 
-fn lasts(random: &mut Rng) -> Duration {
-    Duration::from_millis(random.u64(LASTS_MS))
+fn random_duration(random: &mut Rng) -> Duration {
+    Duration::from_millis(random.u64(DURATION_MS))
 }
 
-fn follower(random: &mut Rng) -> Part {
-    if random.bool() { Part::Follower } else { Part::OtherFollower }
+fn follower(random: &mut Rng) -> NodeRole {
+    if random.bool() { NodeRole::Follower } else { NodeRole::OtherFollower }
 }
 
 fn one_way(random: &mut Rng) -> Fault {
     let other = follower(random);
     match random.u8(..4) {
-        0 => Fault::OneWay(Part::Leader, other),
-        1 => Fault::OneWay(other, Part::Leader),
-        2 => Fault::Mute(Part::Leader),
-        _ => Fault::Deaf(Part::Leader),
+        0 => Fault::OneWay(NodeRole::Leader, other),
+        1 => Fault::OneWay(other, NodeRole::Leader),
+        2 => Fault::Mute(NodeRole::Leader),
+        _ => Fault::Deaf(NodeRole::Leader),
     }
 }
 
 fn any(random: &mut Rng) -> Fault {
-    let part = if random.bool() { Part::Leader } else { follower(random) };
+    let part = if random.bool() { NodeRole::Leader } else { follower(random) };
     match random.u8(..7) {
         0 => Fault::Kill(part),
         1 => Fault::KillAll,
@@ -157,31 +157,31 @@ fn any(random: &mut Rng) -> Fault {
 ///
 /// # Errors
 /// Fails if a node cannot be killed or restarted, or if no leader is elected afterwards.
-pub async fn suffer(cluster: &Cluster, links: Option<&Links>, planned: &Planned) -> Result<()> {
+pub async fn inject(cluster: &Cluster, links: Option<&Links>, planned: &PlannedFault) -> Result<()> {
     let leader = cluster.leader(None).await?;
     let followers: Vec<u64> = cluster.ids()?.into_iter().filter(|id| *id != leader).collect();
-    let node_of = |part: Part| match part {
-        Part::Leader => Ok(leader),
-        Part::Follower => followers.first().copied().context("there is no follower"),
-        Part::OtherFollower => followers.last().copied().context("there is no follower"),
+    let node_of = |part: NodeRole| match part {
+        NodeRole::Leader => Ok(leader),
+        NodeRole::Follower => followers.first().copied().context("there is no follower"),
+        NodeRole::OtherFollower => followers.last().copied().context("there is no follower"),
     };
     let half = planned.lasts / 2;
-    begin(cluster, links, planned.fault, node_of).await?;
+    start_fault(cluster, links, planned.fault, node_of).await?;
     tokio::time::sleep(half).await;
     if let Some(second) = planned.joined_by {
-        begin(cluster, links, second, node_of).await?;
+        start_fault(cluster, links, second, node_of).await?;
     }
     tokio::time::sleep(half).await;
-    mend(cluster, links)?;
+    heal(cluster, links)?;
     cluster.leader(None).await?;
     Ok(())
 }
 
-async fn begin(
+async fn start_fault(
     cluster: &Cluster,
     links: Option<&Links>,
     fault: Fault,
-    node_of: impl Fn(Part) -> Result<u64>,
+    node_of: impl Fn(NodeRole) -> Result<u64>,
 ) -> Result<()> {
     let links = || links.context("this fault requires network proxies");
     let others = |node: u64| anyhow::Ok(cluster.ids()?.into_iter().filter(move |id| *id != node));
@@ -195,7 +195,7 @@ async fn begin(
             let node = cluster.node(node_of(part)?)?;
             signal(node.pid, Signal::TERM);
             let ended = || Ok((!is_alive(node.pid)).then_some(()));
-            tokio::task::block_in_place(|| until("a node to exit after SIGTERM", PATIENCE, ended))?;
+            tokio::task::block_in_place(|| until("a node to exit after SIGTERM", WAIT_TIMEOUT, ended))?;
         }
         Fault::Pause(part) => {
             let node = cluster.node(node_of(part)?)?;
@@ -215,7 +215,7 @@ async fn begin(
         }
         Fault::Isolate(part) => links()?.isolate(node_of(part)?),
         Fault::Transfer => {
-            let mut admin = cluster.admin(node_of(Part::Leader)?)?;
+            let mut admin = cluster.admin(node_of(NodeRole::Leader)?)?;
             let told = admin.transfer_leader(TransferLeaderRequest { id: None });
             let _whatever = tokio::time::timeout(TRANSFER_TIMEOUT, told).await;
         }
@@ -224,7 +224,7 @@ async fn begin(
 }
 
 /// Heals all faults: restores the links, resumes paused nodes and restarts dead ones.
-fn mend(cluster: &Cluster, links: Option<&Links>) -> Result<()> {
+fn heal(cluster: &Cluster, links: Option<&Links>) -> Result<()> {
     if let Some(links) = links {
         links.heal_all();
     }
@@ -236,7 +236,7 @@ fn mend(cluster: &Cluster, links: Option<&Links>) -> Result<()> {
     tokio::task::block_in_place(|| cluster.restart_all(&dead))
 }
 
-impl fmt::Display for Planned {
+impl fmt::Display for PlannedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.fault)?;
         if let Some(second) = self.joined_by {
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn plans_are_deterministic_and_cover_all_kinds() {
-        let draw = |seed| Plan::draw(&mut Rng::with_seed(seed), 9);
+        let draw = |seed| Plan::generate(&mut Rng::with_seed(seed), 9);
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));
         for seed in 0..100 {

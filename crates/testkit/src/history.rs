@@ -48,7 +48,7 @@ pub enum Outcome {
 
 /// A point in time during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct EventTime {
     /// The position in the total order of events.
     pub tick: u64,
     /// Time since the start of the run, for display only.
@@ -63,9 +63,9 @@ pub struct Operation {
     pub key: String,
     pub request: Request,
     /// A lower bound on when the request was sent.
-    pub invoked: Moment,
+    pub invoked: EventTime,
     /// When the client received the result or gave up. `None` if neither happened.
-    pub completed: Option<Moment>,
+    pub completed: Option<EventTime>,
     pub outcome: Outcome,
 }
 
@@ -113,8 +113,8 @@ impl Recorder {
         History { operations: self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone() }
     }
 
-    fn now(&self) -> Moment {
-        Moment { tick: self.ticks.next(), at: self.began.elapsed() }
+    fn now(&self) -> EventTime {
+        EventTime { tick: self.ticks.next(), at: self.began.elapsed() }
     }
 }
 
@@ -196,7 +196,7 @@ impl fmt::Display for Outcome {
 
 impl fmt::Display for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = |moment: Moment| format!("{:.4}", moment.at.as_secs_f64());
+        let seconds = |moment: EventTime| format!("{:.4}", moment.at.as_secs_f64());
         let completed = match (&self.outcome, self.completed) {
             (Outcome::Unknown, _) | (_, None) => "?".to_owned(),
             (_, Some(moment)) => seconds(moment),

@@ -10,14 +10,14 @@ use crate::process::Program;
 
 /// A running process that responds to each line of JSON with a line of JSON. It is killed on drop.
 #[derive(Debug)]
-pub struct Dialog {
+pub struct JsonLinesProcess {
     name: String,
     child: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
 }
 
-impl Dialog {
+impl JsonLinesProcess {
     /// Starts the process. It inherits the test's stderr.
     pub fn start(program: &Program) -> Result<Self> {
         let mut child = program
@@ -35,7 +35,7 @@ impl Dialog {
     ///
     /// # Errors
     /// Fails if the process has exited or the response is not JSON.
-    pub fn ask(&mut self, question: &Value) -> Result<Value> {
+    pub fn call(&mut self, question: &Value) -> Result<Value> {
         writeln!(self.input, "{question}").with_context(|| format!("cannot write to `{}`", self.name))?;
         self.input.flush()?;
         let mut line = String::new();
@@ -46,7 +46,7 @@ impl Dialog {
     }
 }
 
-impl Drop for Dialog {
+impl Drop for JsonLinesProcess {
     fn drop(&mut self) {
         let _ended = self.child.kill();
         let _reaped = self.child.wait();
@@ -61,23 +61,23 @@ mod tests {
 
     use super::*;
 
-    fn shell(script: &str) -> Dialog {
-        Dialog::start(&Program::new("/bin/sh", Path::new("/")).args(["-c", script])).unwrap()
+    fn shell(script: &str) -> JsonLinesProcess {
+        JsonLinesProcess::start(&Program::new("/bin/sh", Path::new("/")).args(["-c", script])).unwrap()
     }
 
     #[test]
     fn each_request_gets_a_response() {
         let mut echo = shell("while read -r line; do echo \"[$line]\"; done");
         for number in 0..3 {
-            assert_eq!(echo.ask(&json!({"number": number})).unwrap(), json!([{"number": number}]));
+            assert_eq!(echo.call(&json!({"number": number})).unwrap(), json!([{"number": number}]));
         }
     }
 
     #[test]
     fn exit_and_invalid_json_are_reported() {
-        let ended = shell("read -r line; exit 3").ask(&json!(1)).unwrap_err().to_string();
+        let ended = shell("read -r line; exit 3").call(&json!(1)).unwrap_err().to_string();
         assert!(ended.contains("without an answer"), "{ended}");
-        let babbled = shell("read -r line; echo hello").ask(&json!(1)).unwrap_err().to_string();
+        let babbled = shell("read -r line; echo hello").call(&json!(1)).unwrap_err().to_string();
         assert!(babbled.contains("no JSON"), "{babbled}");
     }
 }

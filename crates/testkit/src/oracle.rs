@@ -31,7 +31,7 @@ impl Ticks {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Known {
+enum WriteStatus {
     /// Sent, with no response yet.
     Sent,
     Acknowledged {
@@ -45,12 +45,12 @@ enum Known {
 struct Write {
     value: String,
     sent: u64,
-    known: Known,
+    known: WriteStatus,
 }
 
 /// The observed final state of one secret.
 #[derive(Clone, Debug, Default)]
-pub struct Seen {
+pub struct ObservedSecret {
     /// The value of each version that was requested and found.
     pub versions: BTreeMap<String, String>,
     /// The current version. `None` if there is none or the secret does not exist.
@@ -78,23 +78,23 @@ impl Oracle {
     /// Records that a write is being sent. A retry with the same version counts as the same write.
     pub fn sent(&mut self, secret: &str, version: &str, value: &str, at: u64) {
         let versions = self.secrets.entry(secret.to_owned()).or_default();
-        let write = Write { value: value.to_owned(), sent: at, known: Known::Sent };
+        let write = Write { value: value.to_owned(), sent: at, known: WriteStatus::Sent };
         versions.entry(version.to_owned()).or_insert(write);
     }
 
     /// Records an acknowledgement.
     pub fn acknowledged(&mut self, secret: &str, version: &str, at: u64) {
-        self.settle(secret, version, Known::Acknowledged { at });
+        self.settle(secret, version, WriteStatus::Acknowledged { at });
     }
 
     /// Records a rejection. If an earlier attempt had an unknown outcome, the outcome stays unknown.
     pub fn refused(&mut self, secret: &str, version: &str) {
-        self.settle(secret, version, Known::Refused);
+        self.settle(secret, version, WriteStatus::Refused);
     }
 
     /// Records an unknown outcome.
     pub fn unknown(&mut self, secret: &str, version: &str) {
-        self.settle(secret, version, Known::Unknown);
+        self.settle(secret, version, WriteStatus::Unknown);
     }
 
     /// Adds the writes of another oracle, which must cover different secrets or versions.
@@ -110,9 +110,9 @@ impl Oracle {
     }
 
     /// Checks the recorded writes against the observed state of each secret, and fails on the first violation.
-    pub fn check(&self, seen: &BTreeMap<String, Seen>) -> Result<Counts> {
+    pub fn check(&self, seen: &BTreeMap<String, ObservedSecret>) -> Result<Counts> {
         let mut counts = Counts::default();
-        let nothing = Seen::default();
+        let nothing = ObservedSecret::default();
         for (secret, versions) in &self.secrets {
             let seen = seen.get(secret).unwrap_or(&nothing);
             for (version, write) in versions {
@@ -123,31 +123,31 @@ impl Oracle {
         Ok(counts)
     }
 
-    fn settle(&mut self, secret: &str, version: &str, known: Known) {
+    fn settle(&mut self, secret: &str, version: &str, known: WriteStatus) {
         let Some(write) = self.secrets.get_mut(secret).and_then(|versions| versions.get_mut(version)) else { return };
         write.known = match (&write.known, known) {
-            (Known::Acknowledged { at }, _) => Known::Acknowledged { at: *at },
-            (Known::Unknown, Known::Refused) => Known::Unknown,
+            (WriteStatus::Acknowledged { at }, _) => WriteStatus::Acknowledged { at: *at },
+            (WriteStatus::Unknown, WriteStatus::Refused) => WriteStatus::Unknown,
             (_, known) => known,
         };
     }
 }
 
-fn check_version(secret: &str, version: &str, write: &Write, seen: &Seen, counts: &mut Counts) -> Result<()> {
+fn check_version(secret: &str, version: &str, write: &Write, seen: &ObservedSecret, counts: &mut Counts) -> Result<()> {
     let found = seen.versions.get(version);
     if let Some(found) = found {
         ensure!(*found == write.value, "version {version} of {secret} differs from the value that was written");
     }
     match write.known {
-        Known::Acknowledged { .. } => {
+        WriteStatus::Acknowledged { .. } => {
             counts.acknowledged += 1;
             ensure!(found.is_some(), "LOST: version {version} of {secret} was acknowledged");
         }
-        Known::Refused => {
+        WriteStatus::Refused => {
             counts.refused += 1;
             ensure!(found.is_none(), "version {version} of {secret} was rejected but exists");
         }
-        Known::Unknown | Known::Sent => {
+        WriteStatus::Unknown | WriteStatus::Sent => {
             counts.unknown += 1;
             counts.unknown_applied += usize::from(found.is_some());
         }
@@ -155,8 +155,8 @@ fn check_version(secret: &str, version: &str, write: &Write, seen: &Seen, counts
     Ok(())
 }
 
-fn check_current(secret: &str, versions: &BTreeMap<String, Write>, seen: &Seen) -> Result<()> {
-    let acknowledged = || versions.iter().filter(|(_, write)| matches!(write.known, Known::Acknowledged { .. }));
+fn check_current(secret: &str, versions: &BTreeMap<String, Write>, seen: &ObservedSecret) -> Result<()> {
+    let acknowledged = || versions.iter().filter(|(_, write)| matches!(write.known, WriteStatus::Acknowledged { .. }));
     if acknowledged().next().is_none() {
         return Ok(());
     }
@@ -165,9 +165,9 @@ fn check_current(secret: &str, versions: &BTreeMap<String, Write>, seen: &Seen) 
         bail!("the current version of {secret} is {current}, which was never written")
     };
     match write.known {
-        Known::Unknown | Known::Sent => Ok(()),
-        Known::Refused => bail!("the current version of {secret} is {current}, which was rejected"),
-        Known::Acknowledged { at } => match acknowledged().find(|(_, later)| later.sent > at) {
+        WriteStatus::Unknown | WriteStatus::Sent => Ok(()),
+        WriteStatus::Refused => bail!("the current version of {secret} is {current}, which was rejected"),
+        WriteStatus::Acknowledged { at } => match acknowledged().find(|(_, later)| later.sent > at) {
             None => Ok(()),
             Some((later, _)) => bail!(
                 "STALE: the current version of {secret} is {current}, but {later} was sent after its acknowledgement"
@@ -180,9 +180,9 @@ fn check_current(secret: &str, versions: &BTreeMap<String, Write>, seen: &Seen) 
 mod tests {
     use super::*;
 
-    fn seen(versions: &[(&str, &str)], current: &str) -> BTreeMap<String, Seen> {
+    fn seen(versions: &[(&str, &str)], current: &str) -> BTreeMap<String, ObservedSecret> {
         let versions = versions.iter().map(|(version, value)| ((*version).to_owned(), (*value).to_owned())).collect();
-        BTreeMap::from([("s".to_owned(), Seen { versions, current: Some(current.to_owned()) })])
+        BTreeMap::from([("s".to_owned(), ObservedSecret { versions, current: Some(current.to_owned()) })])
     }
 
     fn oracle() -> Oracle {

@@ -7,14 +7,14 @@ use tonic_types::StatusExt;
 
 /// A definite rejection: nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     /// The AWS error code, such as `ResourceNotFoundException`.
     pub code: String,
     pub status: Code,
     pub message: String,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.code, self.message)
     }
@@ -22,31 +22,31 @@ impl fmt::Display for Refusal {
 
 /// The outcome of a write that was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum WriteFailure {
     /// The write was not applied and never will be.
-    Refused(Refusal),
+    Refused(Rejection),
     /// The write may take effect, now or later. The server either said so or did not respond.
     Unknown(String),
 }
 
 /// Classifies an error. Only a response that carries Conclave's error details is a rejection. After a broken connection
 /// or an internal server error, the outcome is unknown.
-pub fn judge(status: &Status) -> Fate {
-    match refusal(status) {
-        Some(refusal) if !matches!(refusal.status, Code::Unknown | Code::Internal) => Fate::Refused(refusal),
-        _ => Fate::Unknown(format!("{:?}: {}", status.code(), status.message())),
+pub fn classify_failure(status: &Status) -> WriteFailure {
+    match as_rejection(status) {
+        Some(refusal) if !matches!(refusal.status, Code::Unknown | Code::Internal) => WriteFailure::Refused(refusal),
+        _ => WriteFailure::Unknown(format!("{:?}: {}", status.code(), status.message())),
     }
 }
 
 /// Returns whether the server itself reported an unknown outcome.
-pub fn said_unknown(status: &Status) -> bool {
-    refusal(status).is_some_and(|refusal| refusal.status == Code::Unknown)
+pub fn is_reported_unknown(status: &Status) -> bool {
+    as_rejection(status).is_some_and(|refusal| refusal.status == Code::Unknown)
 }
 
 /// Returns the error details if the error came from Conclave itself.
-pub fn refusal(status: &Status) -> Option<Refusal> {
+pub fn as_rejection(status: &Status) -> Option<Rejection> {
     let info = status.get_details_error_info().filter(|info| info.domain == proto::ERROR_DOMAIN)?;
-    Some(Refusal { code: info.reason, status: status.code(), message: status.message().to_owned() })
+    Some(Rejection { code: info.reason, status: status.code(), message: status.message().to_owned() })
 }
 
 #[cfg(test)]
@@ -64,13 +64,18 @@ mod tests {
 
     #[test]
     fn only_server_errors_are_definite_rejections() {
-        let refused = judge(&ours(Code::NotFound, "ResourceNotFoundException"));
-        assert!(matches!(refused, Fate::Refused(r) if r.code == "ResourceNotFoundException" && r.message == "text"));
-        assert!(matches!(judge(&ours(Code::Unavailable, "ServiceUnavailable")), Fate::Refused(_)));
-        assert!(matches!(judge(&ours(Code::Unknown, "InternalServiceError")), Fate::Unknown(_)));
-        assert!(matches!(judge(&ours(Code::Internal, "InternalServiceError")), Fate::Unknown(_)));
-        assert!(matches!(judge(&Status::unavailable("connection reset")), Fate::Unknown(_)));
-        assert!(matches!(judge(&Status::not_found("by some proxy")), Fate::Unknown(_)));
-        assert!(said_unknown(&ours(Code::Unknown, "InternalServiceError")) && !said_unknown(&Status::unknown("h2")));
+        let refused = classify_failure(&ours(Code::NotFound, "ResourceNotFoundException"));
+        assert!(
+            matches!(refused, WriteFailure::Refused(r) if r.code == "ResourceNotFoundException" && r.message == "text")
+        );
+        assert!(matches!(classify_failure(&ours(Code::Unavailable, "ServiceUnavailable")), WriteFailure::Refused(_)));
+        assert!(matches!(classify_failure(&ours(Code::Unknown, "InternalServiceError")), WriteFailure::Unknown(_)));
+        assert!(matches!(classify_failure(&ours(Code::Internal, "InternalServiceError")), WriteFailure::Unknown(_)));
+        assert!(matches!(classify_failure(&Status::unavailable("connection reset")), WriteFailure::Unknown(_)));
+        assert!(matches!(classify_failure(&Status::not_found("by some proxy")), WriteFailure::Unknown(_)));
+        assert!(
+            is_reported_unknown(&ours(Code::Unknown, "InternalServiceError"))
+                && !is_reported_unknown(&Status::unknown("h2"))
+        );
     }
 }

@@ -14,7 +14,7 @@ const PORTS: Range<u16> = 61_000..65_500;
 const ATTEMPTS: usize = 1_000;
 
 /// The ports already allocated to tests in this process.
-static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
 /// Returns a free port on 127.0.0.1 that no other test in this process will get.
 pub fn free_port() -> Result<u16> {
@@ -23,7 +23,7 @@ pub fn free_port() -> Result<u16> {
 
 /// Allocates `count` consecutive free ports and returns the first.
 pub fn free_ports(count: u16) -> Result<u16> {
-    let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut given = ALLOCATED.lock().unwrap_or_else(PoisonError::into_inner);
     let is_free = |port: &u16| !given.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let rows = std::iter::repeat_with(|| fastrand::u16(PORTS)).map(|first| first..first.saturating_add(count));
     let row = rows.take(ATTEMPTS).find(|row| row.clone().all(|port| is_free(&port)));

@@ -73,7 +73,7 @@ impl Program {
     ///
     /// # Errors
     /// Fails only if the process cannot be spawned or waited for. The exit status is in the result.
-    pub fn run(&self) -> Result<Finished> {
+    pub fn run(&self) -> Result<ProcessOutput> {
         let mut child = self
             .command()
             .stdin(Stdio::piped())
@@ -90,7 +90,7 @@ impl Program {
         });
         let output = child.wait_with_output()?;
         writer.join().map_err(|_| anyhow::anyhow!("the stdin writer thread panicked"))??;
-        Ok(Finished {
+        Ok(ProcessOutput {
             command: self.to_string(),
             code: output.status.code(),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -118,7 +118,7 @@ impl std::fmt::Display for Program {
 
 /// The output and exit status of a process.
 #[derive(Clone, Debug)]
-pub struct Finished {
+pub struct ProcessOutput {
     pub command: String,
     /// The exit code, or `None` if the process was killed by a signal.
     pub code: Option<i32>,
@@ -126,7 +126,7 @@ pub struct Finished {
     pub stderr: String,
 }
 
-impl Finished {
+impl ProcessOutput {
     /// Returns stdout. If the exit code is not 0, fails with an error that includes stdout and stderr.
     pub fn success(self) -> Result<String> {
         if self.code == Some(0) {
@@ -251,15 +251,15 @@ mod tests {
         let mut child = Command::new("/bin/sh").args(["-c", "read line"]).stdin(Stdio::piped()).spawn().unwrap();
         let pid = child.id();
         // The command line appears in `/proc` shortly after the process starts.
-        let script = crate::until("a command line", crate::PATIENCE, || Ok(argument_after(pid, "-c"))).unwrap();
+        let script = crate::until("a command line", crate::WAIT_TIMEOUT, || Ok(argument_after(pid, "-c"))).unwrap();
         assert_eq!(script, Path::new("read line"));
         assert!(!is_stopped(pid));
         assert_eq!(argument_after(pid, "--other"), None);
         signal(pid, Signal::STOP);
-        crate::until("a shell to stop", crate::PATIENCE, || Ok(is_stopped(pid).then_some(()))).unwrap();
+        crate::until("a shell to stop", crate::WAIT_TIMEOUT, || Ok(is_stopped(pid).then_some(()))).unwrap();
         assert!(is_alive(pid));
         signal(pid, Signal::CONT);
-        crate::until("a shell to go on", crate::PATIENCE, || Ok((!is_stopped(pid)).then_some(()))).unwrap();
+        crate::until("a shell to go on", crate::WAIT_TIMEOUT, || Ok((!is_stopped(pid)).then_some(()))).unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
     }
@@ -272,9 +272,9 @@ mod tests {
         let (mut reader, _) = listener.accept().unwrap();
         sender.write_all(b"12345").unwrap();
         let unread = |bytes| move || Ok((unread_bytes(port)? == bytes).then_some(()));
-        crate::until("bytes that came", crate::PATIENCE, unread(5)).unwrap();
+        crate::until("bytes that came", crate::WAIT_TIMEOUT, unread(5)).unwrap();
         reader.read_exact(&mut [0; 5]).unwrap();
-        crate::until("bytes that were read", crate::PATIENCE, unread(0)).unwrap();
+        crate::until("bytes that were read", crate::WAIT_TIMEOUT, unread(0)).unwrap();
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         assert!(is_alive(child.id()) && cpu_ticks(child.id()).is_ok());
         assert!(!belongs_to(child.id(), Path::new("/some/where")));
         signal(child.id(), Signal::KILL);
-        crate::until("the end of a shell", crate::PATIENCE, || Ok((!is_alive(child.id())).then_some(()))).unwrap();
+        crate::until("the end of a shell", crate::WAIT_TIMEOUT, || Ok((!is_alive(child.id())).then_some(()))).unwrap();
         child.wait().unwrap();
         assert!(!is_alive(child.id()));
     }

@@ -109,7 +109,7 @@ impl Provision {
     ///
     /// # Errors
     /// If the tool is not installed.
-    pub fn days_ahead(&self, days: u32) -> Result<[(&'static str, String); 3]> {
+    pub fn clock_offset_env(&self, days: u32) -> Result<[(&'static str, String); 3]> {
         let library = self.faketime.as_deref().with_context(|| missing("faketime"))?;
         Ok([
             ("LD_PRELOAD", library.display().to_string()),
@@ -119,7 +119,7 @@ impl Provision {
     }
 
     /// Returns the path of another build artifact, relative to the directory of the binary, such as `examples/NAME`.
-    pub fn beside_binary(&self, name: &str) -> Result<PathBuf> {
+    pub fn sibling_binary(&self, name: &str) -> Result<PathBuf> {
         let path = self.binary.parent().map(|dir| dir.join(name)).filter(|path| path.is_file());
         path.with_context(|| format!("{name} was not built: run the tests with `cargo xtask test`"))
     }

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::databases::write_certificates;
 use crate::ports::free_ports;
-use crate::wait::{PATIENCE, until_async};
+use crate::wait::{WAIT_TIMEOUT, until_async};
 
 pub const BUCKET: &str = "backup";
 /// The profile name in [`StoreServer::aws_config`].
@@ -37,7 +37,7 @@ const PORTS: [&str; 8] = [
     "volume.port",
     "volume.port.grpc",
 ];
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A running store, killed on drop.
 #[derive(Debug)]
@@ -58,10 +58,10 @@ impl StoreServer {
         let process = serve(&program, dir.path(), port)?;
         let mut server = Self { port, ca, process, dir };
         fs::write(server.aws_config(), server.profile())?;
-        until_async("the store to start", PATIENCE, async || {
+        until_async("the store to start", WAIT_TIMEOUT, async || {
             ensure!(server.process.try_wait()?.is_none(), "the store exited: {}", server.log());
             // The store rejects requests until its components have discovered each other.
-            Ok(server.make_bucket().await.ok())
+            Ok(server.create_bucket().await.ok())
         })
         .await
         .with_context(|| server.log())?;
@@ -110,7 +110,7 @@ impl StoreServer {
         Ok(())
     }
 
-    async fn make_bucket(&self) -> Result<()> {
+    async fn create_bucket(&self) -> Result<()> {
         let status = self.send(Method::PUT, "", "").await?;
         // An earlier attempt that timed out may have created the bucket.
         ensure!(status.is_success() || status == StatusCode::CONFLICT, "the store responded with {status}");
@@ -139,8 +139,8 @@ impl StoreServer {
         let (instructions, _) = sign(signable, &params.into())?.into_parts();
         let mut request = Request::builder().method(method).uri(&uri).body(Bytes::from(body))?;
         instructions.apply_to_request_http1x(&mut request);
-        let answer = net::ask(request, Trust::Authorities(&self.ca), |_, _| true);
-        Ok(tokio::time::timeout(ANSWER_TIMEOUT, answer).await??.status())
+        let answer = net::send_request(request, Trust::Authorities(&self.ca), |_, _| true);
+        Ok(tokio::time::timeout(RESPONSE_TIMEOUT, answer).await??.status())
     }
 
     fn log(&self) -> String {

@@ -64,13 +64,13 @@ impl fmt::Debug for SignedClient {
 const IAM: AwsService = AwsService { signing_name: "iam", target_prefix: "", version: "2010-05-08" };
 
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct AwsResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: String,
 }
 
-impl Answer {
+impl AwsResponse {
     /// Returns the response if it is a success, and otherwise an error with its status and body.
     pub fn success(self) -> Result<Self> {
         ensure!(self.status.is_success(), "{}: {}", self.status, self.body);
@@ -121,7 +121,7 @@ impl SignedClient {
     }
 
     #[must_use]
-    pub fn in_session(&self, access_key_id: &str, secret_access_key: &str, token: &str) -> Self {
+    pub fn with_session(&self, access_key_id: &str, secret_access_key: &str, token: &str) -> Self {
         Self { session_token: Some(token.to_owned()), ..self.with_key(access_key_id, secret_access_key) }
     }
 
@@ -141,27 +141,27 @@ impl SignedClient {
     }
 
     #[must_use]
-    pub fn of_iam(&self) -> Self {
+    pub fn for_iam(&self) -> Self {
         Self { service: IAM, region: "us-east-1".to_owned(), ..self.clone() }
     }
 
     #[must_use]
-    pub fn of_sts(&self) -> Self {
+    pub fn for_sts(&self) -> Self {
         Self { service: STS, ..self.clone() }
     }
 
     #[must_use]
-    pub fn of_cloudwatch(&self) -> Self {
+    pub fn for_cloudwatch(&self) -> Self {
         Self { service: CLOUDWATCH, ..self.clone() }
     }
 
     #[must_use]
-    pub fn of_sns(&self) -> Self {
+    pub fn for_sns(&self) -> Self {
         Self { service: SNS, ..self.clone() }
     }
 
     #[must_use]
-    pub fn of_logs(&self) -> Self {
+    pub fn for_logs(&self) -> Self {
         Self { service: LOGS, ..self.clone() }
     }
 
@@ -169,29 +169,29 @@ impl SignedClient {
     ///
     /// # Errors
     /// Fails only if no response arrives. An error response is returned as `Ok`.
-    pub async fn call(&self, operation: &str, body: &Value) -> Result<Answer> {
+    pub async fn call(&self, operation: &str, body: &Value) -> Result<AwsResponse> {
         let request = self.request(operation, &body.to_string());
         self.send(self.sign(request, SystemTime::now())?).await
     }
 
     /// Calls an IAM operation. The response is XML, and an error response is returned as `Ok`.
-    pub async fn iam(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        self.of_iam().query(action, parameters).await
+    pub async fn iam(&self, action: &str, parameters: &[(&str, &str)]) -> Result<AwsResponse> {
+        self.for_iam().query(action, parameters).await
     }
 
     /// Calls an STS operation. The response is XML, and an error response is returned as `Ok`.
-    pub async fn sts(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        self.of_sts().query(action, parameters).await
+    pub async fn sts(&self, action: &str, parameters: &[(&str, &str)]) -> Result<AwsResponse> {
+        self.for_sts().query(action, parameters).await
     }
 
     /// Calls a CloudWatch operation. The response is XML, and an error response is returned as `Ok`.
-    pub async fn cloudwatch(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        self.of_cloudwatch().query(action, parameters).await
+    pub async fn cloudwatch(&self, action: &str, parameters: &[(&str, &str)]) -> Result<AwsResponse> {
+        self.for_cloudwatch().query(action, parameters).await
     }
 
     /// Calls an SNS operation. The response is XML, and an error response is returned as `Ok`.
-    pub async fn sns(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
-        self.of_sns().query(action, parameters).await
+    pub async fn sns(&self, action: &str, parameters: &[(&str, &str)]) -> Result<AwsResponse> {
+        self.for_sns().query(action, parameters).await
     }
 
     /// Subscribes a webhook to `topic`, creating the topic if necessary. Returns the topic ARN.
@@ -207,7 +207,7 @@ impl SignedClient {
         Ok(arn)
     }
 
-    async fn query(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
+    async fn query(&self, action: &str, parameters: &[(&str, &str)]) -> Result<AwsResponse> {
         self.send(self.sign(self.query_request(action, parameters), SystemTime::now())?).await
     }
 
@@ -266,7 +266,7 @@ impl SignedClient {
     }
 
     /// Sends a request unmodified over a pooled HTTP/1.1 connection.
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Answer> {
+    pub async fn send(&self, request: Request<Bytes>) -> Result<AwsResponse> {
         let mut request = request.map(Full::new);
         loop {
             let kept = self.idle().pop();
@@ -328,7 +328,7 @@ impl SignedConnection {
     ///
     /// # Errors
     /// Fails if no response arrives, which leaves the connection unusable.
-    pub async fn send(&mut self, request: Request<Bytes>) -> Result<Answer> {
+    pub async fn send(&mut self, request: Request<Bytes>) -> Result<AwsResponse> {
         self.sender.ready().await?;
         read(self.sender.send_request(request.map(Full::new)).await?).await
     }
@@ -340,8 +340,8 @@ impl Drop for SignedConnection {
     }
 }
 
-async fn read(response: Response<hyper::body::Incoming>) -> Result<Answer> {
+async fn read(response: Response<hyper::body::Incoming>) -> Result<AwsResponse> {
     let (parts, body) = response.into_parts();
     let body = body.collect().await?.to_bytes();
-    Ok(Answer { status: parts.status, headers: parts.headers, body: String::from_utf8_lossy(&body).into_owned() })
+    Ok(AwsResponse { status: parts.status, headers: parts.headers, body: String::from_utf8_lossy(&body).into_owned() })
 }

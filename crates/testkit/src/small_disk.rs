@@ -26,7 +26,7 @@ impl SmallDisk {
     ///
     /// # Errors
     /// Fails if this process is not allowed to mount, or if the files do not fit.
-    pub fn under(directory: &Path, bytes: u64) -> Result<Self> {
+    pub fn mount_over(directory: &Path, bytes: u64) -> Result<Self> {
         let before = directory.with_extension("before");
         fs::rename(directory, &before).with_context(|| format!("cannot rename {}", directory.display()))?;
         DirBuilder::new().mode(0o700).create(directory)?;

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
 use crate::process::signal;
-use crate::wait::{PATIENCE, until};
+use crate::wait::{WAIT_TIMEOUT, until};
 
 /// A completed system call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Strace {
         command.args(more).args(["-p", &pid.to_string(), "-o"]).arg(output.path());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut strace = Self { pid, strace: command.spawn().context("cannot start strace")?, output };
-        until("strace to attach", PATIENCE, || {
+        until("strace to attach", WAIT_TIMEOUT, || {
             ensure!(strace.strace.try_wait()?.is_none(), "strace could not attach to process {pid}");
             Ok(strace.is_attached().then_some(()))
         })?;
@@ -75,7 +75,7 @@ impl Strace {
     /// Detaches and returns the calls, ordered by return time.
     pub fn finish(mut self) -> Result<Vec<Call>> {
         signal(self.strace.id(), Signal::INT);
-        until("strace to exit", PATIENCE, || Ok(self.strace.try_wait()?))?;
+        until("strace to exit", WAIT_TIMEOUT, || Ok(self.strace.try_wait()?))?;
         calls(&fs::read_to_string(self.output.path())?)
     }
 

@@ -6,9 +6,9 @@ use anyhow::{Context, Result, bail};
 
 /// The timeout for an event that must happen. It is generous, because a busy machine is not a failure. No test asserts
 /// on it.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Polls `look` until it returns a value.
 ///
@@ -23,7 +23,7 @@ pub fn until<T>(what: &str, patience: Duration, mut look: impl FnMut() -> Result
         if Instant::now() >= deadline {
             bail!("timed out after {patience:?} waiting for {what}");
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -41,6 +41,6 @@ pub async fn until_async<T>(
         if Instant::now() >= deadline {
             bail!("timed out after {patience:?} waiting for {what}");
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

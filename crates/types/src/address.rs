@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The cloud instance metadata endpoints that are not link-local: those of AWS, Google Cloud, Azure, Alibaba Cloud and
 /// Oracle Cloud. They serve the machine's credentials.
-const METADATA: [IpAddr; 5] = [
+const METADATA_ENDPOINTS: [IpAddr; 5] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V4(Ipv4Addr::new(168, 63, 129, 16)),
@@ -18,7 +18,7 @@ const METADATA: [IpAddr; 5] = [
 const NAT64: [u16; 6] = [0x64, 0xff9b, 0, 0, 0, 0];
 
 /// Returns the effective destination, unwrapping NAT64 and IPv4-mapped addresses.
-pub fn plain(address: IpAddr) -> IpAddr {
+pub fn canonical_destination(address: IpAddr) -> IpAddr {
     if let IpAddr::V6(v6) = address
         && let [prefix @ .., high, low] = v6.segments()
         && prefix == NAT64
@@ -30,13 +30,13 @@ pub fn plain(address: IpAddr) -> IpAddr {
 
 /// Returns true if a node must never connect to the address: it is link-local, broadcast, multicast, unspecified, in
 /// `0.0.0.0/8`, or a cloud metadata endpoint.
-pub fn is_of_nobody(address: IpAddr) -> bool {
-    let address = plain(address);
+pub fn is_forbidden_destination(address: IpAddr) -> bool {
+    let address = canonical_destination(address);
     let is_special = match address {
         IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast() || v4.octets()[0] == 0,
         IpAddr::V6(v6) => v6.is_unicast_link_local(),
     };
-    is_special || address.is_unspecified() || address.is_multicast() || METADATA.contains(&address)
+    is_special || address.is_unspecified() || address.is_multicast() || METADATA_ENDPOINTS.contains(&address)
 }
 
 #[cfg(test)]
@@ -59,10 +59,10 @@ mod tests {
             "ff02::1",
             "255.255.255.255",
         ] {
-            assert!(is_of_nobody(nobody.parse().unwrap()), "{nobody}");
+            assert!(is_forbidden_destination(nobody.parse().unwrap()), "{nobody}");
         }
         for somebody in ["127.0.0.1", "::1", "10.0.0.1", "192.168.1.1", "2001:db8::1", "fd00::1", "64:ff9b::10.0.0.1"] {
-            assert!(!is_of_nobody(somebody.parse().unwrap()), "{somebody}");
+            assert!(!is_forbidden_destination(somebody.parse().unwrap()), "{somebody}");
         }
     }
 }

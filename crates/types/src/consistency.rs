@@ -40,13 +40,13 @@ impl FromStr for Consistency {
             "linearizable" => Ok(Self::Linearizable),
             "lease" => Ok(Self::Lease),
             "stale" => Ok(Self::Stale { max_age: None }),
-            _ => stale_for(text).map(|max_age| Self::Stale { max_age: Some(max_age) }).ok_or(UnknownConsistency),
+            _ => parse_max_age(text).map(|max_age| Self::Stale { max_age: Some(max_age) }).ok_or(UnknownConsistency),
         }
     }
 }
 
 /// Parses `stale; max-age=SECONDS`.
-fn stale_for(text: &str) -> Option<Duration> {
+fn parse_max_age(text: &str) -> Option<Duration> {
     let (stale, parameter) = text.split_once(';')?;
     let seconds = parameter.trim_start().strip_prefix("max-age=")?;
     let is_number = stale == "stale" && seconds.bytes().all(|byte| byte.is_ascii_digit());

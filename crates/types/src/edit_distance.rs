@@ -2,7 +2,7 @@
 
 /// Returns the edit distance between two strings, counting insertions, deletions, substitutions and transpositions of
 /// adjacent characters.
-pub fn slips(typed: &str, meant: &str) -> usize {
+pub fn edit_distance(typed: &str, meant: &str) -> usize {
     let (typed, meant): (Vec<char>, Vec<char>) = (typed.chars().collect(), meant.chars().collect());
     // Rows correspond to `typed` and columns to `meant`. Only the two previous rows are kept.
     let (mut before, mut last): (Vec<usize>, Vec<usize>) = (Vec::new(), (0..=meant.len()).collect());
@@ -36,7 +36,7 @@ mod tests {
             ("want", "warn", 2),
             ("", "off", 3),
         ] {
-            assert_eq!(slips(typed, meant), count, "{typed} {meant}");
+            assert_eq!(edit_distance(typed, meant), count, "{typed} {meant}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::NameError;
 
 /// Number of random characters in a unique ID, after its four-letter prefix.
-const DRAWN_CHARS: usize = 17;
+const RANDOM_CHARS: usize = 17;
 
 /// The type of entity that a unique ID identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,14 +36,14 @@ impl IdentityKind {
 ///
 /// The format is AWS's: a four-letter prefix for the kind, followed by 17 uppercase letters or digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct UniqueId([u8; 4 + DRAWN_CHARS]);
+pub struct UniqueId([u8; 4 + RANDOM_CHARS]);
 
 impl UniqueId {
     /// Creates an ID from caller-supplied random bytes, using five bits of each.
-    pub fn new(kind: IdentityKind, drawn: [u8; DRAWN_CHARS]) -> Self {
+    pub fn new(kind: IdentityKind, drawn: [u8; RANDOM_CHARS]) -> Self {
         const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
         let digits = drawn.into_iter().map(|byte| BASE32[usize::from(byte % 32)]);
-        let mut text = [0; 4 + DRAWN_CHARS];
+        let mut text = [0; 4 + RANDOM_CHARS];
         text.iter_mut().zip(kind.prefix().bytes().chain(digits)).for_each(|(place, byte)| *place = byte);
         Self(text)
     }
@@ -87,7 +87,7 @@ impl fmt::Debug for UniqueId {
 }
 
 /// Returns true if the text contains only characters allowed in IAM names: letters, digits and `_+=,.@-`.
-fn is_of_names(text: &str) -> bool {
+fn has_valid_name_chars(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte))
 }
 
@@ -102,7 +102,7 @@ macro_rules! identity_name {
         impl $name {
             /// Parses a name, checking its length and characters.
             pub fn parse(text: &str) -> Result<Self, NameError> {
-                let fits = $chars.contains(&text.len()) && is_of_names(text);
+                let fits = $chars.contains(&text.len()) && has_valid_name_chars(text);
                 if fits { Ok(Self(text.into())) } else { Err(NameError::$name) }
             }
 

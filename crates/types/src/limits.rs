@@ -25,7 +25,7 @@ pub const SECRETS_PER_REGION: usize = 500_000;
 /// Default quota, including unlabeled versions. Source: AWS Secrets Manager quotas ("about 100").
 pub const VERSIONS_PER_SECRET: usize = 100;
 /// A version up to this age is never removed, even if it is unlabeled. Source: AWS user guide, secret versions.
-pub const YOUNG_VERSION_AGE: Duration = Duration::from_secs(24 * 60 * 60);
+pub const MIN_VERSION_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 pub const TAG_KEY_CHARS: usize = 128;
 pub const TAG_VALUE_CHARS: usize = 256;
 /// Also the highest possible tag quota. Specific to Conclave: AWS documents no limit.
@@ -132,7 +132,7 @@ pub const ALIASES_PER_KEY: usize = 50;
 pub const GRANTS_PER_KEY: usize = 50_000;
 /// Revoked or retired grants that a key tracks, so that removing a grant invalidates only the authorization decisions
 /// for its own grantee.
-pub const ENDED_GRANTS_PER_KEY: usize = 16;
+pub const REVOKED_GRANTS_PER_KEY: usize = 16;
 /// Default quota per account (AWS: 100,000).
 pub const KEYS_PER_REGION: usize = 100_000;
 /// Default quota per key (AWS: 25).
@@ -166,7 +166,7 @@ pub const JSON_DEPTH: usize = 32;
 /// Total entries in all lists and maps of a request. Each operation also enforces smaller limits on individual lists.
 pub const REQUEST_ENTRIES: usize = 4_096;
 /// Body size of an unsigned request, whose sender can only be authenticated from the body itself.
-pub const UNPROVED_BODY_BYTES: usize = 128 << 10;
+pub const UNSIGNED_BODY_BYTES: usize = 128 << 10;
 /// Open connections on the client port.
 pub const CLIENT_CONNECTIONS: usize = 12_000;
 /// Open connections on the peer port.
@@ -227,21 +227,21 @@ pub const REQUEST_STEPS: u64 = 1 << 30;
 /// Work budget of one policy evaluation, which cannot be interrupted.
 pub const DECISION_STEPS: u64 = 1 << 20;
 /// Steps after which a request yields to other tasks.
-pub const STEPS_PER_TURN: u64 = 1 << 14;
+pub const STEPS_PER_YIELD: u64 = 1 << 14;
 /// Deadline from a request's arrival to its response. A write that has not completed by then has an unknown outcome.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
 /// Timeout for one attempt to forward a proposal to the leader.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(4);
 /// Delay before retrying a proposal or read barrier while there is no leader.
-pub const LEADER_RETRY_PAUSE: Duration = Duration::from_millis(50);
+pub const LEADER_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often an operation is re-evaluated after a conflict with a concurrent write.
 pub const DECISIONS_PER_REQUEST: usize = 4;
 /// Requests waiting for one read barrier.
 pub const BARRIER_WAITERS: usize = 65_536;
 /// Decrypted secret access keys that a node caches.
-pub const OPENED_ACCESS_KEYS: usize = 4_096;
+pub const CACHED_ACCESS_KEYS: usize = 4_096;
 /// Decrypted key material versions that a node caches.
-pub const OPENED_KEY_MATERIAL: usize = 1_024;
+pub const CACHED_KEY_MATERIAL: usize = 1_024;
 /// Proposals in flight per node.
 pub const PROPOSALS_IN_FLIGHT: usize = 8_192;
 
@@ -255,16 +255,16 @@ pub const TRAIL_ANCHORS: usize = 400;
 
 /// Size of each list in the state that overrides the nodes' client CA files: trusted CAs and distrusted CAs. Affects
 /// the results of `apply`.
-pub const CLIENT_AUTHORITIES: usize = 16;
+pub const CLIENT_CAS: usize = 16;
 /// Size of a PEM-encoded CA certificate.
-pub const AUTHORITY_BYTES: usize = 16 << 10;
+pub const CA_CERTIFICATE_BYTES: usize = 16 << 10;
 /// Expiring client certificates that one node reports.
-pub const ENDING_CLIENTS: usize = 64;
+pub const EXPIRING_CLIENT_CERTIFICATES: usize = 64;
 
 /// Deleted secrets that one command purges.
 pub const PURGED_PER_COMMAND: usize = 512;
 /// Nothing is purged while the clock skew between the leader and a quorum exceeds this.
-pub const CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
+pub const PURGE_CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 /// Number of proposal results that `apply` retains.
 pub const PROPOSAL_RESULTS: usize = 16_384;
@@ -272,11 +272,11 @@ pub const PROPOSAL_RESULTS: usize = 16_384;
 pub const PROPOSAL_RESULT_AGE: Duration = Duration::from_secs(15 * 60);
 
 /// Deleted secrets that are retained so that watches can report them. Affects the results of `apply`.
-pub const GONE_SECRETS: usize = 100_000;
+pub const SECRET_TOMBSTONES: usize = 100_000;
 /// How long a deleted secret is retained for watches, in log time.
-pub const GONE_SECRET_AGE: Duration = Duration::from_hours(30 * 24);
+pub const SECRET_TOMBSTONE_AGE: Duration = Duration::from_hours(30 * 24);
 /// Proposal results and deleted-secret entries that one command garbage-collects. Affects the behavior of `apply`.
-pub const FORGOTTEN_PER_COMMAND: usize = 1_024;
+pub const GC_ENTRIES_PER_COMMAND: usize = 1_024;
 /// Secret names and ARNs per watch.
 pub const WATCHED_IDS: usize = 1_000;
 /// Name prefixes per watch.
@@ -288,7 +288,7 @@ pub const WATCHES_PER_PRINCIPAL: usize = 10_000;
 /// Secrets tracked by all watches on a node. A secret counts once for each watch.
 pub const WATCHED_SECRETS: usize = 2_000_000;
 /// Changed secrets that a watch queues for reporting. Beyond this, it rescans all of its secrets.
-pub const MARKED_SECRETS: usize = 10_000;
+pub const WATCH_PENDING_CHANGES: usize = 10_000;
 /// Interval between the progress events that confirm that a watch is up to date.
 pub const WATCH_PROGRESS: Duration = Duration::from_secs(10);
 
@@ -313,9 +313,9 @@ pub const CHECKPOINT_LOG_BYTES: u64 = 128 << 20;
 /// Checkpoint age that triggers a new one, if anything has changed.
 pub const CHECKPOINT_AGE: Duration = Duration::from_mins(5);
 /// Log entries retained before a checkpoint, so that briefly disconnected followers can catch up.
-pub const KEPT_LOG_ENTRIES: u64 = 10_000;
+pub const RETAINED_LOG_ENTRIES: u64 = 10_000;
 /// Total size of the log entries retained before a checkpoint.
-pub const KEPT_LOG_BYTES: u64 = 64 << 20;
+pub const RETAINED_LOG_BYTES: u64 = 64 << 20;
 /// Size of a checkpoint pack before encryption. A larger state record gets a pack of its own.
 pub const CHECKPOINT_PACK_BYTES: usize = 16 << 10;
 /// State records and deletions per checkpoint pack.
@@ -323,7 +323,7 @@ pub const CHECKPOINT_PACK_RECORDS: usize = 512;
 /// Size of the packs that a checkpoint writes between syncs, not counting the last pack.
 pub const CHECKPOINT_BATCH_BYTES: usize = 8 << 20;
 /// Number of incremental checkpoints that triggers a full one.
-pub const CHECKPOINTS_SINCE_WHOLE: u64 = 63;
+pub const INCREMENTAL_CHECKPOINTS: u64 = 63;
 /// Ratio of pack entries to state records above which the next checkpoint is a full one.
 pub const CHECKPOINT_ENTRIES_PER_RECORD: u64 = 2;
 /// Up to this many pack entries, their number never triggers a full checkpoint.
@@ -336,7 +336,7 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
 /// Size of a message on the peer port.
 pub const PEER_MESSAGE_BYTES: usize = 8 << 20;
 /// Concurrent backups per node. Each keeps the state at its log index in memory.
-pub const BACKUPS_AT_ONCE: usize = 2;
+pub const CONCURRENT_BACKUPS: usize = 2;
 /// A backup download is aborted if the client reads nothing for this long.
 pub const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// Distinct regions per RemoveRegionsFromReplication request. Specific to Conclave: the AWS model has no limit, and no
@@ -399,9 +399,9 @@ pub const ROTATORS: usize = 1_000;
 pub const ROTATOR_NAME_CHARS: usize = 64;
 pub const ROTATOR_URL_CHARS: usize = 2_048;
 /// Entries in each of a rotator's allowlists: hosts, networks, users and master secrets.
-pub const ROTATOR_REACH: usize = 1_000;
+pub const ROTATOR_ALLOWLIST_ENTRIES: usize = 1_000;
 /// Length of an entry in a rotator's allowlists.
-pub const ROTATOR_REACH_CHARS: usize = 2_048;
+pub const ROTATOR_ALLOWLIST_ENTRY_CHARS: usize = 2_048;
 /// Size of a rotator's CA bundle.
 pub const ROTATOR_CA_BYTES: usize = 64 << 10;
 /// Allowed timeout for a rotation step.
@@ -409,13 +409,13 @@ pub const ROTATION_STEP_SECONDS: std::ops::RangeInclusive<u64> = 1..=900;
 /// Default timeout for a rotation step, as for AWS rotation functions.
 pub const DEFAULT_ROTATION_STEP: Duration = Duration::from_secs(30);
 /// Allowed limit on a rotator's concurrent steps.
-pub const ROTATOR_STEPS_AT_ONCE: std::ops::RangeInclusive<u32> = 1..=256;
+pub const ROTATOR_CONCURRENCY: std::ops::RangeInclusive<u32> = 1..=256;
 /// Default limit on concurrent steps, for rotators that support concurrency.
-pub const DEFAULT_ROTATOR_STEPS_AT_ONCE: u32 = 16;
+pub const DEFAULT_ROTATOR_CONCURRENCY: u32 = 16;
 /// Concurrent processes for built-in rotator steps per node. Further steps are queued.
 pub const ROTATOR_PROCESSES: usize = 32;
 /// Concurrent rotations on the leader.
-pub const ROTATIONS_AT_ONCE: usize = 64;
+pub const CONCURRENT_ROTATIONS: usize = 64;
 /// Rotations that the leader starts per second. Each costs as much as a few hundred reads.
 pub const ROTATIONS_PER_SECOND: u32 = 5;
 /// Length of a failed step's error message.
@@ -441,14 +441,14 @@ pub const SESSION_POLICY_CHARS: usize = 2_048;
 /// Managed policies per session.
 pub const SESSION_POLICY_ARNS: usize = 10;
 /// Decrypted session tokens that a node caches, each up to about 50 KiB.
-pub const OPENED_SESSIONS: usize = 2_048;
+pub const CACHED_SESSIONS: usize = 2_048;
 pub const MFA_DEVICES_PER_ACCOUNT: usize = 10_000;
 pub const MFA_DEVICES_PER_USER: usize = 8;
 /// Consecutive wrong codes after which an MFA device is temporarily locked out.
-pub const FREE_MFA_FAILURES: u32 = 5;
+pub const MFA_FAILURES_BEFORE_LOCKOUT: u32 = 5;
 /// The first lockout period. It doubles with each further wrong code.
-pub const FIRST_MFA_REST: Duration = Duration::from_secs(30);
-pub const LONGEST_MFA_REST: Duration = Duration::from_secs(15 * 60);
+pub const INITIAL_MFA_LOCKOUT: Duration = Duration::from_secs(30);
+pub const MAX_MFA_LOCKOUT: Duration = Duration::from_secs(15 * 60);
 pub const OIDC_PROVIDERS_PER_ACCOUNT: usize = 100;
 pub const CLIENT_IDS_PER_PROVIDER: usize = 100;
 pub const THUMBPRINTS_PER_PROVIDER: usize = 5;
@@ -467,7 +467,7 @@ pub const IDENTITY_REVIEW_AGE: Duration = Duration::from_secs(5);
 /// TokenReview results that a node caches.
 pub const IDENTITY_REVIEWS: usize = 4_096;
 /// Minimum interval between requests to an identity provider, regardless of the keys that tokens refer to.
-pub const IDENTITY_KEYS_PAUSE: Duration = Duration::from_secs(30);
+pub const IDENTITY_KEYS_MIN_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Size of the request parameters in an audit record. The largest key policy fits.
 pub const PARAMETERS_BYTES: usize = 40_000;
@@ -479,7 +479,7 @@ pub const RECORDED_TEXT_BYTES: usize = 1_024;
 pub const EVENTS_BYTES: usize = 2 << 20;
 /// Individual audit records per second for unauthenticated requests with the same source and error. A summary record
 /// counts the rest.
-pub const STRANGERS_RECORDED: u64 = 10;
+pub const UNAUTHENTICATED_RECORDS_PER_SECOND: u64 = 10;
 
 // CloudWatch. Alarms, topics and filters are counted per account and region.
 
@@ -493,9 +493,9 @@ pub const ALARM_EVENT_DAYS: u32 = 14;
 pub const TOPICS_PER_REGION: usize = 100;
 pub const SUBSCRIPTIONS_PER_TOPIC: usize = 20;
 /// Undelivered notifications per region.
-pub const NOTICES_PER_REGION: usize = 1_000;
+pub const NOTIFICATIONS_PER_REGION: usize = 1_000;
 /// Total size of the undelivered notifications per region.
-pub const NOTICE_BYTES_PER_REGION: usize = 8 << 20;
+pub const NOTIFICATION_BYTES_PER_REGION: usize = 8 << 20;
 pub const METRIC_FILTERS_PER_REGION: usize = 100;
 /// Custom metrics per account, whether created by PutMetricData or by metric filters.
 pub const CUSTOM_SERIES_PER_ACCOUNT: usize = 1_000;
@@ -518,8 +518,8 @@ pub const TRIAL_DAYS: u32 = 30;
 /// Allowed length of a console password. Source: IAM user guide, default password policy.
 pub const LOGIN_PASSWORD_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
 /// Signed-out sessions and used sign-in links that are tracked per account, over about a day.
-pub const ENDED_SESSIONS_PER_ACCOUNT: usize = 20_000;
-/// The share of [`ENDED_SESSIONS_PER_ACCOUNT`] that one user or role may use, so that it cannot lock out the others.
-pub const ENDED_SESSIONS_PER_HOLDER: usize = 200;
+pub const REVOKED_SESSIONS_PER_ACCOUNT: usize = 20_000;
+/// The share of [`REVOKED_SESSIONS_PER_ACCOUNT`] that one user or role may use, so that it cannot lock out the others.
+pub const REVOKED_SESSIONS_PER_PRINCIPAL: usize = 200;
 /// Past rotations that are retained per secret in addition to the latest one.
 pub const PAST_ROTATIONS: usize = 19;

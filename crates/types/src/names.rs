@@ -212,7 +212,7 @@ pub enum SecretId {
     Arn(SecretArn),
     /// An ARN that cannot match any secret: it has another region or service, no name, or refers to another account's
     /// secret without the suffix. A caller that was granted cross-account access knows the suffix.
-    Nowhere,
+    Unresolvable,
 }
 
 impl SecretId {
@@ -229,19 +229,19 @@ impl SecretId {
         let (Some("arn"), Some("aws"), Some("secretsmanager"), Some(region), Some(account), Some("secret"), Some(tail)) =
             (parts.next(), parts.next(), parts.next(), parts.next(), parts.next(), parts.next(), parts.next())
         else {
-            return Ok(Self::Nowhere);
+            return Ok(Self::Unresolvable);
         };
-        let Ok(account) = account.parse::<AccountId>() else { return Ok(Self::Nowhere) };
+        let Ok(account) = account.parse::<AccountId>() else { return Ok(Self::Unresolvable) };
         if region != namespace.region.as_str() {
-            return Ok(Self::Nowhere);
+            return Ok(Self::Unresolvable);
         }
         if has_arn_suffix(tail) {
             return Ok(Self::Arn(SecretArn(text.into())));
         }
         if account != namespace.account {
-            return Ok(Self::Nowhere);
+            return Ok(Self::Unresolvable);
         }
-        Ok(SecretName::parse(tail).map_or(Self::Nowhere, Self::Name))
+        Ok(SecretName::parse(tail).map_or(Self::Unresolvable, Self::Name))
     }
 }
 
@@ -277,7 +277,7 @@ impl StagingLabel {
     }
 
     /// Returns whether this is one of the three labels that AWS defines.
-    pub const fn is_of_aws(&self) -> bool {
+    pub const fn is_aws_defined(&self) -> bool {
         !matches!(self, Self::Custom(_))
     }
 
@@ -361,7 +361,7 @@ mod tests {
             "arn:aws:kms:us-east-1:123456789012:key/x",
             "arn:",
         ] {
-            assert_eq!(SecretId::parse(foreign, &ns).unwrap(), SecretId::Nowhere, "{foreign}");
+            assert_eq!(SecretId::parse(foreign, &ns).unwrap(), SecretId::Unresolvable, "{foreign}");
         }
     }
 

@@ -53,7 +53,7 @@ impl SecretBytes {
     }
 
     /// Creates a key by calling `fill` on its heap allocation, so that no copy is left on the stack.
-    pub fn born<E>(fill: impl FnOnce(&mut [u8; 32]) -> Result<(), E>) -> Result<Self, E> {
+    pub fn try_init_with<E>(fill: impl FnOnce(&mut [u8; 32]) -> Result<(), E>) -> Result<Self, E> {
         let mut boxed = Box::new(Zeroizing::new([0u8; 32]));
         fill(&mut boxed)?;
         Ok(Self(boxed))

@@ -8,7 +8,7 @@ const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Why a file is not valid text. It never quotes the file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotText {
+pub enum TextDecodeError {
     /// Invalid UTF-8 on the given line.
     #[error("line {0} is not UTF-8: save the file as UTF-8")]
     Encoding(usize),
@@ -24,44 +24,44 @@ pub enum NotText {
 }
 
 /// Decodes the content of a file and removes its byte-order mark. Buffers that are not returned are zeroized.
-pub fn decode(mut bytes: Vec<u8>) -> Result<String, NotText> {
+pub fn decode(mut bytes: Vec<u8>) -> Result<String, TextDecodeError> {
     let binary = BinaryFormat::detect(&bytes);
     let decoded = match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => of_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => of_utf16(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
         all => {
             let mark = if all.starts_with(UTF8_MARK) { UTF8_MARK.len() } else { 0 };
             bytes.drain(..mark);
-            of_utf8(std::mem::take(&mut bytes))
+            decode_utf8(std::mem::take(&mut bytes))
         }
     };
     bytes.zeroize();
-    decoded.and_then(without_nul).map_err(|error| binary.map_or(error, NotText::Binary))
+    decoded.and_then(reject_nul).map_err(|error| binary.map_or(error, TextDecodeError::Binary))
 }
 
-fn without_nul(mut text: String) -> Result<String, NotText> {
+fn reject_nul(mut text: String) -> Result<String, TextDecodeError> {
     let Some(at) = text.find('\0') else { return Ok(text) };
     let line = line_of(text.as_bytes(), at);
     text.zeroize();
-    Err(NotText::Nul(line))
+    Err(TextDecodeError::Nul(line))
 }
 
-fn of_utf8(bytes: Vec<u8>) -> Result<String, NotText> {
+fn decode_utf8(bytes: Vec<u8>) -> Result<String, TextDecodeError> {
     String::from_utf8(bytes).map_err(|error| {
         let line = line_of(error.as_bytes(), error.utf8_error().valid_up_to());
         error.into_bytes().zeroize();
-        NotText::Encoding(line)
+        TextDecodeError::Encoding(line)
     })
 }
 
-fn of_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (units, []) = bytes.as_chunks::<2>() else { return Err(NotText::BrokenUtf16) };
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextDecodeError> {
+    let (units, []) = bytes.as_chunks::<2>() else { return Err(TextDecodeError::BrokenUtf16) };
     // A UTF-16 code unit needs at most three bytes in UTF-8.
     let mut text = String::with_capacity(3 * units.len());
     for c in char::decode_utf16(units.iter().copied().map(unit)) {
         let Ok(c) = c else {
             text.zeroize();
-            return Err(NotText::BrokenUtf16);
+            return Err(TextDecodeError::BrokenUtf16);
         };
         text.push(c);
     }
@@ -80,14 +80,14 @@ mod tests {
     #[test]
     fn invalid_text_is_rejected_with_the_cause() {
         for (bytes, why) in [
-            (&b"one\ntwo \xe4\n"[..], NotText::Encoding(2)),
-            (b"o\0n\0e\0", NotText::Nul(1)),
-            (b"one\n\0", NotText::Nul(2)),
-            (b"\xff\xfea", NotText::BrokenUtf16),
-            (b"\xff\xfe\x00\xd8a\0", NotText::BrokenUtf16),
+            (&b"one\ntwo \xe4\n"[..], TextDecodeError::Encoding(2)),
+            (b"o\0n\0e\0", TextDecodeError::Nul(1)),
+            (b"one\n\0", TextDecodeError::Nul(2)),
+            (b"\xff\xfea", TextDecodeError::BrokenUtf16),
+            (b"\xff\xfe\x00\xd8a\0", TextDecodeError::BrokenUtf16),
             // UTF-32.
-            (b"\xff\xfe\0\0a\0\0\0", NotText::Nul(1)),
-            (b"\x30\x82\x01\x90\x30\x82\x01\x36\xa0\x03", NotText::Binary(BinaryFormat::Certificate)),
+            (b"\xff\xfe\0\0a\0\0\0", TextDecodeError::Nul(1)),
+            (b"\x30\x82\x01\x90\x30\x82\x01\x36\xa0\x03", TextDecodeError::Binary(BinaryFormat::Certificate)),
         ] {
             assert_eq!(decode(bytes.to_vec()), Err(why), "{bytes:?}");
         }

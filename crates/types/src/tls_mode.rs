@@ -31,7 +31,7 @@ impl TlsMode {
         }
     }
 
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mode| mode.name() == name)
     }
 }
@@ -50,8 +50,8 @@ mod tests {
     fn modes_are_ordered_and_parse_by_name() {
         assert!(TlsMode::ALL.is_sorted());
         for mode in TlsMode::ALL {
-            assert_eq!(TlsMode::named(mode.name()), Some(mode));
+            assert_eq!(TlsMode::from_name(mode.name()), Some(mode));
         }
-        assert_eq!(TlsMode::named("Require"), None);
+        assert_eq!(TlsMode::from_name("Require"), None);
     }
 }

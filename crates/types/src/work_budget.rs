@@ -24,7 +24,7 @@ impl Default for Steps {
 impl Steps {
     /// Creates a budget of `steps`, at the start of a turn.
     pub const fn new(steps: u64) -> Self {
-        let turn_ends_at = steps.saturating_sub(limits::STEPS_PER_TURN);
+        let turn_ends_at = steps.saturating_sub(limits::STEPS_PER_YIELD);
         Self { left: AtomicU64::new(steps), turn_ends_at: AtomicU64::new(turn_ends_at) }
     }
 
@@ -40,7 +40,7 @@ impl Steps {
     }
 
     /// Returns whether the request has exhausted its budget.
-    pub fn are_spent(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.left() == 0
     }
 
@@ -49,7 +49,7 @@ impl Steps {
         let left = self.left();
         let is_over = left <= self.turn_ends_at.load(Ordering::Relaxed);
         if is_over {
-            self.turn_ends_at.store(left.saturating_sub(limits::STEPS_PER_TURN), Ordering::Relaxed);
+            self.turn_ends_at.store(left.saturating_sub(limits::STEPS_PER_YIELD), Ordering::Relaxed);
         }
         is_over
     }
@@ -61,16 +61,16 @@ mod tests {
 
     #[test]
     fn turns_end_by_step_count_or_exhaustion() {
-        let steps = Steps::new(2 * limits::STEPS_PER_TURN + 1);
-        steps.take(limits::STEPS_PER_TURN - 1);
+        let steps = Steps::new(2 * limits::STEPS_PER_YIELD + 1);
+        steps.take(limits::STEPS_PER_YIELD - 1);
         assert!(!steps.end_turn());
         steps.take(1);
         assert!(steps.end_turn());
         assert!(!steps.end_turn());
-        steps.take(limits::STEPS_PER_TURN);
-        assert!(steps.end_turn() && !steps.are_spent());
+        steps.take(limits::STEPS_PER_YIELD);
+        assert!(steps.end_turn() && !steps.is_exhausted());
         steps.take(u64::MAX);
-        assert!(steps.are_spent());
+        assert!(steps.is_exhausted());
         assert!(steps.end_turn() && steps.end_turn());
     }
 }

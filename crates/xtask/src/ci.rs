@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 
 use crate::provision::cargo_tool;
 use crate::script_lints;
-use crate::step::{Step, both, exists, root, say, target};
+use crate::step::{Step, exists, in_parallel, print_status, root, target};
 use crate::test::{self, Compiler, TestArgs};
 
 /// Versions available on conda-forge. From 0.20, cargo-deny requires `--config` before `check`.
@@ -16,22 +16,22 @@ const CARGO_MACHETE: &str = "0.9.1";
 /// Runs CI. Clippy and rustdoc run as part of the build; the other checks use CPU time that the tests leave idle.
 pub(crate) fn run() -> Result<()> {
     let target = target()?;
-    let before = changes()?;
+    let before = git_status()?;
 
     let tests = test::build(TestArgs::default(), Compiler::Linters)?;
-    let (tested, gated) = both(|| tests.run(), || gates(&target));
+    let (tested, gated) = in_parallel(|| tests.run(), || run_checks(&target));
     match (tested, gated) {
         (Err(tested), Err(gated)) => bail!("{tested:#}\nand {gated:#}"),
         (tested, gated) => tested.and(gated)?,
     }
 
-    let after = changes()?;
+    let after = git_status()?;
     ensure!(before == after, "clean tree: the run modified the working tree\nbefore:\n{before}\nafter:\n{after}");
-    say("ci: all passed")
+    print_status("ci: all passed")
 }
 
 /// Runs the format, script and dependency checks at idle priority.
-fn gates(target: &Path) -> Result<()> {
+fn run_checks(target: &Path) -> Result<()> {
     Step::cargo("format").args(["fmt", "--all", "--check"]).run_in_background()?;
     script_lints::lint(target)?;
     unused_dependencies(target)?;
@@ -58,11 +58,11 @@ fn denied_dependencies(target: &Path) -> Result<()> {
     if databases.iter().any(|database| database.is_dir()) {
         return check(&["--disable-fetch", "advisories"]);
     }
-    say("dependencies: SKIPPED advisories: the advisory database is missing (run `cargo deny fetch db`)")
+    print_status("dependencies: SKIPPED advisories: the advisory database is missing (run `cargo deny fetch db`)")
 }
 
 /// Returns `git status --porcelain`, which is empty in a clean clone, or an empty string if git is not installed.
-fn changes() -> Result<String> {
+fn git_status() -> Result<String> {
     if !exists("git", "--version") {
         return Ok(String::new());
     }

@@ -8,9 +8,9 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 use crate::step::root;
 
-/// The crates that each crate may depend on. Every crate may use `types` and `tasks`, and the crates in [`FREE`] may
+/// The crates that each crate may depend on. Every crate may use `types` and `tasks`, and the crates in [`UNRESTRICTED`] may
 /// use anything.
-const TABLE: &[(&str, &[&str])] = &[
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("api", &[]),
     ("policy", &[]),
@@ -90,7 +90,7 @@ const TABLE: &[(&str, &[&str])] = &[
 ];
 
 /// The composition root, and the crates for tests and development.
-const FREE: &[&str] = &["bench", "conclave", "testkit", "xtask", "tests"];
+const UNRESTRICTED: &[&str] = &["bench", "conclave", "testkit", "xtask", "tests"];
 
 /// Libraries, and the only crates that may depend on them directly.
 const CONFINED: &[(&str, &[&str])] = &[
@@ -105,7 +105,7 @@ fn metadata() -> Metadata {
 }
 
 /// Returns the names of a package's dependencies, excluding dev-dependencies.
-fn named(package: &Package) -> impl Iterator<Item = &str> {
+fn dependency_names(package: &Package) -> impl Iterator<Item = &str> {
     let built = package.dependencies.iter().filter(|dependency| dependency.kind != DependencyKind::Development);
     built.map(|dependency| dependency.name.as_str())
 }
@@ -117,14 +117,14 @@ fn crate_dependencies_are_allowed() {
     let mut wrong = Vec::new();
     for package in &metadata.packages {
         let name = package.name.as_str();
-        if FREE.contains(&name) {
+        if UNRESTRICTED.contains(&name) {
             continue;
         }
-        let Some((_, may_use)) = TABLE.iter().find(|(known, _)| *known == name) else {
+        let Some((_, may_use)) = ALLOWED_DEPENDENCIES.iter().find(|(known, _)| *known == name) else {
             wrong.push(format!("{name} is not in the table"));
             continue;
         };
-        for other in named(package).filter(|other| ours.contains(other)) {
+        for other in dependency_names(package).filter(|other| ours.contains(other)) {
             if !["types", "tasks"].contains(&other) && !may_use.contains(&other) {
                 wrong.push(format!("{name} -> {other}"));
             }
@@ -139,7 +139,7 @@ fn confined_libraries_stay_in_their_crates() {
     for package in &metadata().packages {
         for (library, may_name) in CONFINED {
             let name = package.name.as_str();
-            if named(package).any(|other| other == *library) && !may_name.contains(&name) {
+            if dependency_names(package).any(|other| other == *library) && !may_name.contains(&name) {
                 wrong.push(format!("{name} -> {library}"));
             }
         }

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use crate::step::root;
 
 /// Entries that are not part of the source tree. In a worktree, `.git` is a file.
-const NOT_OURS: &[&str] = &[".git", "target"];
+const IGNORED_ENTRIES: &[&str] = &[".git", "target"];
 
 fn files(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name();
-        if NOT_OURS.iter().any(|folder| name == *folder) {
+        if IGNORED_ENTRIES.iter().any(|folder| name == *folder) {
             continue;
         }
         let kind = entry.file_type().unwrap();

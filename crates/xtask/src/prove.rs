@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, ValueEnum};
 
-use crate::step::{Step, say, target};
+use crate::step::{Step, print_status, target};
 
 /// The feature that skips the read barrier, which breaks linearizable reads.
 const WITHOUT_BARRIER: &str = "unsafe-without-read-barrier";
@@ -73,7 +73,7 @@ fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
         format!("linearizability: a run with {feature} failed, but not with a violation\n{printed}")
     })?;
     let shown = found.split("\nreplay").next().unwrap_or(found);
-    say(format_args!("linearizability: detected with {feature}: {VIOLATION}{shown}"))
+    print_status(format_args!("linearizability: detected with {feature}: {VIOLATION}{shown}"))
 }
 
 /// Builds the binary with `feature` at a separate path, so that a concurrent test run does not pick it up.

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::step::{Step, exists, root, say};
+use crate::step::{Step, exists, print_status, root};
 
 const REQUIREMENTS: &str = "tests/clients/python/requirements.txt";
 
@@ -26,7 +26,7 @@ const COLLECTIONS: &str = "ansible==12.3.0";
 
 /// The files that pin the JavaScript packages and their dependencies.
 const PACKAGES: [&str; 3] = ["package.json", "package-lock.json", ".npmrc"];
-const PACKAGES_FOLDER: &str = "tests/clients/javascript";
+const PACKAGES_DIR: &str = "tests/clients/javascript";
 /// Locations of the SoftHSM library in common distributions.
 const SOFTHSM_LIBRARIES: &[&str] = &[
     "/usr/lib/softhsm/libsofthsm2.so",
@@ -106,7 +106,7 @@ const KUBERNETES_PACKAGES: [&str; 3] = ["kubernetes-server=1", "kubernetes-clien
 const KUBERNETES_PROGRAMS: [(&str, &str); 3] =
     [("kube-apiserver", "--version"), ("etcd", "--version"), ("kubectl", "help")];
 /// The minimum Node.js version for the AWS SDK.
-const OLDEST_NODE: u32 = 20;
+const MIN_NODE_VERSION: u32 = 20;
 
 /// Returns the interpreter of the Python environment, rebuilding the environment if it is missing or the pins changed.
 pub(crate) fn python(target: &Path) -> Result<PathBuf> {
@@ -122,7 +122,7 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
         fs::remove_dir_all(&directory).context("cannot remove the old Python environment")?;
     }
     let base = interpreter_with_venv(&directory)?;
-    say(format_args!("python environment: created with {base} in {}", directory.display()))?;
+    print_status(format_args!("python environment: created with {base} in {}", directory.display()))?;
     Step::new("python packages", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement", REQUIREMENTS])
         .run()?;
@@ -162,7 +162,7 @@ fn interpreter_with_venv(directory: &Path) -> Result<&'static str> {
 pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     let directory = target.join("javascript");
     let interpreter = directory.join("node");
-    let pins = fs::read_to_string(root().join(PACKAGES_FOLDER).join("package-lock.json"))?;
+    let pins = fs::read_to_string(root().join(PACKAGES_DIR).join("package-lock.json"))?;
     // The stamp is written last, so a directory without it is incomplete.
     let stamp = directory.join("installed.json");
     if fs::read_to_string(&stamp).is_ok_and(|made| made == pins) && exists(&interpreter, "--version") {
@@ -174,8 +174,8 @@ pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     let (_, version) = Step::new("node", "node").args(["--version"]).capture()?;
     let major = version.trim().trim_start_matches('v').split('.').next().and_then(|major| major.parse::<u32>().ok());
     ensure!(
-        major.is_some_and(|major| major >= OLDEST_NODE),
-        "Node.js {OLDEST_NODE} or newer is required; found {}",
+        major.is_some_and(|major| major >= MIN_NODE_VERSION),
+        "Node.js {MIN_NODE_VERSION} or newer is required; found {}",
         version.trim()
     );
     if directory.exists() {
@@ -183,7 +183,7 @@ pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     }
     fs::create_dir_all(&directory)?;
     for file in PACKAGES {
-        fs::copy(root().join(PACKAGES_FOLDER).join(file), directory.join(file))?;
+        fs::copy(root().join(PACKAGES_DIR).join(file), directory.join(file))?;
     }
     Step::new("javascript packages", "npm")
         .args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix"])
@@ -217,10 +217,10 @@ fn debian_packages(packages: &[&str]) -> Result<()> {
 
 /// Runs `apt-get update`, at most once per run.
 fn update_debian_lists() -> Result<()> {
-    static ARE_FRESH: AtomicBool = AtomicBool::new(false);
-    if !ARE_FRESH.load(Ordering::Relaxed) {
+    static UPDATED: AtomicBool = AtomicBool::new(false);
+    if !UPDATED.load(Ordering::Relaxed) {
         Step::new("debian packages", "apt-get").args(["update", "--quiet"]).run()?;
-        ARE_FRESH.store(true, Ordering::Relaxed);
+        UPDATED.store(true, Ordering::Relaxed);
     }
     Ok(())
 }
@@ -288,7 +288,7 @@ pub(crate) fn softhsm() -> Result<PathBuf> {
 /// Returns the directory of the PostgreSQL server binaries, installing them if necessary. Prefers the latest version
 /// from conda-forge to the distribution's.
 pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
-    if exists("micromamba", "--version") && nobody_may_enter(target) {
+    if exists("micromamba", "--version") && is_accessible_without_root(target) {
         return conda_package(target, &POSTGRES);
     }
     if let Some(found) = newest_postgres() {
@@ -311,7 +311,7 @@ pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
 }
 
 /// Returns whether an unprivileged user can run a server from `directory`. PostgreSQL refuses to run as root.
-fn nobody_may_enter(directory: &Path) -> bool {
+fn is_accessible_without_root(directory: &Path) -> bool {
     let is_open = |part: &Path| fs::metadata(part).is_ok_and(|part| part.permissions().mode() & 0o001 != 0);
     !rustix::process::geteuid().is_root() || directory.ancestors().all(is_open)
 }
@@ -478,7 +478,7 @@ pub(crate) fn kubernetes(target: &Path) -> Result<PathBuf> {
 /// # Errors
 /// Fails if this process is not allowed to chroot, or if debootstrap fails.
 pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
-    may_change_root()?;
+    check_can_chroot()?;
     let directory = target.join("debian");
     if directory.is_dir() {
         return Ok(directory);
@@ -519,7 +519,7 @@ fn on_path(program: &str) -> Result<PathBuf> {
 }
 
 /// Checks that a server can be traced. Servers are not dumpable, so this requires root and a system that allows ptrace.
-pub(crate) fn may_trace() -> Result<()> {
+pub(crate) fn check_can_trace() -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "tracing a server requires root");
     let step = Step::new("strace", "strace").args(["-qq", "-e", "trace=none", "true"]);
     ensure!(step.capture()?.0, "strace is not allowed to trace on this machine");
@@ -527,7 +527,7 @@ pub(crate) fn may_trace() -> Result<()> {
 }
 
 /// Checks that a tmpfs can be mounted.
-pub(crate) fn may_mount(target: &Path) -> Result<()> {
+pub(crate) fn check_can_mount(target: &Path) -> Result<()> {
     let place = target.join("mounted");
     fs::create_dir_all(&place)?;
     let mount = Step::new("mount", "mount").args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"]).args([&place]);
@@ -537,7 +537,7 @@ pub(crate) fn may_mount(target: &Path) -> Result<()> {
 }
 
 /// Checks that a process can chroot and create PID and mount namespaces.
-pub(crate) fn may_change_root() -> Result<()> {
+pub(crate) fn check_can_chroot() -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "the Debian chroot requires root");
     let step = Step::new("namespaces", "unshare").args(["--pid", "--fork", "--kill-child", "--mount-proc", "true"]);
     let (may, said) = step.capture()?;

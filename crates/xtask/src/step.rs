@@ -43,13 +43,13 @@ impl Step {
 
     /// Runs the step in the workspace root, with inherited stdout and stderr.
     pub(crate) fn run(&self) -> Result<()> {
-        say(format_args!("{}: {self}", self.name))?;
+        print_status(format_args!("{}: {self}", self.name))?;
         let started = Instant::now();
         let status = self.command().status().with_context(|| format!("{}: cannot start {self}", self.name))?;
         if !status.success() {
             bail!("{}: `{self}` failed with {status}", self.name);
         }
-        say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
+        print_status(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
 
     /// Runs the step at idle CPU priority, and shows its output only on failure.
@@ -64,12 +64,12 @@ impl Step {
         if !has_succeeded {
             bail!("{}: `{self}` failed:\n{printed}", self.name);
         }
-        say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
+        print_status(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
 
     /// Runs the step and returns whether it succeeded, along with its stdout followed by its stderr.
     pub(crate) fn capture(&self) -> Result<(bool, String)> {
-        say(format_args!("{}: {self}", self.name))?;
+        print_status(format_args!("{}: {self}", self.name))?;
         let output = self.command().output().with_context(|| format!("{}: cannot start {self}", self.name))?;
         let printed = [output.stdout, output.stderr].concat();
         Ok((output.status.success(), String::from_utf8_lossy(&printed).into_owned()))
@@ -99,7 +99,7 @@ impl fmt::Display for Step {
 }
 
 /// Runs two closures in parallel and returns both results.
-pub(crate) fn both<A, B: Send>(here: impl FnOnce() -> A, beside: impl FnOnce() -> B + Send) -> (A, B) {
+pub(crate) fn in_parallel<A, B: Send>(here: impl FnOnce() -> A, beside: impl FnOnce() -> B + Send) -> (A, B) {
     thread::scope(|scope| {
         let beside = scope.spawn(beside);
         (here(), beside.join().unwrap_or_else(|panic| resume_unwind(panic)))
@@ -107,7 +107,7 @@ pub(crate) fn both<A, B: Send>(here: impl FnOnce() -> A, beside: impl FnOnce() -
 }
 
 /// Prints a highlighted status line to stderr. Stdout is reserved for the steps.
-pub(crate) fn say(line: impl fmt::Display) -> Result<()> {
+pub(crate) fn print_status(line: impl fmt::Display) -> Result<()> {
     Ok(writeln!(std::io::stderr().lock(), "==> {line}")?)
 }
 

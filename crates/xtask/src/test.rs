@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
 
 use crate::provision;
-use crate::step::{Step, both, exists, root, say, target};
+use crate::step::{Step, exists, in_parallel, print_status, root, target};
 
 /// The feature that enables the cluster tests, which are otherwise ignored.
 const CLUSTERS: &str = "tests/clusters";
@@ -120,7 +120,7 @@ pub(crate) enum Compiler {
 
 impl Compiler {
     /// Configures a Cargo step to use this compiler.
-    fn to(self, step: Step) -> Step {
+    fn configure(self, step: Step) -> Step {
         match self {
             Self::Rustc => step,
             Self::Linters => step.env("RUSTC_WORKSPACE_WRAPPER", root().join(".ci/compiler")),
@@ -130,7 +130,7 @@ impl Compiler {
 
 /// The external test dependencies that were provisioned.
 #[derive(Debug, Default)]
-struct Provided {
+struct TestDependencies {
     python: Option<PathBuf>,
     javascript: Option<PathBuf>,
     aws_cli: Option<PathBuf>,
@@ -155,7 +155,7 @@ struct Provided {
     skipped: Vec<(&'static [&'static str], anyhow::Error)>,
 }
 
-impl Provided {
+impl TestDependencies {
     fn find(target: &Path, skip_missing: bool) -> Result<Self> {
         let mut provided = Self::default();
         match provision::python(target) {
@@ -261,7 +261,7 @@ impl Provided {
             Err(error) => provided.skipped.push((DEBIAN_TESTS, error)),
         }
         // Privileges cannot be installed, so tests that lack one are always skipped and reported.
-        let allowed = [(STRACE_TESTS, provision::may_trace()), (MOUNT_TESTS, provision::may_mount(target))];
+        let allowed = [(STRACE_TESTS, provision::check_can_trace()), (MOUNT_TESTS, provision::check_can_mount(target))];
         for (tests, allowed) in allowed {
             if let Err(error) = allowed
                 && provided.skipped.iter().all(|(skipped, _)| *skipped != tests)
@@ -317,11 +317,11 @@ impl Provided {
 
     /// Returns the comma-separated features to build the workspace with.
     fn features(&self) -> String {
-        [CLUSTERS].into_iter().chain(self.features_of_crates()).collect::<Vec<_>>().join(",")
+        [CLUSTERS].into_iter().chain(self.crate_features()).collect::<Vec<_>>().join(",")
     }
 
     /// Returns the enabled features other than the one for cluster tests.
-    fn features_of_crates(&self) -> impl Iterator<Item = &'static str> {
+    fn crate_features(&self) -> impl Iterator<Item = &'static str> {
         let provided = [
             (&self.softhsm, SOFTHSM),
             (&self.postgres, POSTGRES),
@@ -340,40 +340,43 @@ impl Provided {
 
 /// Tests that are built and provisioned.
 #[derive(Debug)]
-pub(crate) struct Built {
+pub(crate) struct BuiltTests {
     target: PathBuf,
     compiler: Compiler,
-    provided: Provided,
+    provided: TestDependencies,
     filter: Option<String>,
     has_older_databases: bool,
 }
 
 /// Provisions the dependencies and builds all targets.
-pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<Built> {
+pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<BuiltTests> {
     let target = target()?;
     let has_older_databases = has_older_databases()?;
     // Use the same features as the test run, so that nothing is built twice. Some tests run examples as clients.
     let build = |features: String| {
         let step = Step::cargo("build").args(["build", "--workspace", "--locked", "--all-targets"]);
-        compiler.to(step).args(["--features", &features]).run()
+        compiler.configure(step).args(["--features", &features]).run()
     };
     // If everything can be installed, the features are known in advance and the build need not wait for downloads.
     // Linters always need all features.
     let needs_all = compiler == Compiler::Linters || !args.skip_missing && exists("micromamba", "--version");
-    let (built, provided) =
-        both(|| needs_all.then(|| build(FEATURES.join(","))), || Provided::find(&target, args.skip_missing));
+    let (built, provided) = in_parallel(
+        || needs_all.then(|| build(FEATURES.join(","))),
+        || TestDependencies::find(&target, args.skip_missing),
+    );
     let provided = provided?;
     built.transpose()?;
     build(provided.features())?;
-    Ok(Built { target, compiler, provided, filter: args.filter, has_older_databases })
+    Ok(BuiltTests { target, compiler, provided, filter: args.filter, has_older_databases })
 }
 
-impl Built {
+impl BuiltTests {
     pub(crate) fn run(&self) -> Result<()> {
         let Self { target, compiler, provided, .. } = self;
         let (binary, filter) = (target.join("debug/conclave"), self.filter.as_deref());
-        let prepared =
-            |step: Step, tools: &Path| compiler.to(step).env("CONCLAVE_BIN", &binary).env("CONCLAVE_TEST_TOOLS", tools);
+        let prepared = |step: Step, tools: &Path| {
+            compiler.configure(step).env("CONCLAVE_BIN", &binary).env("CONCLAVE_TEST_TOOLS", tools)
+        };
         let tools = target.join("test-tools");
         provided.link(&tools, None)?;
         if exists("cargo-nextest", "--version") {
@@ -387,11 +390,11 @@ impl Built {
             let programs = provision::conda_package(target, &older.package)?;
             let tools = target.join("test-tools-older");
             provided.link(&tools, Some((older.name, &programs)))?;
-            prepared(of_database(older.name, filter, provided), &tools).run()?;
+            prepared(database_tests(older.name, filter, provided), &tools).run()?;
         }
         provided.skipped.iter().try_for_each(|(tests, why)| {
             let tests = tests.iter().map(|tests| format!("{tests}*")).collect::<Vec<_>>().join(", ");
-            say(format_args!("SKIPPED: the tests named {tests}: {why:#}"))
+            print_status(format_args!("SKIPPED: the tests named {tests}: {why:#}"))
         })
     }
 }
@@ -406,7 +409,7 @@ fn has_older_databases() -> Result<bool> {
 }
 
 /// Returns a step that runs the `rotators` tests whose names match both `tests` and `filter`.
-fn of_database(tests: &str, filter: Option<&str>, provided: &Provided) -> Step {
+fn database_tests(tests: &str, filter: Option<&str>, provided: &TestDependencies) -> Step {
     if exists("cargo-nextest", "--version") {
         let step = nextest_run(provided);
         return step.args(["--filterset", &format!("package(rotators) and test({tests})")]).args(filter);
@@ -417,13 +420,13 @@ fn of_database(tests: &str, filter: Option<&str>, provided: &Provided) -> Step {
 }
 
 /// The arguments that all nextest runs share. A scaled run uses the `long` profile, which has no timeout.
-fn nextest_run(provided: &Provided) -> Step {
+fn nextest_run(provided: &TestDependencies) -> Step {
     let is_scaled = std::env::var_os(SCALE).is_some_and(|scale| scale != "1");
     let step = Step::cargo("test").args(["nextest", "run", "--workspace", "--locked", "--features"]);
     step.args([provided.features()]).args(is_scaled.then_some("--profile=long"))
 }
 
-fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
+fn nextest(filter: Option<&str>, provided: &TestDependencies) -> Step {
     let step = nextest_run(provided);
     let skipped: Vec<String> = provided.skipped().map(|tests| format!("test(/^{tests}/)")).collect();
     // Cluster tests are idle half of the time. `.config/nextest.toml` limits the concurrency of each test group.
@@ -437,9 +440,9 @@ fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
 }
 
 /// Returns the steps to use without nextest. Cluster tests run serially, because each uses the whole machine.
-fn libtest(filter: Option<&str>, provided: &Provided) -> [Step; 2] {
+fn libtest(filter: Option<&str>, provided: &TestDependencies) -> [Step; 2] {
     let crates = Step::cargo("test").args(["test", "--workspace", "--locked", "--exclude", "tests"]);
-    let crates = crates.args(provided.features_of_crates().flat_map(|feature| ["--features", feature]));
+    let crates = crates.args(provided.crate_features().flat_map(|feature| ["--features", feature]));
     let crates = crates.args(filter);
     let clusters = Step::cargo("test of clusters")
         .args(["test", "--package", "tests", "--locked", "--features", CLUSTERS])

@@ -29,7 +29,7 @@ async fn main() -> Result<(), Failure> {
             clients.insert(region.clone(), Client::new(&settings.load().await));
         }
         let operation = asked["operation"].as_str().unwrap_or_default();
-        println!("{}", answer(&clients[&region], operation, &asked["input"]).await?);
+        println!("{}", dispatch(&clients[&region], operation, &asked["input"]).await?);
     }
     Ok(())
 }
@@ -56,7 +56,7 @@ macro_rules! members {
     }};
 }
 
-async fn answer(client: &Client, operation: &str, input: &Value) -> Result<Value, Failure> {
+async fn dispatch(client: &Client, operation: &str, input: &Value) -> Result<Value, Failure> {
     let text = |name: &str| input[name].as_str().map(str::to_owned);
     let flag = |name: &str| input[name].as_bool();
     let small = |name: &str| input[name].as_i64().and_then(|number| i32::try_from(number).ok());
@@ -287,17 +287,17 @@ fn list(value: &Value) -> Option<impl Iterator<Item = &Value>> {
     value.as_array().map(|entries| entries.iter())
 }
 
-fn member(value: &Value, name: &str) -> Option<String> {
+fn string_field(value: &Value, name: &str) -> Option<String> {
     value[name].as_str().map(str::to_owned)
 }
 
 fn tags(value: &Value) -> Option<Vec<Tag>> {
-    let tag = |tag| Tag::builder().set_key(member(tag, "Key")).set_value(member(tag, "Value")).build();
+    let tag = |tag| Tag::builder().set_key(string_field(tag, "Key")).set_value(string_field(tag, "Value")).build();
     Some(list(value)?.map(tag).collect())
 }
 
 fn replicas(value: &Value) -> Option<Vec<ReplicaRegionType>> {
-    let region = |entry| ReplicaRegionType::builder().set_region(member(entry, "Region")).build();
+    let region = |entry| ReplicaRegionType::builder().set_region(string_field(entry, "Region")).build();
     Some(list(value)?.map(region).collect())
 }
 

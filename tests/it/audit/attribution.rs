@@ -90,7 +90,7 @@ async fn denied_changes_record_resource_and_caller() {
         ..Default::default()
     };
     IdentityClient::new(cluster.channel(1).unwrap()).bind_certificate(binding).await.unwrap();
-    let (mut channel, mut methods) = (cluster.channel_by(1, uri).unwrap(), methods());
+    let (mut channel, mut methods) = (cluster.channel_as(1, uri).unwrap(), methods());
     // A watch needs no permission to start, and never completes.
     methods.retain(|method| method.name() != "WatchSecrets");
     for method in &methods {
@@ -131,7 +131,7 @@ async fn commands_show_session_role_and_truncation() {
     let session = anna.sts("AssumeRole", &assume).await.unwrap();
     let [id, secret, token] =
         ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| session.element(name).unwrap());
-    let reader = root.in_session(id, secret, token);
+    let reader = root.with_session(id, secret, token);
     for _ in 0..2 {
         reader.call("GetSecretValue", &json!({"SecretId": "db"})).await.unwrap();
     }

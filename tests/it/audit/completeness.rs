@@ -10,13 +10,13 @@ use anyhow::{Context, Result, bail};
 use proto::audit::v1::audit_client::AuditClient;
 use proto::audit::v1::{LookupAttribute, SearchEventsRequest};
 use serde_json::{Value, json};
-use testkit::{Cluster, Node, PATIENCE, SignedClient, SmallDisk, Strace, requests, scaled, until, until_async};
+use testkit::{Cluster, Node, SignedClient, SmallDisk, Strace, WAIT_TIMEOUT, requests, scaled, until, until_async};
 use tokio::task::JoinSet;
 use tonic::Code;
 use uuid::Uuid;
 
-use crate::faults::disk_full::lead;
-use crate::faults::fsync::{SLOW_SYNC, answers, must_be_synced_before};
+use crate::faults::disk_full::make_leader;
+use crate::faults::fsync::{SLOW_SYNC, assert_synced_before, response_times};
 use crate::support::bulk::SHORT_LOG;
 
 const SECRET: &str = "recorded";
@@ -34,10 +34,10 @@ const REQUESTS: usize = 400;
 const SENDERS: usize = 4;
 
 /// The IDs of the requests that returned a secret value.
-type Answered = Arc<Mutex<BTreeSet<String>>>;
+type ServedRequests = Arc<Mutex<BTreeSet<String>>>;
 
 /// Spawns readers that run until the node stops responding.
-async fn read_until_it_ends(cluster: &Cluster, node: u64, answered: &Answered) -> Result<JoinSet<()>> {
+async fn read_until_failure(cluster: &Cluster, node: u64, answered: &ServedRequests) -> Result<JoinSet<()>> {
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
         let (mut client, answered) = (cluster.secrets(node)?, answered.clone());
@@ -154,7 +154,7 @@ async fn every_request_outcome_is_recorded() {
 
     let names: BTreeSet<String> = sent.keys().map(|(name, _)| name.clone()).collect();
     let mut found = Counts::new();
-    let equal = until_async("the records of all requests", PATIENCE, async || {
+    let equal = until_async("the records of all requests", WAIT_TIMEOUT, async || {
         found.clear();
         for name in &names {
             let take = |event: &Value| {
@@ -180,14 +180,14 @@ async fn every_value_served_is_recorded_despite_crashes() {
     };
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
-    let answered = Answered::default();
+    let answered = ServedRequests::default();
     for _ in 0..scaled(CRASHES) {
-        kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
+        kill_during_reads(&cluster, victim, &answered).await.unwrap();
     }
 
     // Another node has all the records, even when the serving node is down.
     let answered = answered.lock().unwrap().clone();
-    until_async("the records to be copied", PATIENCE, async || {
+    until_async("the records to be copied", WAIT_TIMEOUT, async || {
         Ok(answered.is_subset(&recorded(&cluster, other).await?).then_some(()))
     })
     .await
@@ -198,7 +198,7 @@ async fn every_value_served_is_recorded_despite_crashes() {
 
     cluster.kill_9(&[victim]).unwrap();
     assert!(answered.is_subset(&recorded(&cluster, other).await.unwrap()));
-    is_proved_without_the_cluster(&cluster, &cluster.node(victim).unwrap(), &cluster.node(other).unwrap()).unwrap();
+    verify_offline(&cluster, &cluster.node(victim).unwrap(), &cluster.node(other).unwrap()).unwrap();
     cluster.restart(victim).unwrap();
     cluster.settled().await.unwrap();
 }
@@ -211,16 +211,16 @@ async fn two_machine_records_survive_node_crash() {
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
-    let answered = Answered::default();
+    let answered = ServedRequests::default();
     for crash in 1..=scaled(CRASHES) {
         if crash % 2 == 0 {
-            lead(&cluster, victim).await.unwrap();
+            make_leader(&cluster, victim).await.unwrap();
         }
-        kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
+        kill_during_reads(&cluster, victim, &answered).await.unwrap();
     }
 
     let answered = answered.lock().unwrap().clone();
-    let witnessed = until_async("the records of the witnesses", PATIENCE, async || {
+    let witnessed = until_async("the records of the witnesses", WAIT_TIMEOUT, async || {
         let (mut own, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
         let take = |event: &Value| {
             let is_own = event["additionalEventData"]["node"] == victim;
@@ -239,11 +239,11 @@ async fn two_machine_records_survive_node_crash() {
 }
 
 /// Kills a node while clients read from it, then restarts it.
-async fn kill_while_it_gives_values(cluster: &Cluster, victim: u64, answered: &Answered) -> Result<()> {
+async fn kill_during_reads(cluster: &Cluster, victim: u64, answered: &ServedRequests) -> Result<()> {
     let count = || answered.lock().unwrap().len();
     let before = count();
-    let mut readers = read_until_it_ends(cluster, victim, answered).await?;
-    until("values to be given", PATIENCE, || Ok((count() >= before + READS).then_some(())))?;
+    let mut readers = read_until_failure(cluster, victim, answered).await?;
+    until("values to be given", WAIT_TIMEOUT, || Ok((count() >= before + READS).then_some(())))?;
     cluster.kill_9(&[victim])?;
     while let Some(ended) = readers.join_next().await {
         ended?;
@@ -254,7 +254,7 @@ async fn kill_while_it_gives_values(cluster: &Cluster, victim: u64, answered: &A
 
 /// Verifies a copy of a node's audit trail offline, both with the CLI and another node's keyring and with the manual's
 /// example, and checks that tampering is detected.
-fn is_proved_without_the_cluster(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
+fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let path = |name: &str| dir.path().join(name).display().to_string();
     let anchors = cluster.conclave(["audit", "anchors"]).run()?.success()?;
@@ -312,14 +312,14 @@ async fn a_node_without_space_for_records_rejects_reads() {
     let create = requests::create_secret(SECRET, &Uuid::new_v4().to_string(), "value");
     cluster.secrets(leader).unwrap().create_secret(create).await.unwrap();
     cluster.kill_9(&[victim]).unwrap();
-    let disk = SmallDisk::under(&cluster.node(victim).unwrap().data_dir.join("audit"), SMALL_DISK_BYTES).unwrap();
+    let disk = SmallDisk::mount_over(&cluster.node(victim).unwrap().data_dir.join("audit"), SMALL_DISK_BYTES).unwrap();
     cluster.restart(victim).unwrap();
     cluster.settled().await.unwrap();
-    lead(&cluster, victim).await.unwrap();
+    make_leader(&cluster, victim).await.unwrap();
     disk.fill(0).unwrap();
 
-    let answered = Answered::default();
-    let mut readers = read_until_it_ends(&cluster, victim, &answered).await.unwrap();
+    let answered = ServedRequests::default();
+    let mut readers = read_until_failure(&cluster, victim, &answered).await.unwrap();
     while let Some(ended) = readers.join_next().await {
         ended.unwrap();
     }
@@ -332,12 +332,12 @@ async fn a_node_without_space_for_records_rejects_reads() {
     cluster.leader(Some(victim)).await.unwrap();
 
     disk.free().unwrap();
-    until_async("the node to serve again", PATIENCE, async || {
+    until_async("the node to serve again", WAIT_TIMEOUT, async || {
         Ok(client.get_secret_value(requests::secret_value(SECRET, None)).await.is_ok().then_some(()))
     })
     .await
     .unwrap();
-    until_async("the records to be copied", PATIENCE, async || {
+    until_async("the records to be copied", WAIT_TIMEOUT, async || {
         let copied = recorded(&cluster, leader).await?;
         Ok(answered.lock().unwrap().is_subset(&copied).then_some(()))
     })
@@ -361,6 +361,6 @@ async fn the_record_is_synced_before_the_response() {
         client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
     }
     let calls = watched.finish().unwrap();
-    let answers = answers(&calls, &node, WATCHED_READS);
-    must_be_synced_before(&answers, &calls, &node.data_dir.join("audit").join("log"));
+    let answers = response_times(&calls, &node, WATCHED_READS);
+    assert_synced_before(&answers, &calls, &node.data_dir.join("audit").join("log"));
 }

@@ -13,7 +13,7 @@ use crate::support::python::script;
 
 const READS: &str = "AttributeKey=EventName,AttributeValue=GetSecretValue";
 
-fn done(program: Program) -> Value {
+fn run_json(program: Program) -> Value {
     program.run().unwrap().json().unwrap()
 }
 
@@ -22,7 +22,7 @@ fn aws(cli: &AwsCli, arguments: &[&str]) -> Value {
 }
 
 /// Looks up events with the AWS CLI and returns their IDs and contents, newest first.
-fn looked_up(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
+fn lookup_events(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
     let found = aws(cli, &["cloudtrail", "lookup-events", "--lookup-attributes", attribute]);
     let events = found["Events"].as_array().unwrap().clone();
     let ids = events.iter().map(|event| event["EventId"].as_str().unwrap().to_owned()).collect();
@@ -39,7 +39,7 @@ fn unmodified_clients_find_secret_readers() {
     let cli = AwsCli::start(&cluster).unwrap();
     let read = (0..3).map(|_| aws(&cli, &get)["VersionId"].clone()).collect::<Vec<_>>();
 
-    let (ids, records) = looked_up(&cli, READS);
+    let (ids, records) = lookup_events(&cli, READS);
     assert_eq!(ids.iter().collect::<BTreeSet<_>>().len(), 3, "{ids:?}");
     for record in &records {
         assert_eq!(record["userIdentity"]["type"], "Root");
@@ -50,16 +50,16 @@ fn unmodified_clients_find_secret_readers() {
         let host = record["tlsDetails"]["clientProvidedHostHeader"].as_str().unwrap();
         assert!(cluster.variable("AWS_ENDPOINT_URL").unwrap().ends_with(host), "{record}");
     }
-    assert_eq!(looked_up(&cli, "AttributeKey=ResourceName,AttributeValue=prod/db").0.len(), 4);
+    assert_eq!(lookup_events(&cli, "AttributeKey=ResourceName,AttributeValue=prod/db").0.len(), 4);
 
-    let python = done(cluster.python(&[&script("lookup_events.py")]).unwrap());
+    let python = run_json(cluster.python(&[&script("lookup_events.py")]).unwrap());
     assert_eq!(python["ids"], json!(ids));
     let refused = ["InvalidLookupAttributes", "InvalidMaxResults", "InvalidTimeRange", "InvalidNextToken"];
     assert_eq!(python["refused"], json!(refused.map(|name| format!("{name}Exception"))));
     let lookup = source_root().join("tests/clients/javascript/lookup_events.cjs").display().to_string();
-    assert_eq!(done(cluster.javascript(&[&lookup]).unwrap())["ids"], json!(ids));
-    let rust = cluster.provision().beside_binary("examples/lookup_events").unwrap();
-    assert_eq!(done(cluster.program(rust))["ids"], json!(ids));
+    assert_eq!(run_json(cluster.javascript(&[&lookup]).unwrap())["ids"], json!(ids));
+    let rust = cluster.provision().sibling_binary("examples/lookup_events").unwrap();
+    assert_eq!(run_json(cluster.program(rust))["ids"], json!(ids));
 
     // Compliance tools can find the trail, and nobody can disable it.
     let trails = aws(&cli, &["cloudtrail", "describe-trails"]);
@@ -67,11 +67,11 @@ fn unmodified_clients_find_secret_readers() {
     let stop = cli.run(&["cloudtrail", "stop-logging", "--name", "conclave"], &[]).unwrap();
     assert!(stop.stderr.contains("UnsupportedOperationException"), "{}", stop.stderr);
 
-    let readers = done(cluster.conclave(["secret", "access", "prod/db", "--output", "json"]));
+    let readers = run_json(cluster.conclave(["secret", "access", "prod/db", "--output", "json"]));
     assert_eq!((&readers["readers"][0]["reads"], &readers["readers"][0]["is_current"]), (&json!(3), &json!(true)));
-    let found = done(cluster.conclave(["audit", "lookup", "--event", "StopLogging", "--output", "json"]));
+    let found = run_json(cluster.conclave(["audit", "lookup", "--event", "StopLogging", "--output", "json"]));
     assert_eq!(found["events"][0]["errorCode"], "UnsupportedOperationException");
-    assert_eq!(done(cluster.conclave(["secret", "unused", "--output", "json"])), json!({"secrets": []}));
+    assert_eq!(run_json(cluster.conclave(["secret", "unused", "--output", "json"])), json!({"secrets": []}));
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -79,13 +79,13 @@ fn unmodified_clients_find_secret_readers() {
 fn aws_cli_2_finds_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
     cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
-    let aws = |arguments: &[&str]| done(cluster.program(cluster.provision().aws_cli().unwrap()).args(arguments));
+    let aws = |arguments: &[&str]| run_json(cluster.program(cluster.provision().aws_cli().unwrap()).args(arguments));
     for _ in 0..3 {
         assert_eq!(aws(&["secretsmanager", "get-secret-value", "--secret-id", "prod/db"])["SecretString"], "hunter2");
     }
     // The AWS CLI paginates automatically.
     let found = aws(&["cloudtrail", "lookup-events", "--lookup-attributes", READS, "--page-size", "2"]);
-    let records = done(cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--output", "json"]));
+    let records = run_json(cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--output", "json"]));
     let ids = |events: &Value, member: &str| -> Vec<Value> {
         events.as_array().unwrap().iter().map(|event| event[member].clone()).collect()
     };
@@ -139,7 +139,7 @@ fn no_secret_appears_in_audit_events() {
         secrets
             .push(answer.pointer(member).unwrap_or_else(|| panic!("{command:?}: {answer}")).as_str().unwrap().into());
     }
-    let events = done(cluster.conclave(["audit", "lookup", "--max-items", "1000", "--output", "json"]));
+    let events = run_json(cluster.conclave(["audit", "lookup", "--max-items", "1000", "--output", "json"]));
     let (events, written) = (events["events"].as_array().unwrap().len(), events.to_string());
     assert!(events >= 8, "{written}");
     for secret in secrets {

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
-use testkit::{Canary, Cluster, PATIENCE, StoreServer, until};
+use testkit::{Canary, Cluster, StoreServer, WAIT_TIMEOUT, until};
 
 use crate::operations::backup::files;
 use crate::operations::restore::backup;
@@ -27,7 +27,7 @@ fn read_at(cluster: &Cluster, id: u64) {
 fn first_scheduled_backup(cluster: &Cluster, options: &[&str]) -> Value {
     let set = cluster.conclave(["backup", "schedule", "set", "--every", "1h"]).args(options);
     set.run().unwrap().success().unwrap();
-    until("a scheduled backup", PATIENCE, || {
+    until("a scheduled backup", WAIT_TIMEOUT, || {
         let status = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;
         Ok((!status["last"].is_null()).then_some(status))
     })
@@ -97,9 +97,10 @@ async fn restore_keeps_trail_and_reports_exact_gap() {
     let _rejoined = Running::start(&server(&cluster, 102, &["--rejoin"]), logs.path());
     let add =
         ["cluster", "add-node", "102", "--peer-addr", &survivor.peer_addr, "--client-addr", &survivor.client_addr];
-    until("the node to be added", PATIENCE, || Ok((node.conclave(add).run()?.code == Some(0)).then_some(()))).unwrap();
-    until("the read on the old disk", PATIENCE, || Ok((reads(&node) == 4).then_some(()))).unwrap();
-    until("both nodes to have the same records", PATIENCE, || {
+    until("the node to be added", WAIT_TIMEOUT, || Ok((node.conclave(add).run()?.code == Some(0)).then_some(())))
+        .unwrap();
+    until("the read on the old disk", WAIT_TIMEOUT, || Ok((reads(&node) == 4).then_some(()))).unwrap();
+    until("both nodes to have the same records", WAIT_TIMEOUT, || {
         Ok(known_gaps(&node).filter(|members| members.len() == 2 && members[0] == members[1]))
     })
     .unwrap();

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use testkit::{Cluster, PATIENCE, until};
+use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 const REQUESTS: u64 = 400;
 /// The per-second limit on individual records for one address, plus one summary for each of two errors.
@@ -25,7 +25,7 @@ async fn unknown_keys_are_summarized_with_exact_counts() {
     }
 
     let lookup = ["audit", "lookup", "--error", "*", "--max-items", "1000", "--output", "json"];
-    let events = until("all requests are counted", PATIENCE, || {
+    let events = until("all requests are counted", WAIT_TIMEOUT, || {
         let events = cluster.conclave(lookup).run()?.json()?["events"].as_array().unwrap().clone();
         let counted: u64 = events.iter().map(|event| event["additionalEventData"]["count"].as_u64().unwrap_or(1)).sum();
         Ok((counted == REQUESTS).then_some(events))

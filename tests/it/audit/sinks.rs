@@ -14,7 +14,7 @@ use net::pki::CertificateAuthority;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use testkit::process::signal;
-use testkit::{Cluster, PATIENCE, Program, free_port, tool, until, until_async};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, free_port, tool, until, until_async};
 use types::{AccountId, ClusterId};
 
 use crate::docs::example;
@@ -40,7 +40,7 @@ impl Rsyslog {
             .args([home.join("rsyslog.conf")])
             .envs([("RSYSLOG_MODDIR", libraries.join("rsyslog/")), ("LD_LIBRARY_PATH", libraries)]);
         let mut server = Self(program.command().stdin(Stdio::null()).spawn().unwrap());
-        until("rsyslog to listen", PATIENCE, || {
+        until("rsyslog to listen", WAIT_TIMEOUT, || {
             anyhow::ensure!(server.0.try_wait()?.is_none(), "rsyslog has exited");
             Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok())
         })
@@ -107,7 +107,7 @@ fn event_ids(records: &[Value]) -> BTreeSet<String> {
 
 /// Waits until rsyslog has every record that the file sink has, including the ten reads of the secret `newest`.
 fn until_all_arrived(home: &Path, newest: &str) {
-    until("every record to reach rsyslog", PATIENCE, || {
+    until("every record to reach rsyslog", WAIT_TIMEOUT, || {
         let text = fs::read_to_string(home.join("reference.json"))?;
         let all: Vec<Value> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         let is_read = |record: &&Value| {
@@ -142,11 +142,11 @@ async fn rsyslog_receives_every_record_across_restarts() {
     // rsyslog rejects the name only after the handshake, when writes already succeed.
     make_requests(&cluster, "rejected").await;
     let log = cluster.node(1).unwrap().log;
-    until("the rejection to be logged", PATIENCE, || {
+    until("the rejection to be logged", WAIT_TIMEOUT, || {
         Ok(fs::read_to_string(&log)?.contains("audit sink failed").then_some(()))
     })
     .unwrap();
-    until_async("the lag to show the rejected records", PATIENCE, async || {
+    until_async("the lag to show the rejected records", WAIT_TIMEOUT, async || {
         Ok((lag(&cluster).await? > 10).then_some(()))
     })
     .await
@@ -164,7 +164,7 @@ async fn rsyslog_receives_every_record_across_restarts() {
     // The kernel accepts these records for a server that never reads them, and then both sides crash.
     signal(rsyslog.0.id(), Signal::STOP);
     make_requests(&cluster, "while-hanging").await;
-    until("the file sink to have the reads", PATIENCE, || {
+    until("the file sink to have the reads", WAIT_TIMEOUT, || {
         let text = fs::read_to_string(home.join("reference.json"))?;
         Ok((text.lines().filter(|line| line.contains("while-hanging")).count() > 10).then_some(()))
     })
@@ -179,7 +179,7 @@ async fn rsyslog_receives_every_record_across_restarts() {
     // On a graceful shutdown, the node waits for rsyslog to confirm all records.
     let node = cluster.node(1).unwrap();
     signal(node.pid, Signal::TERM);
-    until("the cursors of both sinks to agree", PATIENCE, || {
+    until("the cursors of both sinks to agree", WAIT_TIMEOUT, || {
         let cursor = |sink: &str| fs::read_to_string(node.data_dir.join(format!("audit/sent-{sink}"))).ok();
         Ok((cursor("syslog").is_some() && cursor("syslog") == cursor("file")).then_some(()))
     })

@@ -10,7 +10,7 @@ use proto::monitoring::v1::monitoring_client::MonitoringClient;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::provision::{Provision, source_root};
-use testkit::{Canary, Cluster, PATIENCE, Program, scaled, until, until_async};
+use testkit::{Canary, Cluster, Program, WAIT_TIMEOUT, scaled, until, until_async};
 
 use crate::support::server::Running;
 
@@ -38,8 +38,8 @@ impl Receivers {
         let python = Program::new(Provision::from_environment().unwrap().python().unwrap(), folder.path());
         let running =
             Running::start(&python.args([script("python/receivers.py")]).args([folder.path()]), folder.path());
-        let ports =
-            until("the receivers listen", PATIENCE, || Ok(fs::read(folder.path().join("ports.json")).ok())).unwrap();
+        let ports = until("the receivers listen", WAIT_TIMEOUT, || Ok(fs::read(folder.path().join("ports.json")).ok()))
+            .unwrap();
         Self { ports: serde_json::from_slice(&ports).unwrap(), folder, _running: running }
     }
 
@@ -82,14 +82,14 @@ fn parsed(text: &Value) -> Value {
 }
 
 /// Runs shell commands with the AWS CLI on `PATH`.
-fn shell(cluster: &Cluster, commands: &str) -> testkit::Finished {
+fn shell(cluster: &Cluster, commands: &str) -> testkit::ProcessOutput {
     let programs = cluster.provision().python().unwrap().with_file_name("");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     cluster.program("/bin/bash").envs([("PATH", path)]).args(["-ec", commands]).run().unwrap()
 }
 
 /// Returns the commands under a heading of the manual's page on alarms.
-fn commands_of(heading: &str) -> String {
+fn commands_under(heading: &str) -> String {
     let page = fs::read_to_string(source_root().join("deploy/docs/guides/alarms.md")).unwrap();
     let (_, section) = page.split_once(&format!("\n## {heading}\n")).unwrap();
     section.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0.to_owned()
@@ -105,7 +105,7 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
     assert_eq!(names.as_array().unwrap().len(), 3);
     let javascript = cluster.javascript(&[&script("javascript/describe_alarms.cjs")]).unwrap();
     assert_eq!(javascript.run().unwrap().json().unwrap(), names);
-    let rust = cluster.program(cluster.provision().beside_binary("examples/describe_alarms").unwrap());
+    let rust = cluster.program(cluster.provision().sibling_binary("examples/describe_alarms").unwrap());
     assert_eq!(rust.run().unwrap().json().unwrap(), names);
     let cli_2 = cluster.program(cluster.provision().aws_cli().unwrap());
     let cli_2 =
@@ -121,7 +121,7 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
         .success()
         .unwrap();
     let (all, picky): (Vec<_>, Vec<_>) =
-        receivers.wait_for("post", 7, PATIENCE).into_iter().partition(|post| post["path"] != "/picky");
+        receivers.wait_for("post", 7, WAIT_TIMEOUT).into_iter().partition(|post| post["path"] != "/picky");
     assert_eq!(picky.iter().map(|post| &post["body"]).collect::<Vec<_>>(), [&json!(format!("{CANARY} 9"))]);
     let messages: Vec<Value> = all.iter().map(|post| parsed(&post["body"])["Message"].clone()).collect();
     assert_eq!((messages.len(), &messages[5]), (6, &json!("last")));
@@ -154,9 +154,9 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
 fn the_commands_in_the_manual_deliver_notifications() {
     let receivers = Receivers::start();
     let cluster = receivers.cluster(1);
-    let recipe = commands_of("Alarm on audit events")
+    let recipe = commands_under("Alarm on audit events")
         .replace("https://hooks.example.com/conclave", &(receivers.webhook() + "/flaky"));
-    shell(&cluster, &(commands_of("Send an email when a request is denied") + &recipe)).success().unwrap();
+    shell(&cluster, &(commands_under("Send an email when a request is denied") + &recipe)).success().unwrap();
     let reads = "
         aws secretsmanager create-secret --name old --secret-string value
         aws secretsmanager delete-secret --secret-id old
@@ -235,7 +235,7 @@ async fn notification_ids_survive_leader_crashes() {
             state_reason_data: None,
         };
         let client = MonitoringClient::new(cluster.channel(leader % 3 + 1).unwrap());
-        let set = until_async("the state is set", PATIENCE, async || {
+        let set = until_async("the state is set", WAIT_TIMEOUT, async || {
             Ok(client.clone().set_alarm_state(request.clone()).await.ok())
         });
         // Vary the timing, so that kills land before the change commits, and before, during and after delivery.
@@ -256,7 +256,7 @@ async fn notification_ids_survive_leader_crashes() {
         }
         Ok((ids.len() as u64 == kills).then_some(ids))
     };
-    let ids = until("every change is told", PATIENCE, ids_by_change).unwrap();
+    let ids = until("every change is told", WAIT_TIMEOUT, ids_by_change).unwrap();
     assert!(ids.values().all(|ids| ids.len() == 1), "{ids:?}");
     let history =
         "aws cloudwatch describe-alarm-history --history-item-type Action --query 'length(AlarmHistoryItems)'";

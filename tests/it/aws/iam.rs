@@ -16,7 +16,7 @@ fn aws(cli: &AwsCli, arguments: &[&str]) -> Value {
     if printed.trim().is_empty() { Value::Null } else { serde_json::from_str(&printed).unwrap() }
 }
 
-fn refused(cli: &AwsCli, arguments: &[&str]) -> String {
+fn aws_error(cli: &AwsCli, arguments: &[&str]) -> String {
     let done = cli.run(&[&["iam"], arguments].concat(), &[]).unwrap();
     assert_ne!(done.code, Some(0), "{arguments:?}");
     done.stderr
@@ -71,16 +71,16 @@ fn the_aws_cli_manages_users_and_policies() {
         assert!(denied.stderr.contains(&sentence), "at node {}: {}", node.id, denied.stderr);
     }
 
-    let conflict = refused(&cli, &["delete-user", "--user-name", "anna"]);
+    let conflict = aws_error(&cli, &["delete-user", "--user-name", "anna"]);
     assert!(
         conflict.contains("(DeleteConflict) when calling the DeleteUser operation: Cannot delete entity, must delete access keys first."),
         "{conflict}"
     );
-    let exists = refused(&cli, &["create-user", "--user-name", "Anna"]);
+    let exists = aws_error(&cli, &["create-user", "--user-name", "Anna"]);
     assert!(exists.contains("(EntityAlreadyExists)"), "{exists}");
     aws(&cli, &["delete-access-key", "--user-name", "anna", "--access-key-id", &id]);
     aws(&cli, &["delete-user", "--user-name", "anna"]);
-    let gone = refused(&cli, &["get-user", "--user-name", "anna"]);
+    let gone = aws_error(&cli, &["get-user", "--user-name", "anna"]);
     assert!(gone.contains("(NoSuchEntity)") && gone.contains("The user with name anna cannot be found."), "{gone}");
     let unknown = cli.run(&read, &own).unwrap();
     assert!(unknown.stderr.contains("(UnrecognizedClientException)"), "{}", unknown.stderr);
@@ -202,7 +202,7 @@ fn certificate_gets_only_its_bound_role() {
 }
 
 /// Returns a node's log lines about administrators, in order, without the parts that vary between runs.
-fn told(log: &Path) -> Vec<String> {
+fn administrator_log_lines(log: &Path) -> Vec<String> {
     let text = fs::read_to_string(log).unwrap();
     text.lines().filter(|line| line.contains("administration operation=")).map(str::to_owned).collect()
 }
@@ -228,7 +228,7 @@ fn only_administrator_changes_are_logged() {
     conclave("iam create-group --group-name operators");
     conclave("iam put-user-policy --user-name anna --policy-name read --policy-document READ");
     conclave("iam create-access-key --user-name anna");
-    assert_eq!(told(&log), Vec::<String>::new());
+    assert_eq!(administrator_log_lines(&log), Vec::<String>::new());
 
     let attach = format!("iam attach-user-policy --user-name anna --policy-arn {ADMIN}");
     let detach = attach.replace("attach", "detach");
@@ -253,9 +253,9 @@ fn only_administrator_changes_are_logged() {
         ("operator rotate-barrier", "conclave:ChangeKeyring", "new barrier term"),
         ("cluster remove-node 9", "conclave:RemoveNode", "node 9"),
     ] {
-        let before = told(&log).len();
+        let before = administrator_log_lines(&log).len();
         conclave(line);
-        let lines = told(&log).split_off(before);
+        let lines = administrator_log_lines(&log).split_off(before);
         assert!(
             lines.len() == 1 && lines[0].contains(&format!("\"{operation}\"")) && lines[0].contains(subject),
             "{line}: {lines:?}"

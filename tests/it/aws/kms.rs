@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 /// The timeout for an event that must happen eventually.
-const AT_LAST: Duration = Duration::from_secs(60);
+const EVENTUAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of reads per node that must start after a change is acknowledged, and must reflect it.
 const READS: usize = 20;
 
@@ -31,7 +31,7 @@ async fn ok(client: &SignedClient, operation: &str, body: Value) -> Value {
 }
 
 /// Expects an error, and returns its code and message.
-async fn refused(client: &SignedClient, operation: &str, body: Value) -> (String, String) {
+async fn expect_error(client: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let answer = client.call(operation, &body).await.unwrap();
     assert!(!answer.status.is_success(), "{operation} {body}: {}", answer.body);
     let json = answer.json().unwrap();
@@ -112,24 +112,24 @@ impl Reader {
         Self { node, stop, count, reads }
     }
 
-    async fn end(self) -> (u64, Vec<Read>) {
+    async fn finish(self) -> (u64, Vec<Read>) {
         self.stop.send_replace(true);
         (self.node, self.reads.await.unwrap())
     }
 }
 
 /// Waits until each reader has started and completed `reads` more reads.
-async fn more(readers: &mut [Reader], reads: usize) {
+async fn wait_for_reads(readers: &mut [Reader], reads: usize) {
     // Wait for one extra read, because the first may already be in flight.
     let wanted: Vec<usize> = readers.iter().map(|reader| *reader.count.borrow() + reads + 1).collect();
     for (reader, wanted) in readers.iter_mut().zip(wanted) {
-        let waited = timeout(AT_LAST, reader.count.wait_for(|count| *count >= wanted)).await;
+        let waited = timeout(EVENTUAL_TIMEOUT, reader.count.wait_for(|count| *count >= wanted)).await;
         waited.expect("a node does not answer").unwrap();
     }
 }
 
 /// Asserts the outcome of the reads that lie entirely between two instants, and returns their number.
-fn between(reads: &[Read], from: Instant, until: Instant, must: Option<&str>) -> usize {
+fn assert_reads_between(reads: &[Read], from: Instant, until: Instant, must: Option<&str>) -> usize {
     let within: Vec<&Read> = reads.iter().filter(|read| read.began >= from && read.ended <= until).collect();
     for read in &within {
         assert_eq!(read.code.as_deref(), must, "{read:?} between {from:?} and {until:?}");
@@ -157,22 +157,22 @@ async fn disabling_a_key_takes_effect_everywhere_immediately() {
     let mut rounds = Vec::new();
     // Each node disables the key once, and another node re-enables it.
     for turn in 0..ids.len() {
-        more(&mut readers, READS).await;
+        wait_for_reads(&mut readers, READS).await;
         let (by, back) = (kms(ids[turn]), kms(ids[(turn + 1) % ids.len()]));
         ok(&by, "DisableKey", json!({ "KeyId": key })).await;
         let disabled = Instant::now();
-        more(&mut readers, READS).await;
+        wait_for_reads(&mut readers, READS).await;
         let until = Instant::now();
         ok(&back, "EnableKey", json!({ "KeyId": key })).await;
         let enabled = Instant::now();
-        more(&mut readers, READS).await;
+        wait_for_reads(&mut readers, READS).await;
         rounds.push((disabled, until, enabled, Instant::now()));
     }
     for reader in readers {
-        let (node, reads) = reader.end().await;
+        let (node, reads) = reader.finish().await;
         for (disabled, until, enabled, end) in &rounds {
-            let shut = between(&reads, *disabled, *until, Some("DecryptionFailure"));
-            let open = between(&reads, *enabled, *end, None);
+            let shut = assert_reads_between(&reads, *disabled, *until, Some("DecryptionFailure"));
+            let open = assert_reads_between(&reads, *enabled, *end, None);
             assert!(shut >= READS && open >= READS, "node {node}: {shut} shut, {open} open");
         }
     }
@@ -207,9 +207,9 @@ async fn shared_endpoint_rejects_cross_service_signatures() {
     let body = answer.json().unwrap();
     assert_eq!((answer.status.as_u16(), &body["__type"]), (400, &json!("NotFoundException")));
     assert!(body["message"].is_string() && body.get("Message").is_none(), "{body}");
-    let described = refused(&kms, "DescribeKey", json!({})).await;
+    let described = expect_error(&kms, "DescribeKey", json!({})).await;
     assert_eq!(described.0, "ValidationException");
-    assert_eq!(refused(&kms, "Encrypt", json!({"KeyId": 7})).await.0, "SerializationException");
+    assert_eq!(expect_error(&kms, "Encrypt", json!({"KeyId": 7})).await.0, "SerializationException");
     // A duplicate JSON key is rejected rather than resolved.
     let twice = kms.request("GenerateRandom", r#"{"NumberOfBytes": 1, "NumberOfBytes": 2}"#);
     let answer = kms.send(kms.sign(twice, now).unwrap()).await.unwrap();
@@ -228,20 +228,20 @@ async fn grant_dry_runs_change_nothing() {
     });
     let mut dry = grant.clone();
     dry["DryRun"] = json!(true);
-    assert_eq!(refused(&kms, "CreateGrant", dry).await.0, "DryRunOperationException");
+    assert_eq!(expect_error(&kms, "CreateGrant", dry).await.0, "DryRunOperationException");
     let made = ok(&kms, "CreateGrant", grant).await;
     let revoke = json!({"KeyId": key["KeyId"], "GrantId": made["GrantId"], "DryRun": true});
     let retire = json!({"KeyId": key["Arn"], "GrantId": made["GrantId"], "DryRun": true});
     let by_token = json!({"GrantToken": made["GrantToken"], "DryRun": true});
     for (operation, body) in [("RevokeGrant", revoke), ("RetireGrant", retire), ("RetireGrant", by_token)] {
-        assert_eq!(refused(&kms, operation, body).await.0, "DryRunOperationException");
+        assert_eq!(expect_error(&kms, operation, body).await.0, "DryRunOperationException");
     }
     let listed = ok(&kms, "ListGrants", json!({"KeyId": key["KeyId"]})).await;
     assert_eq!(listed["Grants"].as_array().unwrap().len(), 1);
     let arn =
         key["Arn"].as_str().unwrap().replace(key["KeyId"].as_str().unwrap(), "00000000-0000-4000-8000-000000000000");
     let missing = json!({"KeyId": arn, "GrantId": made["GrantId"]});
-    assert_eq!(refused(&kms, "RetireGrant", missing).await.0, "NotFoundException");
+    assert_eq!(expect_error(&kms, "RetireGrant", missing).await.0, "NotFoundException");
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -302,10 +302,10 @@ async fn rust_client_and_cli_use_keys() {
     let tags = keys.list_resource_tags(&key.key_id, None).await.unwrap().entries;
     assert_eq!(tags, [("a".to_owned(), "1".to_owned())]);
 
-    the_command(&Arc::new(cluster), &key.key_id);
+    check_cli(&Arc::new(cluster), &key.key_id);
 }
 
-fn the_command(cluster: &Cluster, key: &str) {
+fn check_cli(cluster: &Cluster, key: &str) {
     let run = |arguments: &[&str]| cluster.conclave([&["key", "--output", "json"], arguments].concat());
     let json = |arguments: &[&str]| run(arguments).run().unwrap().json().unwrap();
     assert_eq!(json(&["describe", "alias/app"])["KeyMetadata"]["KeyId"], key);

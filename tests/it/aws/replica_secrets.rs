@@ -11,7 +11,7 @@ async fn ok(node: &SignedClient, operation: &str, body: Value) -> Value {
     answer.json().unwrap()
 }
 
-async fn refused(node: &SignedClient, operation: &str, body: Value) -> String {
+async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> String {
     let answer = node.call(operation, &body).await.unwrap();
     assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
     answer.json().unwrap()["Message"].as_str().unwrap_or_default().to_owned()
@@ -61,12 +61,12 @@ async fn replica_tracks_and_outlives_its_primary() {
         ok(&west[2], "ListSecrets", json!({"Filters": [{"Key": "primary-region", "Values": ["us-east"]}]})).await;
     assert_eq!((listed["SecretList"].as_array().unwrap().len(), &listed["SecretList"][0]["ARN"]), (1, &json!(arn)));
     assert_eq!(
-        refused(&west[0], "TagResource", json!({"SecretId": arn, "Tags": [{"Key": "a", "Value": "b"}]})).await,
+        expect_error(&west[0], "TagResource", json!({"SecretId": arn, "Tags": [{"Key": "a", "Value": "b"}]})).await,
         "Operation not permitted on a replica secret. Call must be made in primary secret's region."
     );
     let force = json!({"SecretId": "app/db", "ForceDeleteWithoutRecovery": true});
     assert_eq!(
-        refused(&east[1], "DeleteSecret", force.clone()).await,
+        expect_error(&east[1], "DeleteSecret", force.clone()).await,
         "You can't delete secret app/db that still has replica regions [us-west-2]"
     );
 

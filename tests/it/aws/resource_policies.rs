@@ -33,7 +33,7 @@ async fn ok(node: &SignedClient, operation: &str, body: Value) -> Value {
 }
 
 /// Expects an error, and returns its code and message.
-async fn refused(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
+async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let answer = node.call(operation, &body).await.unwrap();
     assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
     let message = answer.json().unwrap()["Message"].as_str().unwrap_or_default().to_owned();
@@ -94,7 +94,7 @@ async fn policies_are_replicated_durable_and_encrypted() {
     assert_eq!(blocked.code, Some(1));
     assert!(blocked.stderr.contains("PublicPolicyException"), "{}", blocked.stderr);
     let malformed = json!({"SecretId": "kept", "ResourcePolicy": format!("{{\"{refused_one}\": 1}}")});
-    let (code, message) = refused(&nodes[1], "PutResourcePolicy", malformed).await;
+    let (code, message) = expect_error(&nodes[1], "PutResourcePolicy", malformed).await;
     assert_eq!(code, "MalformedPolicyDocumentException");
     assert!(message.starts_with("This resource policy contains a syntax error. "), "{message}");
     ok(&nodes[2], "DeleteSecret", json!({"SecretId": "window", "RecoveryWindowInDays": 7})).await;
@@ -126,7 +126,7 @@ async fn policies_are_replicated_durable_and_encrypted() {
 
     // The policy returns with a secret restored within its recovery window, but not after a forced deletion.
     let node = cluster.signed(ids[0]).unwrap();
-    let (code, _) = refused(&node, "GetResourcePolicy", json!({"SecretId": "window"})).await;
+    let (code, _) = expect_error(&node, "GetResourcePolicy", json!({"SecretId": "window"})).await;
     assert_eq!(code, "InvalidRequestException");
     ok(&node, "RestoreSecret", json!({"SecretId": "window"})).await;
     assert_eq!(policy_of(&node, "window").await, Some(narrow(&checkpointed)));

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use testkit::{Cluster, SignedClient};
 use uuid::Uuid;
 
-use crate::support::frontends::Front;
+use crate::support::frontends::Frontend;
 
 const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 const INVALID_NAME: &str =
@@ -28,21 +28,21 @@ async fn both_apis_match_aws_behavior() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     // Each API uses a different node, which may be the leader or a follower.
-    let mut fronts = [Front::Aws(cluster.signed(ids[0]).unwrap()), Front::Grpc(cluster.secrets(ids[1]).unwrap())];
+    let mut fronts = [Frontend::Aws(cluster.signed(ids[0]).unwrap()), Frontend::Grpc(cluster.secrets(ids[1]).unwrap())];
     for front in &mut fronts {
         let api = &mut Api { prefix: format!("{}/", front.name()), front };
-        api.a_secret_lives_and_dies().await;
+        api.check_lifecycle().await;
         api.listings_filter_and_page().await;
-        api.boundaries_are_in_bytes().await;
-        api.refusals_have_awss_codes_and_texts().await;
+        api.limits_count_bytes().await;
+        api.errors_match_aws().await;
     }
-    malformed_requests_are_refused(&cluster.signed(ids[2]).unwrap()).await;
+    malformed_requests_are_rejected(&cluster.signed(ids[2]).unwrap()).await;
 }
 
 struct Api<'a> {
     /// Prepended to all names, so that the runs over the two APIs do not collide.
     prefix: String,
-    front: &'a mut Front,
+    front: &'a mut Frontend,
 }
 
 impl Api<'_> {
@@ -56,7 +56,7 @@ impl Api<'_> {
     }
 
     /// Expects an error with `code` whose message contains `message`.
-    async fn refused(&mut self, operation: &str, body: Value, code: &str, message: &str) {
+    async fn expect_error(&mut self, operation: &str, body: Value, code: &str, message: &str) {
         let shown = body.to_string().chars().take(300).collect::<String>();
         let place = format!("{operation} {shown} over {}", self.front.name());
         match self.front.call(operation, body).await {
@@ -97,25 +97,25 @@ impl Api<'_> {
         labels
     }
 
-    async fn a_secret_lives_and_dies(&mut self) {
+    async fn check_lifecycle(&mut self) {
         let name = self.named("life");
         // A secret without a value has no version, and its description has four fields.
         let created = self.ok("CreateSecret", json!({"Name": name, "ClientRequestToken": token()})).await;
-        assert_eq!(members(&created), ["ARN", "Name"]);
+        assert_eq!(field_names(&created), ["ARN", "Name"]);
         let arn = created["ARN"].as_str().unwrap().to_owned();
         let rest = arn.strip_prefix(&format!("arn:aws:secretsmanager:us-east-1:123456789012:secret:{name}-")).unwrap();
         assert!(rest.len() == 6 && rest.bytes().all(|byte| byte.is_ascii_alphanumeric()), "{arn}");
         let described = self.describe("life").await;
-        assert_eq!(members(&described), ["ARN", "CreatedDate", "LastChangedDate", "Name"]);
+        assert_eq!(field_names(&described), ["ARN", "CreatedDate", "LastChangedDate", "Name"]);
         assert_eq!(described["CreatedDate"], described["LastChangedDate"]);
         let no_value = format!("{} value for staging label: AWSCURRENT", NOT_FOUND.trim_end_matches('.'));
-        self.refused("GetSecretValue", json!({"SecretId": name}), "ResourceNotFoundException", &no_value).await;
+        self.expect_error("GetSecretValue", json!({"SecretId": name}), "ResourceNotFoundException", &no_value).await;
 
         // The first version always gets AWSCURRENT in addition to the requested labels.
         let first = self.put("life", "one", Some(&["AWSPENDING"])).await;
         assert_eq!(self.labels("life", &first).await, ["AWSCURRENT", "AWSPENDING"]);
         let got = self.ok("GetSecretValue", json!({"SecretId": name})).await;
-        assert_eq!(members(&got), ["ARN", "CreatedDate", "Name", "SecretString", "VersionId", "VersionStages"]);
+        assert_eq!(field_names(&got), ["ARN", "CreatedDate", "Name", "SecretString", "VersionId", "VersionStages"]);
         assert_eq!((&got["SecretString"], &got["VersionId"], &got["ARN"]), (&json!("one"), &json!(first), &json!(arn)));
 
         // A full or partial ARN identifies the secret, but a name prefix does not.
@@ -124,7 +124,7 @@ impl Api<'_> {
         }
         let shorter = name[..name.len() - 1].to_owned();
         for id in [shorter, arn.replace("us-east-1", "eu-west-1"), arn.replace("123456789012", "210987654321")] {
-            self.refused("GetSecretValue", json!({"SecretId": id}), "ResourceNotFoundException", NOT_FOUND).await;
+            self.expect_error("GetSecretValue", json!({"SecretId": id}), "ResourceNotFoundException", NOT_FOUND).await;
         }
 
         // A binary value replaces a string. The change is visible, and a read updates the last-accessed date.
@@ -132,7 +132,7 @@ impl Api<'_> {
         let bytes = STANDARD.encode([0u8, 255, 1]);
         let binary = json!({"SecretId": name, "ClientRequestToken": token(), "SecretBinary": bytes});
         let put = self.ok("PutSecretValue", binary).await;
-        assert_eq!(members(&put), ["ARN", "Name", "VersionId", "VersionStages"]);
+        assert_eq!(field_names(&put), ["ARN", "Name", "VersionId", "VersionStages"]);
         assert_eq!(put["VersionStages"], json!(["AWSCURRENT"]));
         let got = self.ok("GetSecretValue", json!({"SecretId": name})).await;
         assert_eq!((&got["SecretBinary"], got.get("SecretString")), (&json!(bytes), None));
@@ -142,9 +142,9 @@ impl Api<'_> {
 
         // A secret scheduled for deletion is unusable, but can be described and is listed on request.
         let deleted = self.ok("DeleteSecret", json!({"SecretId": name, "RecoveryWindowInDays": 7})).await;
-        assert_eq!(members(&deleted), ["ARN", "DeletionDate", "Name"]);
+        assert_eq!(field_names(&deleted), ["ARN", "DeletionDate", "Name"]);
         assert!(self.describe("life").await["DeletedDate"].is_number());
-        self.refused("GetSecretValue", json!({"SecretId": name}), "InvalidRequestException", MARKED).await;
+        self.expect_error("GetSecretValue", json!({"SecretId": name}), "InvalidRequestException", MARKED).await;
         let filter = json!([{"Key": "name", "Values": [name]}]);
         assert_eq!(self.ok("ListSecrets", json!({"Filters": filter})).await["SecretList"], json!([]));
         let planned = json!({"Filters": filter, "IncludePlannedDeletion": true});
@@ -153,10 +153,10 @@ impl Api<'_> {
         // A forced deletion frees the name immediately, and a new secret with that name is distinct.
         let forced = json!({"SecretId": name, "ForceDeleteWithoutRecovery": true});
         self.ok("DeleteSecret", forced.clone()).await;
-        self.refused("DescribeSecret", json!({"SecretId": name}), "ResourceNotFoundException", NOT_FOUND).await;
+        self.expect_error("DescribeSecret", json!({"SecretId": name}), "ResourceNotFoundException", NOT_FOUND).await;
         let (again, _) = self.create("life", "two").await;
         assert_ne!(again["ARN"], json!(arn));
-        self.refused("GetSecretValue", json!({"SecretId": arn}), "ResourceNotFoundException", NOT_FOUND).await;
+        self.expect_error("GetSecretValue", json!({"SecretId": arn}), "ResourceNotFoundException", NOT_FOUND).await;
         self.ok("DeleteSecret", forced.clone()).await;
         // A forced deletion also succeeds for a missing secret.
         let missing = self.ok("DeleteSecret", forced).await;
@@ -203,7 +203,7 @@ impl Api<'_> {
         // A pagination token is only valid for the request that produced it.
         let page = self.ok("ListSecrets", json!({"Filters": filters, "MaxResults": 2})).await;
         let foreign = json!({"MaxResults": 2, "NextToken": page["NextToken"]});
-        self.refused("ListSecrets", foreign, "InvalidNextTokenException", "").await;
+        self.expect_error("ListSecrets", foreign, "InvalidNextTokenException", "").await;
 
         // Values within a filter are ORed and filters are ANDed. `!` negates, and name prefixes are case-sensitive.
         let both = json!({"Filters": [{"Key": "name", "Values": [self.named("list/1"), self.named("list/3")]}]});
@@ -216,20 +216,20 @@ impl Api<'_> {
         assert_eq!(names(&self.ok("ListSecrets", loud).await), Vec::<String>::new());
     }
 
-    async fn boundaries_are_in_bytes(&mut self) {
+    async fn limits_count_bytes(&mut self) {
         let name = self.named("large");
         let largest = "ä".repeat(32_768);
         self.create("large", &largest).await;
         assert_eq!(self.ok("GetSecretValue", json!({"SecretId": name})).await["SecretString"], json!(largest));
         let too_large = format!("{largest}b");
         let put = json!({"SecretId": name, "ClientRequestToken": token(), "SecretString": too_large});
-        self.refused("PutSecretValue", put, "LimitExceededException", "between 1 and 65536 bytes").await;
+        self.expect_error("PutSecretValue", put, "LimitExceededException", "between 1 and 65536 bytes").await;
         let bytes = STANDARD.encode(vec![7u8; 65_537]);
         let put = json!({"SecretId": name, "ClientRequestToken": token(), "SecretBinary": bytes});
-        self.refused("PutSecretValue", put, "ValidationException", "65536").await;
+        self.expect_error("PutSecretValue", put, "ValidationException", "65536").await;
     }
 
-    async fn refusals_have_awss_codes_and_texts(&mut self) {
+    async fn errors_match_aws(&mut self) {
         let (created, used) = self.create("taken", "value").await;
         let name = self.named("taken");
         let arn = created["ARN"].as_str().unwrap().to_owned();
@@ -332,12 +332,12 @@ impl Api<'_> {
             delete(json!({"SecretId": missing}), not_found, NOT_FOUND),
         ];
         for (operation, body, code, text) in cases {
-            self.refused(operation, body, code, &text).await;
+            self.expect_error(operation, body, code, &text).await;
         }
         // Rejected requests change nothing.
         let got = self.ok("GetSecretValue", json!({"SecretId": name})).await;
         assert_eq!((&got["SecretString"], &got["VersionId"]), (&json!("value"), &json!(used)));
-        self.refused("DescribeSecret", json!({"SecretId": missing}), not_found, NOT_FOUND).await;
+        self.expect_error("DescribeSecret", json!({"SecretId": missing}), not_found, NOT_FOUND).await;
         let window = json!({"SecretId": name, "RecoveryWindowInDays": 7, "ForceDeleteWithoutRecovery": false});
         self.ok("DeleteSecret", window).await;
     }
@@ -356,14 +356,14 @@ fn with(mut body: Value, more: Value) -> Value {
     body
 }
 
-fn members(object: &Value) -> Vec<&str> {
+fn field_names(object: &Value) -> Vec<&str> {
     let mut names: Vec<&str> = object.as_object().unwrap().keys().map(String::as_str).collect();
     names.sort_unstable();
     names
 }
 
 /// Checks errors that are specific to JSON requests.
-async fn malformed_requests_are_refused(client: &SignedClient) {
+async fn malformed_requests_are_rejected(client: &SignedClient) {
     let now = std::time::SystemTime::now();
     for (operation, body, code) in [
         ("GetSecretValue", "{", "SerializationException"),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode};
 use serde_json::json;
 use testkit::Cluster;
-use testkit::signed_client::Answer;
+use testkit::signed_client::AwsResponse;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -31,33 +31,33 @@ async fn bad_signatures_get_aws_error_codes() {
         assert_eq!((answer.status, answer.json().unwrap()["SecretString"].clone()), (StatusCode::OK, json!("value")));
 
         let wrong_key = good.with_secret("wrong");
-        refused(&sent(wrong_key.sign(request(), now).unwrap()).await.unwrap(), "InvalidSignatureException");
+        assert_error(&sent(wrong_key.sign(request(), now).unwrap()).await.unwrap(), "InvalidSignatureException");
 
         let unknown_key = good.with_key("AKIAIOSFODNN7EXAMPLE", "secret");
-        refused(&sent(unknown_key.sign(request(), now).unwrap()).await.unwrap(), "UnrecognizedClientException");
+        assert_error(&sent(unknown_key.sign(request(), now).unwrap()).await.unwrap(), "UnrecognizedClientException");
 
         let mut tampered = good.sign(request(), now).unwrap();
         *tampered.body_mut() = body.replace("signed", "signes").into();
-        refused(&sent(tampered).await.unwrap(), "InvalidSignatureException");
+        assert_error(&sent(tampered).await.unwrap(), "InvalidSignatureException");
 
         let mut other_operation = good.sign(request(), now).unwrap();
         other_operation.headers_mut().insert("x-amz-target", HeaderValue::from_static("secretsmanager.DeleteSecret"));
-        refused(&sent(other_operation).await.unwrap(), "InvalidSignatureException");
+        assert_error(&sent(other_operation).await.unwrap(), "InvalidSignatureException");
 
         for off in [now - 20 * MINUTE, now + 20 * MINUTE] {
-            refused(&sent(good.sign(request(), off).unwrap()).await.unwrap(), "InvalidSignatureException");
+            assert_error(&sent(good.sign(request(), off).unwrap()).await.unwrap(), "InvalidSignatureException");
         }
         for close in [now - 10 * MINUTE, now + 10 * MINUTE] {
             assert_eq!(sent(good.sign(request(), close).unwrap()).await.unwrap().status, StatusCode::OK);
         }
 
-        refused(&sent(request()).await.unwrap(), "MissingAuthenticationTokenException");
+        assert_error(&sent(request()).await.unwrap(), "MissingAuthenticationTokenException");
 
         let mut unreadable = good.sign(request(), now).unwrap();
         unreadable
             .headers_mut()
             .insert("authorization", HeaderValue::from_static("AWS4-HMAC-SHA256 Credential=nobody"));
-        refused(&sent(unreadable).await.unwrap(), "IncompleteSignatureException");
+        assert_error(&sent(unreadable).await.unwrap(), "IncompleteSignatureException");
 
         let elsewhere = good.in_region("mars-north-1");
         let answer = sent(elsewhere.sign(request(), now).unwrap()).await.unwrap();
@@ -65,11 +65,11 @@ async fn bad_signatures_get_aws_error_codes() {
 
         // Each region of the cluster is a separate namespace.
         let other_region = good.in_region("eu-west-1");
-        refused(&sent(other_region.sign(request(), now).unwrap()).await.unwrap(), "ResourceNotFoundException");
+        assert_error(&sent(other_region.sign(request(), now).unwrap()).await.unwrap(), "ResourceNotFoundException");
     }
 }
 
-fn refused(answer: &Answer, code: &str) {
+fn assert_error(answer: &AwsResponse, code: &str) {
     assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{code}: {}", answer.body);
     assert_eq!(answer.error_code(), code, "{}", answer.body);
     assert_eq!(answer.headers["x-amzn-errortype"], code);

@@ -18,7 +18,7 @@ use client::sessions::RevokeRoleSessionsRequest;
 use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::{Value, json};
 use testkit::provision::source_root;
-use testkit::signed_client::Answer;
+use testkit::signed_client::AwsResponse;
 use testkit::{Canary, Cluster, SignedClient, scaled};
 
 use crate::encryption::plaintext_leaks::expect_clean;
@@ -59,7 +59,7 @@ async fn sessions_are_valid_and_revocable_everywhere() {
     let cluster = Cluster::start(3).unwrap();
     cluster.client().unwrap().create_secret(CreateSecret::new("db").secret_string("v")).await.unwrap();
     let (account, user) = user(&cluster).await;
-    revoked_at_once(&cluster, &account, &user).await;
+    check_immediate_revocation(&cluster, &account, &user).await;
     web_identity(&cluster, &account).await;
     login(&cluster, &account);
 }
@@ -101,10 +101,10 @@ async fn role(cluster: &Cluster, name: &str, trust: Value) {
 }
 
 /// Returns a client for each node that uses the session credentials in an STS response.
-fn in_session(cluster: &Cluster, answer: &Answer) -> Vec<SignedClient> {
+fn session_clients(cluster: &Cluster, answer: &AwsResponse) -> Vec<SignedClient> {
     let [id, secret, token] =
         ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| answer.element(name).unwrap());
-    let at = |id_of_node| cluster.signed(id_of_node).unwrap().in_session(id, secret, token);
+    let at = |id_of_node| cluster.signed(id_of_node).unwrap().with_session(id, secret, token);
     cluster.ids().unwrap().into_iter().map(at).collect()
 }
 
@@ -112,14 +112,14 @@ async fn get(client: &SignedClient) -> String {
     client.call("GetSecretValue", &json!({"SecretId": "db"})).await.unwrap().error_code()
 }
 
-async fn revoked_at_once(cluster: &Cluster, account: &str, user: &SignedClient) {
+async fn check_immediate_revocation(cluster: &Cluster, account: &str, user: &SignedClient) {
     role(cluster, "app", json!({"Effect": "Allow", "Principal": {"AWS": account}, "Action": "sts:AssumeRole"})).await;
     let arn = format!("arn:aws:iam::{account}:role/app");
     let sessions = cluster.client().unwrap().sessions();
     for turn in 0..scaled(REVOCATIONS) {
         let begun = user.sts("AssumeRole", &[("RoleArn", arn.as_str()), ("RoleSessionName", "night")]).await.unwrap();
         assert!(begun.status.is_success(), "{}", begun.body);
-        let clients = in_session(cluster, &begun);
+        let clients = session_clients(cluster, &begun);
         for client in &clients {
             assert_eq!(get(client).await, "", "turn {turn}, {client:?}");
         }
@@ -197,7 +197,7 @@ async fn web_identity(cluster: &Cluster, account: &str) {
     };
     let begun = assume(&provider.token("1", &claims(|_| ()))).await;
     assert_eq!(begun.element("SubjectFromWebIdentityToken").unwrap(), SUBJECT);
-    for client in in_session(cluster, &begun) {
+    for client in session_clients(cluster, &begun) {
         assert_eq!(get(&client).await, "");
     }
 

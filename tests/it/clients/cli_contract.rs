@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::process::Signal;
 use serde_json::Value;
 use testkit::process::{is_alive, signal};
-use testkit::{Cluster, Finished, PATIENCE, until};
+use testkit::{Cluster, ProcessOutput, WAIT_TIMEOUT, until};
 
 const OK: Option<i32> = Some(0);
 const USAGE: Option<i32> = Some(2);
@@ -21,8 +21,8 @@ async fn dev_keeps_its_contract() {
     let mut cluster = Cluster::start_in(dir.path(), &["--nodes", "3"]).unwrap();
     the_environment_is_complete(&cluster);
     nodes_json_is_complete(&cluster);
-    status_and_digest_speak_of_every_node(&cluster);
-    restart_node_starts_only_the_dead(&cluster).await;
+    status_and_digest_cover_every_node(&cluster);
+    restart_node_skips_running_nodes(&cluster).await;
 
     put(&cluster, "kept", "over a restart of everything");
     let before = cluster.nodes().unwrap();
@@ -177,7 +177,7 @@ fn nodes_json_is_complete(cluster: &Cluster) {
     }
 }
 
-fn status_and_digest_speak_of_every_node(cluster: &Cluster) {
+fn status_and_digest_cover_every_node(cluster: &Cluster) {
     let ids: Vec<Value> = cluster.ids().unwrap().into_iter().map(Value::from).collect();
     let status = status_with(cluster, 3);
     let nodes = status["nodes"].as_array().unwrap();
@@ -192,7 +192,7 @@ fn status_and_digest_speak_of_every_node(cluster: &Cluster) {
     put(cluster, "for-the-digest", "value");
     assert_eq!(cluster.conclave(["cluster", "snapshot"]).run().unwrap().code, OK);
     let digest = || cluster.conclave(["cluster", "digest", "--output", "json"]).run()?.json();
-    until("equal digests at one index", PATIENCE, || {
+    until("equal digests at one index", WAIT_TIMEOUT, || {
         let digest = digest()?;
         let nodes = digest["nodes"].as_array().unwrap();
         assert_eq!(nodes.len(), 3, "{digest}");
@@ -204,7 +204,7 @@ fn status_and_digest_speak_of_every_node(cluster: &Cluster) {
 
 /// Waits for a status with `reachable` nodes and a leader. A busy node may miss a single status request.
 fn status_with(cluster: &Cluster, reachable: usize) -> Value {
-    until(&format!("{reachable} nodes in the status"), PATIENCE, || {
+    until(&format!("{reachable} nodes in the status"), WAIT_TIMEOUT, || {
         let status = cluster.conclave(["cluster", "status", "--output", "json"]).run()?.json()?;
         let nodes = status["nodes"].as_array().unwrap();
         assert_eq!(nodes.len(), 3, "{status}");
@@ -215,7 +215,7 @@ fn status_with(cluster: &Cluster, reachable: usize) -> Value {
     .unwrap()
 }
 
-async fn restart_node_starts_only_the_dead(cluster: &Cluster) {
+async fn restart_node_skips_running_nodes(cluster: &Cluster) {
     let pids = || cluster.nodes().unwrap().iter().map(|node| node.pid).collect::<Vec<_>>();
     let id = cluster.leader(None).await.unwrap();
 
@@ -251,7 +251,7 @@ fn stopping_dev_stops_every_node(cluster: &mut Cluster) {
     assert_eq!(cluster.terminate().unwrap(), OK);
     for node in nodes {
         // Restarted nodes are not children of `dev`. It stops them anyway, but cannot reap them, so poll.
-        until("the end of a node", PATIENCE, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        until("the end of a node", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
         signal(node.pid, Signal::KILL);
     }
 }
@@ -261,7 +261,7 @@ fn put(cluster: &Cluster, name: &str, value: &str) {
     created.success().unwrap();
 }
 
-fn get(cluster: &Cluster, name: &str) -> Finished {
+fn get(cluster: &Cluster, name: &str) -> ProcessOutput {
     cluster.conclave(["secret", "get", name]).run().unwrap()
 }
 

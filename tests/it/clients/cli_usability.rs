@@ -1,7 +1,7 @@
 //! Tests CLI usability: access keys, saved clusters and helpful errors.
 
 use serde_json::{Value, json};
-use testkit::{Cluster, Finished};
+use testkit::{Cluster, ProcessOutput};
 
 const OK: Option<i32> = Some(0);
 const REFUSED: Option<i32> = Some(1);
@@ -10,11 +10,11 @@ const NOT_FOUND: Option<i32> = Some(4);
 const SEALED: Option<i32> = Some(5);
 
 /// The variables that select the cluster and the client certificate. An empty value counts as unset.
-const OF_CONCLAVE: [&str; 4] = ["CONCLAVE_ENDPOINTS", "CONCLAVE_CA", "CONCLAVE_CERT", "CONCLAVE_KEY"];
+const CONCLAVE_VARIABLES: [&str; 4] = ["CONCLAVE_ENDPOINTS", "CONCLAVE_CA", "CONCLAVE_CERT", "CONCLAVE_KEY"];
 /// The equivalent variables for AWS tools.
-const OF_AWS: [&str; 4] = ["AWS_ENDPOINT_URL", "AWS_CA_BUNDLE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+const AWS_VARIABLES: [&str; 4] = ["AWS_ENDPOINT_URL", "AWS_CA_BUNDLE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 
-fn run(cluster: &Cluster, arguments: &[&str], variables: &[(&str, &str)]) -> Finished {
+fn run(cluster: &Cluster, arguments: &[&str], variables: &[(&str, &str)]) -> ProcessOutput {
     cluster.conclave(arguments).envs(variables.iter().copied()).run().unwrap()
 }
 
@@ -42,7 +42,7 @@ fn login_saves_access_key_without_its_secret() {
     cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let [id, secret] = user(&cluster, "billing");
     let key = [("AWS_ACCESS_KEY_ID", id.as_str()), ("AWS_SECRET_ACCESS_KEY", &secret)];
-    let who = |done: &Finished| done.stdout.trim_end().rsplit('/').next().unwrap_or_default().to_owned();
+    let who = |done: &ProcessOutput| done.stdout.trim_end().rsplit('/').next().unwrap_or_default().to_owned();
 
     // A configured certificate takes precedence over the access key, and the command says so.
     let both = run(&cluster, &["whoami"], &key);
@@ -50,7 +50,7 @@ fn login_saves_access_key_without_its_secret() {
     let same = run(&cluster, &["whoami"], &[]);
     assert!(same.stdout.ends_with(":root\n") && !same.stderr.contains("warning"), "{same:?}");
 
-    let alone = [&key[..], without(&OF_CONCLAVE).as_slice()].concat();
+    let alone = [&key[..], without(&CONCLAVE_VARIABLES).as_slice()].concat();
     assert_eq!(who(&run(&cluster, &["whoami"], &alone)), "billing");
     assert_eq!(run(&cluster, &["secret", "get", "prod/db"], &alone).stdout, "hunter2");
     let denied = run(&cluster, &["cluster", "status"], &alone);
@@ -61,7 +61,7 @@ fn login_saves_access_key_without_its_secret() {
 
     // Another shell needs only the cluster name. The saved file contains no secret.
     run(&cluster, &["login", "--cluster", "prod"], &alone).success().unwrap();
-    let nothing = [without(&OF_CONCLAVE), without(&OF_AWS)].concat();
+    let nothing = [without(&CONCLAVE_VARIABLES), without(&AWS_VARIABLES)].concat();
     let remembered = run(&cluster, &["whoami", "--output", "json"], &nothing).json().unwrap();
     assert_eq!(remembered["Cluster"], "prod", "{remembered}");
     assert!(remembered["Arn"].as_str().unwrap().ends_with("user/billing") && !remembered["Expiration"].is_null());

@@ -18,7 +18,7 @@ const CANARY: &str = "canary-of-the-console";
 const MANY: usize = 1_020;
 /// The sampling stride over the random principals whose access is compared with `policy explain`. Override with
 /// `CONCLAVE_TEST_CONSOLE_EVERY`.
-const EVERY: usize = 3;
+const SAMPLE_STRIDE: usize = 3;
 
 /// Runs a browser script, then scans the nodes' data and logs for the canary.
 fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
@@ -69,7 +69,7 @@ fn browser_blocks_xss_and_cross_site_requests() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn browser_lists_readers_and_shares_sessions() {
-    let every = EVERY.div_ceil(scale().into());
+    let every = SAMPLE_STRIDE.div_ceil(scale().into());
     in_browser(Cluster::start(3).unwrap(), "access.cjs", &[&every.to_string()]);
 }
 

@@ -103,10 +103,10 @@ impl Clients<'_> {
                 Ok(lines[0].to_owned())
             }
             Client::Rust => {
-                let example = self.cluster.provision().beside_binary("examples/rewrite_secret")?;
+                let example = self.cluster.provision().sibling_binary("examples/rewrite_secret")?;
                 let printed = at(self.cluster.program(example).args([SECRET]).stdin(next)).run()?.success()?;
                 // The README example reads what this client wrote.
-                let shown = self.cluster.provision().beside_binary("examples/get_secret")?;
+                let shown = self.cluster.provision().sibling_binary("examples/get_secret")?;
                 let read = at(self.cluster.program(shown).args([SECRET])).run()?.success()?;
                 assert_eq!(read.trim_end(), next);
                 Ok(first_line(printed))

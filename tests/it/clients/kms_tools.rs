@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::Value;
-use testkit::databases::{DatabaseServer, MASTER, MASTER_PASSWORD, Software};
+use testkit::databases::{DatabaseKind, DatabaseServer, MASTER, MASTER_PASSWORD};
 use testkit::provision::source_root;
 use testkit::{Cluster, tool};
 
@@ -38,7 +38,7 @@ fn sops_survives_rotation_and_honors_disabled_keys() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_encrypts_fields_and_rewraps_keys() {
     let cluster = Cluster::start(1).unwrap();
-    let server = DatabaseServer::start(Software::MongoDb).await.unwrap();
+    let server = DatabaseServer::start(DatabaseKind::MongoDb).await.unwrap();
     let settings = server.secret(MASTER, MASTER_PASSWORD);
     let script = source_root().join("tests/clients/python/field_encryption.py");
     cluster.python(&[script.to_str().unwrap(), &settings.to_string()]).unwrap().run().unwrap().success().unwrap();

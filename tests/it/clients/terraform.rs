@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 
 use serde_json::json;
 use testkit::provision::source_root;
-use testkit::{Cluster, PATIENCE, Program, SignedClient, tool, until};
+use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, tool, until};
 
 /// The variable that points Terraform to running providers. A provider prints its value once it is listening.
 const PROVIDERS_VARIABLE: &str = "TF_REATTACH_PROVIDERS";
@@ -67,7 +67,7 @@ impl<'a> Terraform<'a> {
         let mut command = self.with_environment(path).args(["-debug"]).command();
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         let provider = self.provider.insert(Provider(command.spawn().unwrap()));
-        self.providers = until("the provider to listen", PATIENCE, || {
+        self.providers = until("the provider to listen", WAIT_TIMEOUT, || {
             let said = fs::read_to_string(&output)?;
             anyhow::ensure!(provider.0.try_wait()?.is_none(), "the provider has ended: {said}");
             let variable = said.lines().find_map(|line| line.trim().strip_prefix(PROVIDERS_VARIABLE));
@@ -100,7 +100,7 @@ impl<'a> Terraform<'a> {
     }
 
     /// Asserts that Terraform plans no changes.
-    fn has_nothing_to_do(&self, password: &str) {
+    fn assert_no_changes(&self, password: &str) {
         let planned = self.program("plan", password).args(["-detailed-exitcode"]).run().unwrap();
         assert_eq!(planned.code, Some(0), "{}{}", planned.stdout, planned.stderr);
     }
@@ -133,7 +133,7 @@ async fn plan_applies_updates_and_destroys() {
     for policy in ["aws_iam_role.app", "aws_kms_key.app", "aws_secretsmanager_secret_policy.db"] {
         assert!(applied.contains(&format!("{policy} will be updated in-place")), "{policy}: {applied}");
     }
-    terraform.has_nothing_to_do("a longer password");
+    terraform.assert_no_changes("a longer password");
     for node in [&here, &abroad] {
         let value = json!({"password": "a longer password", "user": "app"}).to_string();
         assert_eq!(read(node).await, Some(value));

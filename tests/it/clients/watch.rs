@@ -29,16 +29,16 @@ const WRITES: usize = 150;
 const REVOCATIONS: usize = 5;
 /// The minimum number of watched secrets. More are used if the writes per secret would exceed the limit below.
 const SECRETS: usize = 20;
-const WRITES_TO_EACH: usize = 100;
+const WRITES_PER_SECRET: usize = 100;
 /// A raised version quota, for secrets that happen to get more writes.
 const VERSIONS: u64 = 1_000;
 const PREFIX: &str = "watched/";
 /// The sentinel secret that ends a watch.
 const END: &str = "watched/end";
 /// The idle time after which the watcher gives up on a node.
-const SILENCE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for an event that must happen eventually.
-const AT_LAST: Duration = Duration::from_mins(2);
+const EVENTUAL_TIMEOUT: Duration = Duration::from_mins(2);
 const URI: &str = "spiffe://corp/ann";
 const ALLOW: &str = r#"{"Version":"2012-10-17","Statement":
     {"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
@@ -52,7 +52,7 @@ fn nodes(cluster: &Cluster) -> Nodes {
 /// Puts a new value, trying each node until one succeeds. Returns the version ID.
 async fn put(nodes: &Nodes, name: &str, value: &str) -> String {
     let token = Uuid::new_v4().to_string();
-    let until = Instant::now() + AT_LAST;
+    let until = Instant::now() + EVENTUAL_TIMEOUT;
     for node in nodes.iter().cycle() {
         let request = requests::put_secret_value(name, &token, value);
         match timeout(Duration::from_secs(12), node.clone().put_secret_value(request)).await {
@@ -70,7 +70,7 @@ async fn create(nodes: &Nodes, name: &str) {
 }
 
 /// A watcher that automatically resumes on another node.
-struct Follower {
+struct ResumingWatcher {
     nodes: Nodes,
     at: usize,
     request: pb::WatchSecretsRequest,
@@ -82,7 +82,7 @@ struct Follower {
     resets: usize,
 }
 
-impl Follower {
+impl ResumingWatcher {
     fn new(nodes: Nodes) -> Self {
         let request = pb::WatchSecretsRequest {
             name_prefixes: vec![PREFIX.to_owned()],
@@ -111,13 +111,13 @@ impl Follower {
                 Some(stream) => stream,
                 None => self.begin().await,
             };
-            let Ok(Ok(Some(message))) = timeout(SILENCE, stream.message()).await else { continue };
+            let Ok(Ok(Some(message))) = timeout(IDLE_TIMEOUT, stream.message()).await else { continue };
             self.stream = Some(stream);
-            return self.take(message);
+            return self.apply_message(message);
         }
     }
 
-    fn take(&mut self, message: pb::WatchSecretsResponse) -> Event {
+    fn apply_message(&mut self, message: pb::WatchSecretsResponse) -> Event {
         let event = message.event.unwrap();
         assert!(self.told.is_empty() || self.request.after_index <= Some(message.index), "the index went back");
         self.request.after_index = Some(message.index);
@@ -144,17 +144,17 @@ impl Follower {
 
     async fn until(&mut self, is_last: impl Fn(&Event) -> bool) {
         let all = async { while !is_last(&self.next().await) {} };
-        timeout(AT_LAST, all).await.expect("the watch tells all");
+        timeout(EVENTUAL_TIMEOUT, all).await.expect("the watch tells all");
     }
 }
 
 /// A running `conclave secret watch`, killed on drop.
-struct Printing {
+struct WatchCommand {
     process: Child,
     lines: mpsc::UnboundedReceiver<String>,
 }
 
-impl Printing {
+impl WatchCommand {
     fn start(cluster: &Cluster, arguments: &[&str]) -> Self {
         let program = cluster.conclave([&["secret", "watch"][..], arguments].concat());
         let mut process = program.command().stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
@@ -168,7 +168,7 @@ impl Printing {
     async fn until(&mut self, end: &str) -> Vec<String> {
         let mut lines = Vec::new();
         while !lines.last().is_some_and(|line: &String| line.ends_with(end)) {
-            let line = timeout(AT_LAST, self.lines.recv()).await.expect("the change is printed");
+            let line = timeout(EVENTUAL_TIMEOUT, self.lines.recv()).await.expect("the change is printed");
             lines.push(line.expect("the command goes on"));
         }
         lines
@@ -178,12 +178,12 @@ impl Printing {
     async fn interrupt(mut self) -> Option<i32> {
         signal(self.process.id(), Signal::INT);
         let end = async { while self.lines.recv().await.is_some() {} };
-        timeout(AT_LAST, end).await.expect("the command ends");
+        timeout(EVENTUAL_TIMEOUT, end).await.expect("the command ends");
         self.process.wait().unwrap().code()
     }
 }
 
-impl Drop for Printing {
+impl Drop for WatchCommand {
     fn drop(&mut self) {
         let _gone = self.process.kill();
         let _status = self.process.wait();
@@ -200,7 +200,7 @@ async fn cli_watch_survives_node_crashes() {
     for name in [KEPT, DELETED, "other"] {
         create(&nodes, name).await;
     }
-    let mut text = Printing::start(&cluster, &["--prefix", PREFIX]);
+    let mut text = WatchCommand::start(&cluster, &["--prefix", PREFIX]);
     // The cluster's first watch starts the change history, so a watch cannot resume from any earlier index.
     text.until("").await;
     let mut version = put(&nodes, KEPT, "second").await;
@@ -222,7 +222,7 @@ async fn cli_watch_survives_node_crashes() {
     text.until(&format!(" gone {DELETED}")).await;
     assert_eq!(text.interrupt().await, Some(0));
 
-    let mut json = Printing::start(&cluster, &["--prefix", PREFIX, "--after", after, "--output", "json"]);
+    let mut json = WatchCommand::start(&cluster, &["--prefix", PREFIX, "--after", after, "--output", "json"]);
     let mut told = Vec::new();
     loop {
         let line = json.until("}").await.pop().unwrap();
@@ -250,7 +250,7 @@ async fn watcher_misses_nothing_across_crashes() {
     let cluster = Cluster::start(3).unwrap();
     let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
     let writes = scaled(WRITES);
-    let secrets = SECRETS.max(writes / WRITES_TO_EACH);
+    let secrets = SECRETS.max(writes / WRITES_PER_SECRET);
     cluster.client().unwrap().set_quota("versions-per-secret", VERSIONS).await.unwrap();
     let names: Vec<String> = (0..secrets).map(|number| format!("{PREFIX}{number}")).collect();
     for name in &names {
@@ -259,7 +259,7 @@ async fn watcher_misses_nothing_across_crashes() {
     let seed = fastrand::u64(..);
     println!("seed {seed}");
     let mut random = fastrand::Rng::with_seed(seed);
-    let mut follower = Follower::new(nodes.clone());
+    let mut follower = ResumingWatcher::new(nodes.clone());
     follower.until(|event| matches!(event, Event::Synced(_))).await;
     assert_eq!(follower.known.len(), secrets);
     let following = tokio::spawn(async move {
@@ -285,7 +285,7 @@ async fn watcher_misses_nothing_across_crashes() {
         cluster.settled().await.unwrap();
     }
     create(&nodes, END).await;
-    let mut follower = timeout(AT_LAST, following).await.expect("the watch tells all").unwrap();
+    let mut follower = timeout(EVENTUAL_TIMEOUT, following).await.expect("the watch tells all").unwrap();
     for (name, version) in &versions {
         assert_eq!(follower.known.get(name), Some(version), "{name}");
     }
@@ -334,7 +334,7 @@ async fn watcher_sees_nothing_after_revocation() {
             policy_document: ALLOW.to_owned(),
         };
         identity.put_user_policy(allow).await.unwrap();
-        let mut watcher = SecretsClient::new(cluster.channel_by(ids[turn % ids.len()], URI).unwrap());
+        let mut watcher = SecretsClient::new(cluster.channel_as(ids[turn % ids.len()], URI).unwrap());
         let request = pb::WatchSecretsRequest { secret_ids: vec![name.clone()], ..pb::WatchSecretsRequest::default() };
         let mut stream = watcher.watch_secrets(request).await.unwrap().into_inner();
         let mut next = async || stream.message().await.unwrap().unwrap().event.unwrap();
@@ -344,7 +344,7 @@ async fn watcher_sees_nothing_after_revocation() {
         identity.delete_user_policy(DeleteUserPolicyRequest { user_name, policy_name }).await.unwrap();
         let later = requests::put_secret_value(&name, &Uuid::new_v4().to_string(), "later");
         nodes[(turn + 1) % nodes.len()].clone().put_secret_value(later).await.unwrap();
-        let told = timeout(AT_LAST, async {
+        let told = timeout(EVENTUAL_TIMEOUT, async {
             loop {
                 match next().await {
                     Event::Progress(_) => {}

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use proto::secrets::v1 as pb;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use serde_json::{Value, json};
-use testkit::outcome::refusal;
+use testkit::outcome::as_rejection;
 use testkit::requests::{create_secret, put_secret_value, secret_value};
 use testkit::{Cluster, SignedClient, scaled};
 use tokio::sync::Barrier;
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
 use self::naive::Model;
-use crate::support::frontends::in_aws_words;
+use crate::support::frontends::with_aws_field_names;
 
 #[path = "../../../crates/service/src/tests/secrets/model_based/model.rs"]
 #[allow(dead_code, reason = "only the operations that race are used here")]
@@ -81,7 +81,7 @@ impl Client {
                 let version_stages = label.map(|label| pb::Stages { stages: vec![label.to_owned()] });
                 let mut request = put_secret_value(SECRET, token, value);
                 request.version_stages = version_stages;
-                let answer = told(client.put_secret_value(request).await)?;
+                let answer = grpc_result(client.put_secret_value(request).await)?;
                 Ok((answer.applied_index, answer.version_stages.into_iter().collect()))
             }
             Self::Aws(client) => {
@@ -89,7 +89,7 @@ impl Client {
                 if let Some(label) = label {
                     body["VersionStages"] = json!([label]);
                 }
-                let (index, answer) = ask(client, "PutSecretValue", &body).await?;
+                let (index, answer) = call_aws(client, "PutSecretValue", &body).await?;
                 Ok((index, texts(&answer["VersionStages"])))
             }
         }
@@ -104,14 +104,14 @@ impl Client {
                     remove_from_version_id: from.map(str::to_owned),
                     move_to_version_id: Some(to.to_owned()),
                 };
-                Ok(told(client.update_secret_version_stage(request).await)?.applied_index)
+                Ok(grpc_result(client.update_secret_version_stage(request).await)?.applied_index)
             }
             Self::Aws(client) => {
                 let mut body = json!({"SecretId": SECRET, "VersionStage": label, "MoveToVersionId": to});
                 if let Some(from) = from {
                     body["RemoveFromVersionId"] = json!(from);
                 }
-                Ok(ask(client, "UpdateSecretVersionStage", &body).await?.0)
+                Ok(call_aws(client, "UpdateSecretVersionStage", &body).await?.0)
             }
         }
     }
@@ -120,12 +120,12 @@ impl Client {
         match self {
             Self::Grpc(client) => {
                 let request = pb::DescribeSecretRequest { secret_id: SECRET.to_owned() };
-                let answer = told(client.describe_secret(request).await).unwrap();
+                let answer = grpc_result(client.describe_secret(request).await).unwrap();
                 let versions = answer.secret.unwrap().version_ids_to_stages.into_iter();
                 (answer.applied_index, versions.map(|(id, labels)| (id, labels.stages.into_iter().collect())).collect())
             }
             Self::Aws(client) => {
-                let (index, answer) = ask(client, "DescribeSecret", &json!({"SecretId": SECRET})).await.unwrap();
+                let (index, answer) = call_aws(client, "DescribeSecret", &json!({"SecretId": SECRET})).await.unwrap();
                 let versions = answer["VersionIdsToStages"].as_object().unwrap();
                 (index, versions.iter().map(|(id, labels)| (id.clone(), texts(labels))).collect())
             }
@@ -136,12 +136,12 @@ impl Client {
     async fn current(&mut self) -> (u64, String, BTreeSet<String>, String) {
         match self {
             Self::Grpc(client) => {
-                let got = told(client.get_secret_value(secret_value(SECRET, None)).await).unwrap();
+                let got = grpc_result(client.get_secret_value(secret_value(SECRET, None)).await).unwrap();
                 let labels = got.version_stages.iter().cloned().collect();
                 (got.applied_index, got.version_id.clone(), labels, got.secret_string.clone().unwrap())
             }
             Self::Aws(client) => {
-                let (index, got) = ask(client, "GetSecretValue", &json!({"SecretId": SECRET})).await.unwrap();
+                let (index, got) = call_aws(client, "GetSecretValue", &json!({"SecretId": SECRET})).await.unwrap();
                 let text = |member: &str| got[member].as_str().unwrap().to_owned();
                 (index, text("VersionId"), texts(&got["VersionStages"]), text("SecretString"))
             }
@@ -153,14 +153,14 @@ fn texts(list: &Value) -> BTreeSet<String> {
     list.as_array().into_iter().flatten().map(|text| text.as_str().unwrap().to_owned()).collect()
 }
 
-fn told<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, (String, String)> {
+fn grpc_result<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, (String, String)> {
     answer.map(tonic::Response::into_inner).map_err(|status| {
-        let refused = refusal(&status).unwrap_or_else(|| panic!("no answer of ours: {status:?}"));
-        (refused.code, in_aws_words(&refused.message))
+        let refused = as_rejection(&status).unwrap_or_else(|| panic!("no answer of ours: {status:?}"));
+        (refused.code, with_aws_field_names(&refused.message))
     })
 }
 
-async fn ask(client: &SignedClient, operation: &str, body: &Value) -> Result<(u64, Value), (String, String)> {
+async fn call_aws(client: &SignedClient, operation: &str, body: &Value) -> Result<(u64, Value), (String, String)> {
     let answer = client.call(operation, body).await.unwrap();
     let json = answer.json().unwrap();
     if !answer.status.is_success() {
@@ -200,11 +200,11 @@ async fn racing_writes_are_totally_ordered() {
     let clients: Vec<Client> = (0..CLIENTS).map(|number| Client::of(&cluster, number)).collect();
     let Client::Grpc(mut first) = clients[0].clone() else { panic!("the first client speaks gRPC") };
     let root = token(CLIENTS, 0);
-    let created = told(first.create_secret(create_secret(SECRET, &root, &root)).await).unwrap();
+    let created = grpc_result(first.create_secret(create_secret(SECRET, &root, &root)).await).unwrap();
 
     let over = Arc::new(AtomicBool::new(false));
     // Two readers per API and node alternate continuously between Describe and Get.
-    let readers: Vec<_> = (0..12).map(|number| read_all_the_time(clients[number].clone(), over.clone())).collect();
+    let readers: Vec<_> = (0..12).map(|number| read_continuously(clients[number].clone(), over.clone())).collect();
     let readers: Vec<_> = readers.into_iter().map(tokio::spawn).collect();
     let end = Instant::now() + race_duration();
     let written = all(&clients, |number, client| write_until(end, number, client)).await;
@@ -216,13 +216,13 @@ async fn racing_writes_are_totally_ordered() {
 
     let mut written: Vec<Acknowledged> = written.into_iter().flatten().collect();
     written.sort_by_key(|write| write.index);
-    invariant_each_write_has_an_index_of_its_own(&written);
+    invariant_write_indexes_are_unique(&written);
     let states = replay(&created, &root, &written);
     let puts = written.iter().filter(|write| matches!(write.write, Write::Put { .. })).count();
     assert!(puts > 20 && written.len() - puts > 20, "{puts} puts of {} writes are no race", written.len());
     assert!(seen.len() > 20, "{} reads saw nothing of it", seen.len());
     for (index, labels) in &seen {
-        invariant_a_read_shows_a_state_of_the_order(&states, *index, labels);
+        invariant_read_matches_write_order(&states, *index, labels);
     }
     let (_, last) = states.last_key_value().unwrap();
     for client in &clients[..6] {
@@ -262,7 +262,7 @@ async fn write_until(end: Instant, number: usize, mut client: Client) -> Vec<Ack
     written
 }
 
-async fn read_all_the_time(mut client: Client, over: Arc<AtomicBool>) -> Vec<(u64, Labels)> {
+async fn read_continuously(mut client: Client, over: Arc<AtomicBool>) -> Vec<(u64, Labels)> {
     let mut seen = Vec::new();
     while !over.load(Ordering::Relaxed) {
         let (index, labels) = client.labels().await;
@@ -282,14 +282,14 @@ fn invariant_one_version_is_current(labels: &Labels) {
 }
 
 /// Asserts that no two writes share a log index.
-fn invariant_each_write_has_an_index_of_its_own(written: &[Acknowledged]) {
+fn invariant_write_indexes_are_unique(written: &[Acknowledged]) {
     for pair in written.windows(2) {
         assert!(pair[0].index < pair[1].index, "{pair:?} have one index");
     }
 }
 
 /// Asserts that a read returns the labels as of the last write at or before its index.
-fn invariant_a_read_shows_a_state_of_the_order(states: &BTreeMap<u64, Labels>, index: u64, labels: &Labels) {
+fn invariant_read_matches_write_order(states: &BTreeMap<u64, Labels>, index: u64, labels: &Labels) {
     let (at, expected) = states.range(..=index).next_back().unwrap();
     assert_eq!(labels, expected, "read at {index}, written at {at}");
 }
@@ -329,7 +329,7 @@ async fn racing_on_one_token_creates_one_version() {
     let root = token(CLIENTS, 0);
     let created = all(&clients, |_, _| {
         let (mut first, request) = (first.clone(), create_secret(SECRET, &root, "value"));
-        async move { told(first.create_secret(request).await).unwrap().arn }
+        async move { grpc_result(first.create_secret(request).await).unwrap().arn }
     })
     .await;
     assert_eq!(created.iter().collect::<BTreeSet<_>>().len(), 1, "two secrets of one name");
@@ -387,6 +387,6 @@ async fn versions(mut client: SecretsClient<Channel>) -> Vec<String> {
         next_token: None,
         include_deprecated: true,
     };
-    let listed = told(client.list_secret_version_ids(request).await).unwrap();
+    let listed = grpc_result(client.list_secret_version_ids(request).await).unwrap();
     listed.versions.into_iter().map(|version| version.version_id).collect()
 }

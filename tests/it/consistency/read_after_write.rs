@@ -14,11 +14,11 @@ use crate::support::load::{Load, read};
 /// The number of background writers, which use all nodes.
 const BACKGROUND: usize = 8;
 /// The number of tracked secrets. Each has one writer, and one reader per node.
-const FOLLOWED: usize = 4;
+const TRACKED_SECRETS: usize = 4;
 /// The number of writes per tracked secret, which is below the quota for recent versions.
 const WRITES: u64 = 80;
 /// The number of secrets that are created and deleted while other nodes read them.
-const LIVES: usize = 30;
+const LIFECYCLES: usize = 30;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,10 +29,10 @@ async fn reads_see_all_previously_acked_writes() {
     let nodes: Vec<_> = cluster.ids().unwrap().iter().map(|id| cluster.secrets(*id).unwrap()).collect();
 
     let mut followed = JoinSet::new();
-    for number in 0..FOLLOWED {
-        followed.spawn(follow(format!("reads/{number}"), nodes.clone()));
+    for number in 0..TRACKED_SECRETS {
+        followed.spawn(track_secret(format!("reads/{number}"), nodes.clone()));
     }
-    followed.spawn(lives_and_deaths(nodes.clone()));
+    followed.spawn(create_and_delete(nodes.clone()));
     while let Some(ended) = followed.join_next().await {
         ended.unwrap();
     }
@@ -42,7 +42,7 @@ async fn reads_see_all_previously_acked_writes() {
 
 /// Increments a value round-robin over the nodes while a reader on each node reads continuously. No read may return a
 /// value older than the one acknowledged when the read started.
-async fn follow(secret: String, nodes: Vec<SecretsClient<Channel>>) {
+async fn track_secret(secret: String, nodes: Vec<SecretsClient<Channel>>) {
     create(&mut nodes[0].clone(), &secret, "0").await;
     let acknowledged = Arc::new(AtomicU64::new(0));
     let mut readers = JoinSet::new();
@@ -74,8 +74,8 @@ async fn follow(secret: String, nodes: Vec<SecretsClient<Channel>>) {
 }
 
 /// Checks that a created secret is visible on every node, and a deleted one on none.
-async fn lives_and_deaths(nodes: Vec<SecretsClient<Channel>>) {
-    for life in 0..LIVES {
+async fn create_and_delete(nodes: Vec<SecretsClient<Channel>>) {
+    for life in 0..LIFECYCLES {
         let secret = format!("lives/{life}");
         let mut at = nodes[life % nodes.len()].clone();
         create(&mut at, &secret, "alive").await;

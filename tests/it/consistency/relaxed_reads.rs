@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use http::StatusCode;
 use serde_json::json;
-use testkit::outcome::refusal;
-use testkit::signed_client::Answer;
+use testkit::outcome::as_rejection;
+use testkit::signed_client::AwsResponse;
 use testkit::{Cluster, SignedClient, requests};
 use tonic::{Request, Response, Status};
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER, CONSISTENCY_HEADER};
@@ -15,7 +15,8 @@ use uuid::Uuid;
 const SECRET: &str = "relaxed";
 const VALUE: &str = "the value";
 /// The `[reads]` section, as environment variables.
-const SWITCHED_ON: [(&str, &str); 2] = [("CONCLAVE_READS_LEASE", "true"), ("CONCLAVE_READS_STALE_MAX_AGE_MS", "60000")];
+const RELAXED_READS_ENABLED: [(&str, &str); 2] =
+    [("CONCLAVE_READS_LEASE", "true"), ("CONCLAVE_READS_STALE_MAX_AGE_MS", "60000")];
 const RELAXED: [&str; 3] = ["stale", "stale; max-age=5", "lease"];
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -29,7 +30,7 @@ async fn relaxed_reads_are_opt_in() {
 
     for consistency in RELAXED {
         let status = over_grpc(&cluster, ids[0], consistency).await.unwrap_err();
-        let refused = refusal(&status).unwrap();
+        let refused = as_rejection(&status).unwrap();
         assert_eq!(refused.code, "InvalidRequestException");
         assert!(refused.message.contains("switched off"), "{}", refused.message);
         let answer = over_aws(&cluster.signed(ids[0]).unwrap(), consistency).await;
@@ -38,7 +39,7 @@ async fn relaxed_reads_are_opt_in() {
     }
     for id in &ids {
         cluster.kill_9(&[*id]).unwrap();
-        cluster.restart_command(*id).envs(SWITCHED_ON).run().unwrap().success().unwrap();
+        cluster.restart_command(*id).envs(RELAXED_READS_ENABLED).run().unwrap().success().unwrap();
         cluster.settled().await.unwrap();
     }
 
@@ -56,16 +57,16 @@ async fn relaxed_reads_are_opt_in() {
             let applied: u64 = answer.headers[APPLIED_INDEX_HEADER].to_str().unwrap().parse().unwrap();
             assert!(applied > 0);
         }
-        what_is_asked_wrongly_is_refused(&cluster, id).await;
+        invalid_consistency_is_rejected(&cluster, id).await;
     }
     on_the_command_line(&cluster);
 }
 
-async fn what_is_asked_wrongly_is_refused(cluster: &Cluster, id: u64) {
+async fn invalid_consistency_is_rejected(cluster: &Cluster, id: u64) {
     for consistency in ["eventual", "stale; max-age=5m", "lease, stale"] {
         let status = over_grpc(cluster, id, consistency).await.unwrap_err();
         assert_eq!(status.code(), tonic::Code::InvalidArgument);
-        assert_eq!(refusal(&status).unwrap().code, "ValidationException");
+        assert_eq!(as_rejection(&status).unwrap().code, "ValidationException");
         let answer = over_aws(&cluster.signed(id).unwrap(), consistency).await;
         assert_eq!(answer.error_code(), "ValidationException");
         assert!(answer.body.contains(CONSISTENCY_HEADER), "{}", answer.body);
@@ -104,7 +105,7 @@ async fn over_grpc(
     cluster.secrets(id).unwrap().get_secret_value(request).await
 }
 
-async fn over_aws(client: &SignedClient, consistency: &str) -> Answer {
+async fn over_aws(client: &SignedClient, consistency: &str) -> AwsResponse {
     let mut request = client.request("GetSecretValue", &json!({ "SecretId": SECRET }).to_string());
     request.headers_mut().insert(CONSISTENCY_HEADER, consistency.parse().unwrap());
     client.send(client.sign(request, SystemTime::now()).unwrap()).await.unwrap()

@@ -16,8 +16,8 @@ use testkit::provision::source_root;
 use testkit::{Cluster, Program, Provision};
 
 use markdown::{Block, Command, blocks};
-use overrides::{EXCLUDED, GUIDE, Left, Page, README};
-use shell::Ended;
+use overrides::{EXCLUDED, GUIDE, Page, README, Skipped};
+use shell::CommandResult;
 
 use crate::support::languages::Languages;
 
@@ -122,7 +122,7 @@ fn run_pages(pages: &[Page], adapt: impl Fn(&str) -> String) {
     let mut run: Vec<(&Page, Command)> = Vec::new();
     for page in pages {
         let blocks = read_blocks(page.path);
-        blocks.iter().for_each(|block| show(block, home.path()));
+        blocks.iter().for_each(|block| write_example_file(block, home.path()));
         run.extend(page.commands_to_run(&blocks).into_iter().map(|command| (page, command)));
     }
     let script = |(page, command): &(&Page, Command)| {
@@ -133,7 +133,7 @@ fn run_pages(pages: &[Page], adapt: impl Fn(&str) -> String) {
 
     let ended = shell::run(bash(home.path()), results.path(), &scripts).unwrap();
     let failures = run.iter().zip(&ended).filter_map(|((page, command), ended)| {
-        page.fault(command, ended).map(|failure| format!("{}: {failure}", page.path))
+        page.mismatch(command, ended).map(|failure| format!("{}: {failure}", page.path))
     });
     let failures: Vec<String> = failures.collect();
     assert!(failures.is_empty(), "{} examples failed:\n{}", failures.len(), failures.join("\n"));
@@ -144,19 +144,19 @@ impl Page {
     fn commands_to_run(&self, blocks: &[Block]) -> Vec<Command> {
         let examples = blocks.iter().filter(|block| block.language == "console");
         let examples = examples.flat_map(|block| block.commands().into_iter().map(move |command| (block, command)));
-        let (left, run): (Vec<_>, Vec<_>) = examples.partition(|(block, command)| self.leaves(block, command));
-        self.lists_are_true(&left, &run);
+        let (left, run): (Vec<_>, Vec<_>) = examples.partition(|(block, command)| self.skips(block, command));
+        self.check_exception_lists(&left, &run);
         run.into_iter().map(|(_, command)| command).collect()
     }
 
-    fn leaves(&self, block: &Block, command: &Command) -> bool {
+    fn skips(&self, block: &Block, command: &Command) -> bool {
         let mut here = self.left.iter().filter(|left| left.heading == block.heading);
         here.any(|left| left.commands.contains(&command.plain.as_str()))
     }
 
     /// Checks that every command in the exception lists appears on the page.
-    fn lists_are_true(&self, left: &[(&Block, Command)], run: &[(&Block, Command)]) {
-        for Left { heading, why, commands } in self.left {
+    fn check_exception_lists(&self, left: &[(&Block, Command)], run: &[(&Block, Command)]) {
+        for Skipped { heading, why, commands } in self.left {
             for listed in *commands {
                 let is_there =
                     left.iter().any(|(block, command)| block.heading == *heading && command.plain == *listed);
@@ -169,7 +169,7 @@ impl Page {
     }
 
     /// Describes any difference between a command's result and the page.
-    fn fault(&self, command: &Command, ended: &Ended) -> Option<String> {
+    fn mismatch(&self, command: &Command, ended: &CommandResult) -> Option<String> {
         let refusal = self.refused.iter().find(|(refused, _)| *refused == command.plain).map(|(_, answer)| *answer);
         // The same command may succeed later on the page, where no error is shown.
         let refusal = refusal.filter(|answer| command.text.contains(answer) || command.output.contains(answer));
@@ -177,7 +177,7 @@ impl Page {
             Some(answer) => ended.status != Some(0) && ended.output.contains(answer),
             None => ended.status == Some(0),
         };
-        if has_ended_so && shows(&command.output, &ended.output) {
+        if has_ended_so && output_matches(&command.output, &ended.output) {
             return None;
         }
         let output: String = ended.output.chars().take(SHOWN_CHARS).collect();
@@ -187,7 +187,7 @@ impl Page {
 
 /// Handles a code block that shows a file: writes out Python, compares Rust with the repository's copy, and parses
 /// JSON.
-fn show(block: &Block, folder: &Path) {
+fn write_example_file(block: &Block, folder: &Path) {
     let text = &block.text;
     match block.language.as_str() {
         "python" => fs::write(folder.join(block.file().expect("the name of the program")), text).unwrap(),
@@ -211,7 +211,7 @@ fn bash(home: &Path) -> Program {
 
 /// Returns whether `output` contains what the page shows. Newlines count as spaces, `...` matches anything, and account
 /// IDs may differ.
-fn shows(shown: &str, output: &str) -> bool {
+fn output_matches(shown: &str, output: &str) -> bool {
     let account = Regex::new(r"\b\d{12}\b").unwrap();
     let plain = |text: &str| {
         let text = account.replace_all(text, "ACCOUNT");
@@ -231,7 +231,10 @@ fn shows(shown: &str, output: &str) -> bool {
 #[test]
 fn output_matching_allows_wildcards() {
     let output = "account 482910375516\nroot access key:\n  AWS_ACCESS_KEY_ID=AKIAX\n  AWS_SECRET_ACCESS_KEY=y\n";
-    assert!(shows("", output) && shows("account 111122223333\nroot access\nkey: AWS_ACCESS_KEY_ID=...\n", output));
-    assert!(shows("... key: ... AWS_SECRET_ACCESS_KEY=...", output));
-    assert!(!shows("AWS_SECRET_ACCESS_KEY=... key:", output) && !shows("user", output));
+    assert!(
+        output_matches("", output)
+            && output_matches("account 111122223333\nroot access\nkey: AWS_ACCESS_KEY_ID=...\n", output)
+    );
+    assert!(output_matches("... key: ... AWS_SECRET_ACCESS_KEY=...", output));
+    assert!(!output_matches("AWS_SECRET_ACCESS_KEY=... key:", output) && !output_matches("user", output));
 }

@@ -2,7 +2,7 @@
 //! markers, and editing such a command fails the test.
 
 /// Commands under one heading that the test skips.
-pub(super) struct Left {
+pub(super) struct Skipped {
     pub(super) heading: &'static str,
     pub(super) why: &'static str,
     pub(super) commands: &'static [&'static str],
@@ -11,7 +11,7 @@ pub(super) struct Left {
 /// A page and its special commands.
 pub(super) struct Page {
     pub(super) path: &'static str,
-    pub(super) left: &'static [Left],
+    pub(super) left: &'static [Skipped],
     /// Commands that are expected to fail, each with part of its error message.
     pub(super) refused: &'static [(&'static str, &'static str)],
     /// Setup to run before a command: steps that the page gives no command for, or waits that a human would not need.
@@ -27,7 +27,7 @@ impl Page {
 /// Pages that run against a development cluster, in this order. Later pages use the quickstart's secret.
 pub(super) const README: &[Page] = &[
     Page {
-        left: &[Left {
+        left: &[Skipped {
             heading: "Conclave",
             why: "the test has started a cluster",
             commands: &["cargo run --release -- dev"],
@@ -35,7 +35,7 @@ pub(super) const README: &[Page] = &[
         ..Page::new("README.md")
     },
     Page {
-        left: &[Left {
+        left: &[Skipped {
             heading: "Start a cluster",
             why: "the test has started a cluster",
             commands: &["conclave dev --data-dir /tmp/c"],
@@ -55,7 +55,7 @@ pub(super) const README: &[Page] = &[
         ..Page::new("deploy/docs/guides/keys.md")
     },
     Page {
-        left: &[Left {
+        left: &[Skipped {
             heading: "Require MFA",
             why: "they need the codes of a telephone; `aws/sts.rs` computes some",
             commands: &[
@@ -75,7 +75,7 @@ pub(super) const README: &[Page] = &[
         ..Page::new("deploy/docs/guides/access-control.md")
     },
     Page {
-        left: &[Left {
+        left: &[Skipped {
             heading: "Rotate a database password",
             why: "the database is invented; `rotation/rotators.rs` has real ones",
             commands: &[
@@ -92,17 +92,17 @@ pub(super) const README: &[Page] = &[
 pub(super) const GUIDE: &[Page] = &[
     Page {
         left: &[
-            Left {
+            Skipped {
                 heading: "Build from source",
                 why: "the program is built, and on the search path",
                 commands: &["cargo build --release && PATH=$PWD/target/release:$PATH"],
             },
-            Left {
+            Skipped {
                 heading: "Install on Debian or Ubuntu",
                 why: "it needs root; `operations/package/mod.rs` installs one in a Debian of its own",
                 commands: &["sudo apt install ./conclave_*.deb"],
             },
-            Left {
+            Skipped {
                 heading: "Install on other distributions",
                 why: "they need root and systemd; `operations/package/mod.rs` has most of them",
                 commands: &[
@@ -112,7 +112,7 @@ pub(super) const GUIDE: &[Page] = &[
                     "install -m 644 conclave.service /etc/systemd/system/ && systemctl daemon-reload",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "3. Start the nodes",
                 why: "they need root and systemd; `operations/package/mod.rs` has most of them",
                 commands: &[
@@ -122,7 +122,7 @@ pub(super) const GUIDE: &[Page] = &[
                     "systemctl enable --now conclave",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "4. Add the other nodes",
                 why: "the nodes are on other machines",
                 commands: &[
@@ -133,7 +133,7 @@ pub(super) const GUIDE: &[Page] = &[
                     "aws secretsmanager list-secrets",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "Practice on one machine",
                 why: "the examples below use these nodes, which end with the shell",
                 commands: &["kill %1 %2 %3"],
@@ -146,7 +146,7 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/getting-started/install.md")
     },
     Page {
-        left: &[Left {
+        left: &[Skipped {
             heading: "Perform a rolling upgrade",
             why: "the node is on another machine",
             commands: &[
@@ -160,7 +160,7 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/operations/upgrades.md")
     },
     Page {
-        left: &[Left {
+        left: &[Skipped {
             heading: "Replace a node",
             why: "they need other machines, root and systemd, and the examples below need the node",
             commands: &[
@@ -182,14 +182,14 @@ pub(super) const GUIDE: &[Page] = &[
     },
     Page {
         left: &[
-            Left {
+            Skipped {
                 heading: "Change a node's host names",
                 why: "it needs root",
                 commands: &[
                     "cp -r renewed2/tls /etc/conclave/ && rm -r renewed2 && chown -R conclave:conclave /etc/conclave/tls",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "Change the trusted client CAs",
                 why: "the authorities are invented; the tests of the crate `service` have some",
                 commands: &[
@@ -214,12 +214,12 @@ pub(super) const GUIDE: &[Page] = &[
     Page::new("deploy/docs/reference/limits.md"),
     Page {
         left: &[
-            Left {
+            Skipped {
                 heading: "Unseal the cluster",
                 why: "the cluster has no such provider; `seal/` has clusters with each",
                 commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
             },
-            Left {
+            Skipped {
                 heading: "Protect the keyfile",
                 why: "they need root and systemd",
                 commands: &[
@@ -229,7 +229,7 @@ pub(super) const GUIDE: &[Page] = &[
                     "shred -u /etc/conclave/root.keyfile",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "Manage providers",
                 why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
                 commands: &[
@@ -239,7 +239,7 @@ pub(super) const GUIDE: &[Page] = &[
                     "conclave operator provider remove ID",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "Replace the keyfile",
                 why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
                 commands: &[
@@ -249,12 +249,12 @@ pub(super) const GUIDE: &[Page] = &[
                     "conclave operator provider remove PASSPHRASE",
                 ],
             },
-            Left {
+            Skipped {
                 heading: "Replace the shares",
                 why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
                 commands: &["conclave operator rekey --shares 7 --threshold 4 --with-shares"],
             },
-            Left {
+            Skipped {
                 heading: "Rotate keys",
                 why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
                 commands: &["conclave operator rotate-root --with-shares"],

@@ -8,7 +8,7 @@ use testkit::Program;
 
 /// The result of a command.
 #[derive(Debug)]
-pub(super) struct Ended {
+pub(super) struct CommandResult {
     /// The exit code, or `None` if the shell did not reach the command.
     pub(super) status: Option<i32>,
     /// Interleaved stdout and stderr.
@@ -16,7 +16,7 @@ pub(super) struct Ended {
 }
 
 /// Runs the commands in one shell, which stops everything that it started when it exits. Scratch files go to `folder`.
-pub(super) fn run(bash: Program, folder: &Path, commands: &[String]) -> Result<Vec<Ended>> {
+pub(super) fn run(bash: Program, folder: &Path, commands: &[String]) -> Result<Vec<CommandResult>> {
     let file = |number: usize, kind: &str| folder.join(format!("{number}.{kind}"));
     let mut script = "trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT\n".to_owned();
     for (number, command) in commands.iter().enumerate() {
@@ -29,7 +29,7 @@ pub(super) fn run(bash: Program, folder: &Path, commands: &[String]) -> Result<V
     let ended = |number| {
         let status = fs::read_to_string(file(number, "status")).ok().and_then(|status| status.trim().parse().ok());
         let output = fs::read(file(number, "output")).unwrap_or_default();
-        Ended { status, output: String::from_utf8_lossy(&output).into_owned() }
+        CommandResult { status, output: String::from_utf8_lossy(&output).into_owned() }
     };
     Ok((0..commands.len()).map(ended).collect())
 }

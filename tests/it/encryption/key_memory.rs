@@ -14,9 +14,9 @@ use regex::bytes::Regex;
 use serde_json::json;
 use state::State;
 use storage::SledStateStore;
-use testkit::{Cluster, PATIENCE, until};
+use testkit::{Cluster, WAIT_TIMEOUT, until};
 
-use crate::encryption::seal::{NAME, VALUE, conclave, reads, until_sealed};
+use crate::encryption::seal::{NAME, VALUE, assert_readable, conclave, until_sealed};
 
 /// The UID of `nobody`.
 const NOBODY: u32 = 65_534;
@@ -151,7 +151,7 @@ async fn sealing_erases_keys_from_memory() {
     let created = cluster.signed(ids[0]).unwrap().call("CreateSecret", &create).await.unwrap();
     assert!(created.status.is_success(), "{}", created.body);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     conclave(&cluster, &["operator", "rotate-barrier"]);
     conclave(&cluster, &["cluster", "snapshot"]);
@@ -218,7 +218,7 @@ fn node_memory_is_unreadable_by_its_user() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let nodes = until("the node", PATIENCE, || {
+    let nodes = until("the node", WAIT_TIMEOUT, || {
         assert!(dev.try_wait()?.is_none(), "dev has ended");
         let text = fs::read_to_string(data.join("nodes.json")).ok();
         let nodes = text.and_then(|text| serde_json::from_str::<serde_json::Value>(&text).ok());
@@ -228,7 +228,7 @@ fn node_memory_is_unreadable_by_its_user() {
         let pid = u32::try_from(nodes[0]["pid"].as_u64().unwrap()).unwrap();
         let mut other = as_nobody("sleep", &["600"]).spawn().unwrap();
         // The process belongs to root until `setpriv` executes the program.
-        until("the other process", PATIENCE, || Ok(may_read(other.id()).then_some(()))).unwrap();
+        until("the other process", WAIT_TIMEOUT, || Ok(may_read(other.id()).then_some(()))).unwrap();
         let (node, owner) = (may_read(pid), fs::metadata(format!("/proc/{pid}/mem")));
         other.kill().unwrap();
         other.wait().unwrap();

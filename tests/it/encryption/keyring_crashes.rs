@@ -6,9 +6,9 @@ use std::path::Path;
 use key_service::{Keyfile, Keyring};
 use serde_json::Value;
 use testkit::process::is_alive;
-use testkit::{Cluster, PATIENCE, Strace, until};
+use testkit::{Cluster, Strace, WAIT_TIMEOUT, until};
 
-use crate::encryption::seal::{NAME, Reader, VALUE, conclave, reads, restart};
+use crate::encryption::seal::{NAME, Reader, VALUE, assert_readable, conclave, restart};
 
 /// One step of installing a keyring: a system call and the file that it acts on.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +60,7 @@ fn last_segment(log: &Path) -> std::path::PathBuf {
 }
 
 /// Returns each node's keyring file and the barrier key terms in it, decrypted with the node's own provider.
-fn opened_terms(cluster: &Cluster) -> Vec<(Vec<u8>, Vec<u32>)> {
+fn unsealed_terms(cluster: &Cluster) -> Vec<(Vec<u8>, Vec<u32>)> {
     let nodes = cluster.nodes().unwrap().into_iter();
     let opened = nodes.map(|node| {
         let keyfile = Keyfile::open(cluster.dir().join(format!("nodes/{}/root.keyfile", node.id))).unwrap();
@@ -71,7 +71,7 @@ fn opened_terms(cluster: &Cluster) -> Vec<(Vec<u8>, Vec<u32>)> {
     opened.collect()
 }
 
-async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
+async fn crash_leader_at_each_step(command: &'static str) {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
@@ -93,7 +93,7 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
             let program = cluster.conclave(["operator", command, "--output", "json"]);
             move || program.run().unwrap()
         });
-        until(&format!("the leader to come to the step {step:?}"), PATIENCE, || Ok((!is_alive(pid)).then_some(())))
+        until(&format!("the leader to come to the step {step:?}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(())))
             .unwrap();
         drop(strace);
         let finished = changing.join().unwrap();
@@ -109,18 +109,18 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
         assert!(now > revision && now <= revision + 3, "{}: {revision}, then {changed}", step.what);
         revision = now;
         for id in &ids {
-            reads(&cluster, *id).await;
+            assert_readable(&cluster, *id).await;
         }
     }
-    assert!(reader.end().await > 0);
+    assert!(reader.finish().await > 0);
     // Every node must be able to start using only the barrier key terms in its own file.
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     cluster.common_digest().await.unwrap();
-    until("one keyring on all nodes", PATIENCE, || {
-        let opened = opened_terms(&cluster);
+    until("one keyring on all nodes", WAIT_TIMEOUT, || {
+        let opened = unsealed_terms(&cluster);
         Ok(opened.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
     })
     .unwrap();
@@ -129,11 +129,11 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn barrier_rotation_survives_crash_at_each_step() {
-    change_while_the_leader_dies_at_each_step("rotate-barrier").await;
+    crash_leader_at_each_step("rotate-barrier").await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn root_rotation_survives_crash_at_each_step() {
-    change_while_the_leader_dies_at_each_step("rotate-root").await;
+    crash_leader_at_each_step("rotate-root").await;
 }

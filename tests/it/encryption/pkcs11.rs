@@ -7,10 +7,12 @@ use std::process::Command;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::{Cluster, PATIENCE, tool, until};
+use testkit::{Cluster, WAIT_TIMEOUT, tool, until};
 
-use crate::encryption::seal::{NAME, VALUE, hide_keyfile, reads, restart, seals, show_keyfile, until_sealed};
-use crate::support::manual_cluster::ByHand;
+use crate::encryption::seal::{
+    NAME, VALUE, assert_readable, hide_keyfile, restart, restore_keyfile, seal_statuses, until_sealed,
+};
+use crate::support::manual_cluster::ManualCluster;
 
 const PIN: &str = "fedcba123456";
 const TOKEN: &str = "conclave";
@@ -60,7 +62,7 @@ impl SoftHsm {
     }
 
     /// Simulates plugging the token back in.
-    fn put_back(&self) {
+    fn reinsert(&self) {
         fs::remove_dir(self.tokens()).unwrap();
         fs::rename(self.dir.path().join("aside"), self.tokens()).unwrap();
     }
@@ -96,8 +98,8 @@ fn operator(cluster: &Cluster, arguments: &[&str]) -> Value {
     cluster.conclave(arguments).run().unwrap().json().unwrap()
 }
 
-fn why(cluster: &Cluster, id: u64) -> String {
-    seals(cluster)[&id]["why"].as_str().unwrap_or_default().to_owned()
+fn seal_reason(cluster: &Cluster, id: u64) -> String {
+    seal_statuses(cluster)[&id]["why"].as_str().unwrap_or_default().to_owned()
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -108,7 +110,7 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     let variable = format!("SOFTHSM2_CONF={}", hsm.configuration().display());
     let line = ["--provider", "pkcs11", "--pkcs11-module", &module, "--pkcs11-token", TOKEN, "--pkcs11-key", KEY];
     let more = ["--pkcs11-pin-file", &pin_file, "--pkcs11-env", &variable, "--pkcs11-create-key"];
-    let (mut cluster, _) = ByHand::init(&[&line[..], &more].concat(), "");
+    let (mut cluster, _) = ManualCluster::init(&[&line[..], &more].concat(), "");
     cluster.issue(&[]);
     // `issue-node` does not copy the PIN.
     let unready = cluster.server(1, &["--check"]).run().unwrap();
@@ -123,7 +125,7 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     cluster.create(NAME, VALUE);
     cluster.restart(&ids);
     for id in &ids {
-        cluster.reads(*id, NAME, VALUE);
+        cluster.assert_readable(*id, NAME, VALUE);
     }
 
     // A PIN file that other users can read is a configuration error.
@@ -136,7 +138,7 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     write_pin(&pin, "000000");
     cluster.restart(&[3]);
     cluster.until_sealed(&[3]);
-    let why = cluster.seals()[&3]["why"].as_str().unwrap().to_owned();
+    let why = cluster.seal_statuses()[&3]["why"].as_str().unwrap().to_owned();
     assert!(why.contains(&provider_id()) && why.contains("holds a PIN that the token refused"), "{why}");
     // The marker is rewritten on each rejection, so an unchanged inode shows that the PIN was not retried.
     let note = cluster.node_dir(3).join("data/refused-pin");
@@ -144,7 +146,7 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     let (first, mentioned) = (inode(), || cluster_mentions(&cluster, "the node is sealed"));
     let before = mentioned();
     cluster.restart(&[3]);
-    until("the node to try again", PATIENCE, || {
+    until("the node to try again", WAIT_TIMEOUT, || {
         Ok((cluster_mentions(&cluster, "the node is sealed") > before).then_some(()))
     })
     .unwrap();
@@ -156,11 +158,11 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     assert!(!fs::read_to_string(&note).unwrap().contains("000000"));
 
     write_pin(&pin, PIN);
-    cluster.reads(3, NAME, VALUE);
+    cluster.assert_readable(3, NAME, VALUE);
     assert!(!note.exists());
 }
 
-fn cluster_mentions(cluster: &ByHand, text: &str) -> usize {
+fn cluster_mentions(cluster: &ManualCluster, text: &str) -> usize {
     cluster.logged(3).matches(text).count()
 }
 
@@ -182,7 +184,7 @@ async fn missing_token_falls_back_to_second_provider() {
 
     hsm.remove();
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     cluster.conclave(["secret", "create", "seal/two"]).stdin("two").run().unwrap().success().unwrap();
     let reports = operator(&cluster, &["provider", "verify"]);
@@ -196,17 +198,17 @@ async fn missing_token_falls_back_to_second_provider() {
     }
     restart(&cluster, &ids);
     until_sealed(&cluster, &ids);
-    let told = why(&cluster, 2);
+    let told = seal_reason(&cluster, 2);
     assert!(told.contains(&format!("pkcs11 provider {} failed", provider_id())), "{told}");
     assert!(told.contains("token conclave is not there") && told.contains("root.keyfile"), "{told}");
     for id in &ids {
-        show_keyfile(&cluster, *id);
+        restore_keyfile(&cluster, *id);
     }
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     // Conversely, the token alone unseals the nodes.
-    hsm.put_back();
+    hsm.reinsert();
     let keyfile = operator(&cluster, &["provider", "list"])["providers"][0]["id"].as_str().unwrap().to_owned();
     operator(&cluster, &["provider", "remove", &keyfile]);
     let last = cluster.conclave(["operator", "provider", "remove", &provider_id()]).run().unwrap();
@@ -214,7 +216,7 @@ async fn missing_token_falls_back_to_second_provider() {
     operator(&cluster, &["rotate-root"]);
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     // Migrate back to the keyfile.
     operator(&cluster, &["provider", "add", "keyfile"]);
@@ -222,6 +224,6 @@ async fn missing_token_falls_back_to_second_provider() {
     hsm.remove();
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use testkit::{Canary, Cluster, SignedClient};
 use uuid::Uuid;
 
-use crate::support::frontends::Front;
+use crate::support::frontends::Frontend;
 
 /// Returns a unique marker string.
 fn canary(kind: &str) -> String {
@@ -21,7 +21,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     let mut needles: Vec<(String, Vec<u8>)> = Vec::new();
     for (number, id) in ids.iter().enumerate() {
         // Use both APIs on every node, because each node encrypts what it receives.
-        for mut front in [Front::Aws(cluster.signed(*id).unwrap()), Front::Grpc(cluster.secrets(*id).unwrap())] {
+        for mut front in [Frontend::Aws(cluster.signed(*id).unwrap()), Frontend::Grpc(cluster.secrets(*id).unwrap())] {
             needles.extend(write_canaries(&mut front, number).await);
         }
     }
@@ -43,7 +43,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
 }
 
 /// Writes, reads and triggers errors with a canary in every field, and returns the canaries.
-async fn write_canaries(front: &mut Front, number: usize) -> Vec<(String, Vec<u8>)> {
+async fn write_canaries(front: &mut Frontend, number: usize) -> Vec<(String, Vec<u8>)> {
     let label = |kind: &str| format!("{kind} over {} at node {number}", front.name());
     let [name, description, key, value, text, second, stage, missing] =
         ["name", "description", "tag-key", "tag-value", "string", "second-string", "stage", "missing"].map(canary);
@@ -105,19 +105,19 @@ async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Ve
     let created = json!({
         "Name": name, "ClientRequestToken": token(), "SecretString": old, "AddReplicaRegions": [{"Region": "us-west-2"}],
     });
-    done(home, "CreateSecret", created).await;
+    call_ok(home, "CreateSecret", created).await;
     let put = json!({
         "SecretId": name, "ClientRequestToken": token(), "SecretString": pending, "VersionStages": ["blue"],
     });
-    done(home, "PutSecretValue", put).await;
-    done(&abroad, "StopReplicationToReplica", json!({"SecretId": name})).await;
+    call_ok(home, "PutSecretValue", put).await;
+    call_ok(&abroad, "StopReplicationToReplica", json!({"SecretId": name})).await;
     let put = json!({"SecretId": name, "ClientRequestToken": token(), "SecretString": own});
-    done(&abroad, "PutSecretValue", put).await;
+    call_ok(&abroad, "PutSecretValue", put).await;
     let update =
         json!({"SecretId": name, "ClientRequestToken": token(), "SecretBinary": STANDARD.encode(binary.as_bytes())});
-    done(&abroad, "UpdateSecret", update).await;
+    call_ok(&abroad, "UpdateSecret", update).await;
     for (label, value) in [("AWSPREVIOUS", &own), ("blue", &pending)] {
-        let got = done(&abroad, "GetSecretValue", json!({"SecretId": name, "VersionStage": label})).await;
+        let got = call_ok(&abroad, "GetSecretValue", json!({"SecretId": name, "VersionStage": label})).await;
         assert_eq!(got["SecretString"], json!(value), "{label}");
     }
     let needles = [("name", name), ("old value", old), ("pending value", pending), ("own", own), ("own bytes", binary)];
@@ -126,7 +126,7 @@ async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Ve
         .to_vec()
 }
 
-async fn done(node: &SignedClient, operation: &str, body: Value) -> Value {
+async fn call_ok(node: &SignedClient, operation: &str, body: Value) -> Value {
     let answer = node.call(operation, &body).await.unwrap();
     assert!(answer.status.is_success(), "{operation}: {}", answer.body);
     answer.json().unwrap()

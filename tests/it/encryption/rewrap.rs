@@ -13,7 +13,7 @@ use regex::Regex;
 use serde_json::json;
 use state::{SecretUid, State};
 use storage::SledStateStore;
-use testkit::{Cluster, Node, PATIENCE, SignedClient, scaled, until};
+use testkit::{Cluster, Node, SignedClient, WAIT_TIMEOUT, scaled, until};
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
@@ -84,7 +84,7 @@ async fn read(client: SignedClient, count: usize, stop: Arc<AtomicBool>, reads: 
 }
 
 /// Parses a node's log for the number of rewrapped versions at each progress report, and whether the rewrap completed.
-fn told(log: &Path) -> Result<(Vec<usize>, bool)> {
+fn logged_progress(log: &Path) -> Result<(Vec<usize>, bool)> {
     let log = fs::read_to_string(log)?;
     let line = Regex::new(r"(wrapping the data keys of a key anew|the data keys of a key are wrapped anew).*")?;
     let rewrapped = Regex::new(r#"rewrapped[^0-9a-z]+(\d+)"#)?;
@@ -98,8 +98,9 @@ fn told(log: &Path) -> Result<(Vec<usize>, bool)> {
 }
 
 /// Returns whether any node has logged that the rewrap completed.
-fn is_over(cluster: &Cluster) -> Result<bool> {
-    let told = cluster.nodes()?.into_iter().map(|node| Ok(told(&node.log)?.1)).collect::<Result<Vec<_>>>()?;
+fn is_complete(cluster: &Cluster) -> Result<bool> {
+    let told =
+        cluster.nodes()?.into_iter().map(|node| Ok(logged_progress(&node.log)?.1)).collect::<Result<Vec<_>>>()?;
     Ok(told.contains(&true))
 }
 
@@ -140,18 +141,18 @@ async fn rewrap_survives_leader_crashes_transparently() {
         // Wait for the leader to log its first step, so that it is killed mid-rewrap and its successor has to resume.
         let began = Instant::now();
         let reached = loop {
-            let (counts, _) = told(&node.log).unwrap();
+            let (counts, _) = logged_progress(&node.log).unwrap();
             if counts.len() > known {
                 seen.insert(leader, counts.len());
                 break counts.last().copied();
             }
-            if is_over(&cluster).unwrap() {
+            if is_complete(&cluster).unwrap() {
                 break Some(count);
             }
             if cluster.leader(None).await.unwrap() != leader {
                 break None;
             }
-            assert!(began.elapsed() < PATIENCE, "node {leader} leads and does nothing");
+            assert!(began.elapsed() < WAIT_TIMEOUT, "node {leader} leads and does nothing");
         };
         match reached {
             None => continue,
@@ -163,9 +164,10 @@ async fn rewrap_survives_leader_crashes_transparently() {
         cluster.restart(leader).unwrap();
         kills += 1;
         cluster.settled().await.unwrap();
-        until("reads to go on", PATIENCE, || Ok((reads.load(Ordering::Relaxed) > reads_before).then_some(()))).unwrap();
+        until("reads to go on", WAIT_TIMEOUT, || Ok((reads.load(Ordering::Relaxed) > reads_before).then_some(())))
+            .unwrap();
     }
-    until("the end of the rewrap", PATIENCE, || Ok(is_over(&cluster)?.then_some(()))).unwrap();
+    until("the end of the rewrap", WAIT_TIMEOUT, || Ok(is_complete(&cluster)?.then_some(()))).unwrap();
     stop.store(true, Ordering::Relaxed);
     while let Some(ended) = readers.join_next().await {
         ended.unwrap().unwrap();

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use key_service::Keyring;
 use serde_json::Value;
-use testkit::{Canary, Cluster, PATIENCE, until};
+use testkit::{Canary, Cluster, WAIT_TIMEOUT, until};
 
-use crate::encryption::seal::{NAME, VALUE, conclave, reads, restart};
+use crate::encryption::seal::{NAME, VALUE, assert_readable, conclave, restart};
 
 /// The length of a ciphertext sample, long enough to be unique.
 const PROBE_BYTES: usize = 64;
@@ -73,7 +73,7 @@ async fn compaction_erases_old_ciphertext() {
         assert!(found.is_empty(), "node {id} has what it had: {found:?}");
     }
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     // An unreachable node must not be reported as clean.
     let leader = cluster.leader(None).await.unwrap();
@@ -86,7 +86,7 @@ async fn compaction_erases_old_ciphertext() {
     cluster.settled().await.unwrap();
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     cluster.common_digest().await.unwrap();
 }
@@ -113,7 +113,7 @@ async fn barrier_term_retires_only_when_unused() {
     cluster.conclave(["secret", "create", "shred/after"]).stdin("after").run().unwrap().success().unwrap();
     assert!(terms(&cluster).iter().all(|terms| terms[0] == 1));
     cluster.restart(away).unwrap();
-    until("the first term to be retired", 4 * PATIENCE, || {
+    until("the first term to be retired", 4 * WAIT_TIMEOUT, || {
         Ok(terms(&cluster).iter().all(|terms| *terms == [2]).then_some(()))
     })
     .unwrap();
@@ -121,18 +121,18 @@ async fn barrier_term_retires_only_when_unused() {
     // Every node can decrypt its log, checkpoint and keys with only the second barrier key term.
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     let described = conclave(&cluster, &["key", "describe", &key]);
     assert_eq!(described["KeyMetadata"]["KeyState"], "Enabled");
     conclave(&cluster, &["operator", "rotate-root"]);
     conclave(&cluster, &["operator", "rotate-barrier"]);
-    until("the third term on all nodes", PATIENCE, || {
+    until("the third term on all nodes", WAIT_TIMEOUT, || {
         Ok(terms(&cluster).iter().all(|terms| terms.last() == Some(&3)).then_some(()))
     })
     .unwrap();
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     cluster.common_digest().await.unwrap();
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use testkit::oracle::Counts;
-use testkit::{Cluster, PATIENCE, scaled, until_async};
+use testkit::{Cluster, WAIT_TIMEOUT, scaled, until_async};
 
 use crate::support::bulk;
 use crate::support::load::{Load, read_all};
@@ -14,18 +14,18 @@ const WRITERS: usize = 16;
 /// The number of missed writes, which exceeds one replication message. Override with `CONCLAVE_TEST_MISSED_WRITES`.
 const MISSED: u64 = 1_200;
 /// The number of missed writes when the log retains few entries.
-const MISSED_OF_A_SHORT_LOG: u64 = 300;
+const MISSED_WITH_SHORT_LOG: u64 = 300;
 /// The number of acknowledged writes required during and after catch-up.
 const PROGRESS: u64 = 100;
 /// The time allowed for making and replicating each thousand missed writes.
-const PATIENCE_PER_THOUSAND: Duration = Duration::from_secs(60);
+const TIMEOUT_PER_THOUSAND: Duration = Duration::from_secs(60);
 /// The message that a node logs after it receives a snapshot.
 const RECEIVED: &str = "snapshot received";
 
 /// Returns the number of writes to miss and the corresponding timeout.
 fn missed(default: u64) -> (u64, Duration) {
     let missed = scaled(default);
-    (missed, PATIENCE_PER_THOUSAND * u32::try_from(missed / 1_000 + 1).unwrap())
+    (missed, TIMEOUT_PER_THOUSAND * u32::try_from(missed / 1_000 + 1).unwrap())
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -39,7 +39,7 @@ async fn node_catches_up_from_log_under_load() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_catches_up_from_snapshot_under_load() {
-    let caught_up = miss_writes(MISSED_OF_A_SHORT_LOG, &bulk::SHORT_LOG).await;
+    let caught_up = miss_writes(MISSED_WITH_SHORT_LOG, &bulk::SHORT_LOG).await;
     println!("{caught_up:?}");
     assert!(caught_up.snapshots > 0);
 }
@@ -100,7 +100,7 @@ async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
 
 /// Returns the leader's commit index.
 async fn committed(cluster: &Cluster, leader: u64) -> u64 {
-    until_async("the leader's status", PATIENCE, async || {
+    until_async("the leader's status", WAIT_TIMEOUT, async || {
         let nodes = cluster.status(None).await?.unwrap_or_default();
         let facts = nodes.iter().find(|node| node.id == leader).and_then(|node| node.facts.as_ref());
         Ok(facts.map(|facts| facts.committed))

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use testkit::settings::{SCALE_VARIABLE, SEED_VARIABLE, scale, seed};
-use testkit::{Cluster, PATIENCE, scaled, until};
+use testkit::{Cluster, WAIT_TIMEOUT, scaled, until};
 
 use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::load::{Load, read_all};
@@ -23,9 +23,9 @@ const PROGRESS: u64 = 20;
 /// The number of large secrets written up front, which every snapshot contains.
 const LARGE: usize = 150;
 /// The number of large secrets written before each checkpoint.
-const MORE: usize = 6;
+const LARGE_PER_CHECKPOINT: usize = 6;
 /// A number of entries that exceeds what the log retains after a checkpoint.
-const BEHIND: u64 = 40;
+const LAG_ENTRIES: u64 = 40;
 
 /// The operation that a crash interrupts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ enum Crash {
     /// Kills one node during a checkpoint and log purge.
     Checkpoint,
     /// Kills all nodes during a checkpoint and log purge.
-    CheckpointOfAll,
+    CheckpointAllNodes,
     /// Kills the node that receives a snapshot.
     Receiver,
     /// Kills the node that sends a snapshot.
@@ -41,7 +41,7 @@ enum Crash {
 }
 
 impl Crash {
-    const ALL: [Self; 4] = [Self::Checkpoint, Self::CheckpointOfAll, Self::Receiver, Self::Sender];
+    const ALL: [Self; 4] = [Self::Checkpoint, Self::CheckpointAllNodes, Self::Receiver, Self::Sender];
 }
 
 /// Counts the crashes of each kind, and those that hit while the operation was in progress.
@@ -62,7 +62,7 @@ async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
     bulk::write(&cluster, LARGE, None).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     bulk::checkpoint(&cluster, 1).await.unwrap();
-    bulk::write(&cluster, MORE, None).await.unwrap();
+    bulk::write(&cluster, LARGE_PER_CHECKPOINT, None).await.unwrap();
     let began = Instant::now();
     bulk::checkpoint(&cluster, 1).await.unwrap();
     let whole_checkpoint = began.elapsed();
@@ -76,10 +76,10 @@ async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
         // Scale by 1.5 to also hit the end of the operation and the time after it.
         let moment = |whole: Duration, random: &mut fastrand::Rng| whole.mul_f64(1.5 * random.f64());
         let hit = match crash {
-            Crash::Checkpoint | Crash::CheckpointOfAll => {
+            Crash::Checkpoint | Crash::CheckpointAllNodes => {
                 let moment = moment(whole_checkpoint, &mut random);
                 let victim = random.choice(cluster.ids().unwrap()).filter(|_| crash == Crash::Checkpoint);
-                cut_off_checkpoint(&cluster, victim, moment).await
+                interrupt_checkpoint(&cluster, victim, moment).await
             }
             Crash::Receiver | Crash::Sender => {
                 let moment = moment(whole_transfer, &mut random);
@@ -103,8 +103,8 @@ async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
 
 /// Starts a checkpoint on all nodes, kills `victim` (or all nodes) after a delay, and restarts what was killed. Returns
 /// whether the checkpoint was still in progress.
-async fn cut_off_checkpoint(cluster: &Cluster, victim: Option<u64>, after: Duration) -> Result<bool> {
-    bulk::write(cluster, MORE, None).await?;
+async fn interrupt_checkpoint(cluster: &Cluster, victim: Option<u64>, after: Duration) -> Result<bool> {
+    bulk::write(cluster, LARGE_PER_CHECKPOINT, None).await?;
     let ids = cluster.ids()?;
     // Send the request through a node other than the victim.
     let through = ids.iter().copied().find(|id| Some(*id) != victim).context("there is one node")?;
@@ -132,7 +132,7 @@ async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: D
     let receiver = cluster.ids()?.into_iter().find(|id| *id != leader).context("there is one node")?;
     cluster.kill_9(&[receiver])?;
     let missed = bulk::last_segment(cluster, leader)?;
-    load.progress(BEHIND).await?;
+    load.progress(LAG_ENTRIES).await?;
     bulk::purge(cluster, leader, receiver, &missed).await?;
 
     let log = cluster.node(receiver)?.log;
@@ -142,11 +142,11 @@ async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: D
     cluster.restart(receiver)?;
     let node = cluster.node(receiver)?;
     let began = Instant::now();
-    until("a transfer to begin", PATIENCE, || {
+    until("a transfer to begin", WAIT_TIMEOUT, || {
         Ok((is_receiving(node.pid, &node.data_dir) || received()? > before).then_some(()))
     })?;
     match crash {
-        None => until("the end of a transfer", PATIENCE, || Ok((received()? > before).then_some(())))?,
+        None => until("the end of a transfer", WAIT_TIMEOUT, || Ok((received()? > before).then_some(())))?,
         // This sleep sets the time of the crash; it is not for synchronization.
         Some(_) => tokio::time::sleep(after).await,
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 use testkit::oracle::Counts;
 use testkit::process::is_alive;
-use testkit::{Cluster, Node, PATIENCE, SmallDisk, until, until_async};
+use testkit::{Cluster, Node, SmallDisk, WAIT_TIMEOUT, until, until_async};
 
 use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::load::{Load, read_all};
@@ -32,18 +32,18 @@ async fn full_log_disk_stops_node_without_loss() {
         let victim = if leads { leader } else { follower };
         let disk = move_to_small_disk(&cluster, victim).await.unwrap();
         if leads {
-            lead(&cluster, victim).await.unwrap();
+            make_leader(&cluster, victim).await.unwrap();
         }
         disk.fill(0).unwrap();
         let node = cluster.node(victim).unwrap();
         fill_the_log(&cluster, &node).await.unwrap();
-        assert!(last_words(&node).contains("log"), "{}", last_words(&node));
+        assert!(fatal_log_line(&node).contains("log"), "{}", fatal_log_line(&node));
 
         // The remaining nodes have a leader and keep serving.
         cluster.leader(Some(victim)).await.unwrap();
         load.progress(PROGRESS).await.unwrap();
         // The node starts on a full disk, and exits again when it needs space.
-        starts(&cluster, &node).unwrap();
+        start_node(&cluster, &node).unwrap();
         load.progress(PROGRESS).await.unwrap();
         cluster.kill_9(&[victim]).unwrap();
 
@@ -53,7 +53,7 @@ async fn full_log_disk_stops_node_without_loss() {
         load.progress(PROGRESS).await.unwrap();
         disks.push(disk);
     }
-    println!("{:?}", nothing_is_lost(&cluster, load).await);
+    println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -75,8 +75,8 @@ async fn checkpoint_on_full_disk_purges_nothing() {
         let segments = node.log_segments().unwrap();
         let taken = bulk::checkpoint(&cluster, leader).await.unwrap();
         assert!(!taken.contains(&victim) && taken.len() == 2, "{taken:?}");
-        ended(&node).unwrap();
-        assert!(last_words(&node).contains("state"), "{}", last_words(&node));
+        wait_for_exit(&node).unwrap();
+        assert!(fatal_log_line(&node).contains("state"), "{}", fatal_log_line(&node));
         let kept = node.log_segments().unwrap();
         assert!(segments.iter().all(|segment| kept.contains(segment)), "{segments:?}");
         load.progress(PROGRESS).await.unwrap();
@@ -86,7 +86,7 @@ async fn checkpoint_on_full_disk_purges_nothing() {
         cluster.settled().await.unwrap();
         assert_eq!(bulk::checkpoint(&cluster, leader).await.unwrap().len(), 3);
     }
-    println!("{:?}", nothing_is_lost(&cluster, load).await);
+    println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -109,7 +109,7 @@ async fn snapshot_is_retried_until_space_is_freed() {
         let text = fs::read_to_string(&node.log)?;
         Ok(text.lines().find(|line| line.contains("snapshot refused")).map(str::to_owned))
     };
-    let line = until("a snapshot to find no space", PATIENCE, refused).unwrap();
+    let line = until("a snapshot to find no space", WAIT_TIMEOUT, refused).unwrap();
     let names_it = line.contains(NO_SPACE) && line.contains(&node.data_dir.display().to_string());
     assert!(names_it, "{line}");
     // The node keeps running, and so do the others.
@@ -118,16 +118,16 @@ async fn snapshot_is_retried_until_space_is_freed() {
     disk.free().unwrap();
     cluster.settled().await.unwrap();
     assert!(is_alive(node.pid));
-    finds_no_room_for_a_backup(&cluster).unwrap();
-    println!("{:?}", nothing_is_lost(&cluster, load).await);
+    check_backup_on_full_disk(&cluster).unwrap();
+    println!("{:?}", assert_no_lost_writes(&cluster, load).await);
 }
 
 /// Checks that a backup with only half the space it needs leaves no partial file and keeps the older backup intact.
-fn finds_no_room_for_a_backup(cluster: &Cluster) -> Result<()> {
+fn check_backup_on_full_disk(cluster: &Cluster) -> Result<()> {
     let directory = TempDir::new()?;
     let place = directory.path().join("place");
     fs::create_dir(&place)?;
-    let disk = SmallDisk::under(&place, DISK_BYTES)?;
+    let disk = SmallDisk::mount_over(&place, DISK_BYTES)?;
     let create = || cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([&place]).run();
     let made = create()?.json()?;
     let older = place.join(made["name"].as_str().context("no name")?);
@@ -143,15 +143,15 @@ fn finds_no_room_for_a_backup(cluster: &Cluster) -> Result<()> {
 
 async fn move_to_small_disk(cluster: &Cluster, id: u64) -> Result<SmallDisk> {
     cluster.kill_9(&[id])?;
-    let disk = SmallDisk::under(&cluster.node(id)?.data_dir, DISK_BYTES)?;
+    let disk = SmallDisk::mount_over(&cluster.node(id)?.data_dir, DISK_BYTES)?;
     cluster.restart(id)?;
     cluster.settled().await?;
     Ok(disk)
 }
 
 /// Transfers leadership to a node.
-pub(crate) async fn lead(cluster: &Cluster, id: u64) -> Result<()> {
-    until_async(&format!("node {id} to lead"), PATIENCE, async || {
+pub(crate) async fn make_leader(cluster: &Cluster, id: u64) -> Result<()> {
+    until_async(&format!("node {id} to lead"), WAIT_TIMEOUT, async || {
         cluster.conclave(["cluster", "transfer-leader", &id.to_string()]).run()?;
         Ok((cluster.leader(None).await? == id).then_some(()))
     })
@@ -160,7 +160,7 @@ pub(crate) async fn lead(cluster: &Cluster, id: u64) -> Result<()> {
 
 /// Writes through the other nodes until `node` exits.
 async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
-    until_async(&format!("the end of node {}", node.id), PATIENCE, async || {
+    until_async(&format!("the end of node {}", node.id), WAIT_TIMEOUT, async || {
         // If the node was the leader, some of these writes fail when it exits.
         let _some = bulk::write(cluster, LARGE / 4, Some(node.id)).await;
         Ok((!is_alive(node.pid)).then_some(()))
@@ -169,23 +169,25 @@ async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
 }
 
 /// Starts a node and waits until it logs that it is listening. It may have exited again by then.
-fn starts(cluster: &Cluster, node: &Node) -> Result<()> {
+fn start_node(cluster: &Cluster, node: &Node) -> Result<()> {
     let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("the node listens").count());
     let before = starts()?;
     let _may_have_ended = cluster.restart_command(node.id).run()?;
-    until(&format!("node {} to start on a full disk", node.id), PATIENCE, || Ok((starts()? > before).then_some(())))?;
+    until(&format!("node {} to start on a full disk", node.id), WAIT_TIMEOUT, || {
+        Ok((starts()? > before).then_some(()))
+    })?;
     let names = fs::read_dir(&node.data_dir)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let names = names.collect::<Result<Vec<String>>>()?;
     anyhow::ensure!(!names.iter().any(|name| name.ends_with(".tmp")), "{names:?}");
     Ok(())
 }
 
-fn ended(node: &Node) -> Result<()> {
-    until(&format!("the end of node {}", node.id), PATIENCE, || Ok((!is_alive(node.pid)).then_some(())))
+fn wait_for_exit(node: &Node) -> Result<()> {
+    until(&format!("the end of node {}", node.id), WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(())))
 }
 
 /// Returns the last line of a node's log, which must contain the cause and a path under the node's directory.
-fn last_words(node: &Node) -> String {
+fn fatal_log_line(node: &Node) -> String {
     let text = fs::read_to_string(&node.log).unwrap();
     let last = text.lines().rfind(|line| line.starts_with("error: ")).unwrap_or_default();
     let directory = node.data_dir.display().to_string();
@@ -193,7 +195,7 @@ fn last_words(node: &Node) -> String {
     last.replace(&directory, "")
 }
 
-async fn nothing_is_lost(cluster: &Cluster, load: Load) -> Counts {
+async fn assert_no_lost_writes(cluster: &Cluster, load: Load) -> Counts {
     load.progress(PROGRESS).await.unwrap();
     let oracle = load.stop().await.unwrap();
     cluster.settled().await.unwrap();

@@ -29,7 +29,7 @@ async fn acked_writes_survive_leader_and_cluster_crashes() {
     }
 
     // Kill all three nodes at once, under load.
-    kill_all_and_start_again(&cluster).await.unwrap();
+    crash_and_restart_all(&cluster).await.unwrap();
     load.progress(PROGRESS).await.unwrap();
 
     let oracle = load.stop().await.unwrap();
@@ -43,14 +43,14 @@ async fn acked_writes_survive_leader_and_cluster_crashes() {
 
     // Repeat without load: no data is lost, and all nodes agree. The digest differs from the earlier one, because the
     // state records the restarts.
-    kill_all_and_start_again(&cluster).await.unwrap();
+    crash_and_restart_all(&cluster).await.unwrap();
     let state_again = cluster.common_digest().await.unwrap();
     let again = oracle.check(&read_all(&cluster, &oracle).await.unwrap()).unwrap();
     assert_eq!(again, counts);
     assert!(state_again.applied >= state.applied);
 }
 
-async fn kill_all_and_start_again(cluster: &Cluster) -> Result<()> {
+async fn crash_and_restart_all(cluster: &Cluster) -> Result<()> {
     let ids = cluster.ids()?;
     cluster.kill_9(&ids)?;
     cluster.restart_all(&ids)?;

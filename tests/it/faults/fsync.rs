@@ -14,7 +14,7 @@ use crate::support::bulk::{self, SHORT_LOG};
 /// The number of sequential writes.
 const PUTS: usize = 30;
 /// The minimum size of a response to a client. Keep-alive messages are shorter.
-const ANSWER_BYTES: i64 = 100;
+const MIN_RESPONSE_BYTES: i64 = 100;
 /// Delays each sync by 20 ms before the kernel executes it.
 pub(crate) const SLOW_SYNC: &str = "inject=fdatasync:delay_enter=20000";
 /// Enough large secrets to fill several log segments.
@@ -44,9 +44,9 @@ async fn write_is_synced_on_quorum_before_ack() {
     }
     let [of_leader, of_follower] = watched.map(|strace| strace.finish().unwrap());
 
-    let answers = answers(&of_leader, &quorum[0], PUTS);
+    let answers = response_times(&of_leader, &quorum[0], PUTS);
     for (node, calls) in quorum.iter().zip([&of_leader, &of_follower]) {
-        let synced = must_be_synced_before(&answers, calls, &node.data_dir.join("log"));
+        let synced = assert_synced_before(&answers, calls, &node.data_dir.join("log"));
         println!("node {}: {synced} writes of the log were synced before {PUTS} acknowledgements", node.id);
     }
     cluster.restart(followers[1]).unwrap();
@@ -57,10 +57,10 @@ async fn write_is_synced_on_quorum_before_ack() {
 ///
 /// The client must have made one more request, because it can receive its last response before strace records the end
 /// of the call.
-pub(crate) fn answers(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
+pub(crate) fn response_times(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
     let ours = format!("TCP:[{}->", node.client_addr);
     let to_clients = |call: &&Call| call.descriptor().is_some_and(|connection| connection.starts_with(&ours));
-    let answers = calls.iter().filter(to_clients).filter(|call| call.result >= Some(ANSWER_BYTES));
+    let answers = calls.iter().filter(to_clients).filter(|call| call.result >= Some(MIN_RESPONSE_BYTES));
     let mut times: Vec<u64> = answers.map(|call| call.began).collect();
     assert!((count..=count + 1).contains(&times.len()), "{} answers to {} requests", times.len(), count + 1);
     times.truncate(count);
@@ -69,7 +69,7 @@ pub(crate) fn answers(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
 
 /// Asserts that a log write and its sync occurred between each response and the previous one. Returns the number of
 /// synced writes.
-pub(crate) fn must_be_synced_before(answers: &[u64], calls: &[Call], log: &Path) -> usize {
+pub(crate) fn assert_synced_before(answers: &[u64], calls: &[Call], log: &Path) -> usize {
     let synced = synced_writes(calls, log);
     let mut from = 0;
     for (number, answered) in answers.iter().enumerate() {
@@ -121,7 +121,7 @@ async fn checkpoint_is_synced_before_log_purge() {
             assert!(unsynced.0.is_empty(), "{call:?} came before syncs of {:?}", unsynced.0);
             deleted += 1;
         }
-        synced += unsynced.take(call, &state);
+        synced += unsynced.observe(call, &state);
     }
     println!("{deleted} segments were deleted, each after all of {synced} syncs of the state's files");
     assert!(deleted >= 3 && synced > 20, "{deleted} segments, {synced} syncs");
@@ -141,7 +141,7 @@ struct Unsynced(BTreeMap<String, u64>);
 
 impl Unsynced {
     /// Applies a system call under `directory`. Returns 1 if it synced a pending change, and 0 otherwise.
-    fn take(&mut self, call: &Call, directory: &Path) -> usize {
+    fn observe(&mut self, call: &Call, directory: &Path) -> usize {
         let under = |path: &str| Path::new(path).starts_with(directory);
         match (call.name.as_str(), call.descriptor().filter(|path| under(path))) {
             ("write" | "pwrite64" | "ftruncate", Some(path)) => {

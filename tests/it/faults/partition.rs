@@ -7,9 +7,9 @@ use anyhow::{Context, Result};
 use proto::cluster::v1::{NodeFacts, StatusRequest};
 use proto::secrets::v1::secrets_client::SecretsClient;
 use testkit::oracle::Counts;
-use testkit::outcome::{refusal, said_unknown};
+use testkit::outcome::{as_rejection, is_reported_unknown};
 use testkit::process::unread_bytes;
-use testkit::{Cluster, Fate, Oracle, PATIENCE, Ticks, judge, requests, until, until_async};
+use testkit::{Cluster, Oracle, Ticks, WAIT_TIMEOUT, WriteFailure, classify_failure, requests, until, until_async};
 use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -24,11 +24,11 @@ const PROGRESS: u64 = 20;
 /// The number of reads, and likewise writes, sent to a node that must not serve them.
 const PROBES: usize = 8;
 /// Exceeds the server's deadline, so that the server's own error arrives first.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest time that a leaderless follower waits before starting an election.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_600);
 /// The number of times that a leader is paused.
-const NAPS: usize = 3;
+const PAUSES: usize = 3;
 /// The size of the smallest request.
 const REQUEST_BYTES: u64 = 32;
 
@@ -37,43 +37,43 @@ const REQUEST_BYTES: u64 = 32;
 enum Cut {
     Both,
     /// The leader receives no messages.
-    Deaf,
+    Inbound,
     /// The leader's messages are dropped.
-    Mute,
+    Outbound,
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_leader_serves_nothing_and_is_replaced() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
-    let mut followed = Followed::create(&cluster).await.unwrap();
+    let mut followed = TrackedSecret::create(&cluster).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
 
-    for cut in [Cut::Both, Cut::Deaf, Cut::Mute] {
+    for cut in [Cut::Both, Cut::Inbound, Cut::Outbound] {
         load.progress(PROGRESS).await.unwrap();
         let old = cluster.leader(None).await.unwrap();
         for other in cluster.ids().unwrap().into_iter().filter(|id| *id != old) {
-            if cut != Cut::Mute {
+            if cut != Cut::Outbound {
                 links.cut(other, old);
             }
-            if cut != Cut::Deaf {
+            if cut != Cut::Inbound {
                 links.cut(old, other);
             }
         }
         // Probe immediately, while it still believes that it is the leader, and again after the others have elected
         // one.
         let early = Probes::start(&cluster, old, &mut followed).unwrap();
-        followed.the_others_go_on(&cluster, old).await;
+        followed.assert_majority_serves(&cluster, old).await;
         let late = Probes::start(&cluster, old, &mut followed).unwrap();
         for probes in [early, late] {
-            followed.none_was_served(probes).await;
+            followed.assert_none_served(probes).await;
         }
         load.progress(PROGRESS).await.unwrap();
         links.heal_all();
         cluster.settled().await.unwrap();
     }
-    println!("{:?}", followed.all_agree(&cluster, load).await);
-    until("the digests to be shown as equal", PATIENCE, || {
+    println!("{:?}", followed.assert_converged(&cluster, load).await);
+    until("the digests to be shown as equal", WAIT_TIMEOUT, || {
         let digest = cluster.conclave(["cluster", "digest", "--output", "json"]).run()?.json()?;
         let nodes = digest["nodes"].as_array().unwrap();
         let same = |field: &str| nodes.iter().all(|node| !node[field].is_null() && node[field] == nodes[0][field]);
@@ -87,11 +87,11 @@ async fn partitioned_leader_serves_nothing_and_is_replaced() {
 async fn isolated_node_keeps_its_raft_term() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
-    let mut followed = Followed::create(&cluster).await.unwrap();
+    let mut followed = TrackedSecret::create(&cluster).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let cut_off = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
-    let term = until_async("both to be in one term", PATIENCE, async || {
-        let [one, other] = [facts(&cluster, leader).await?.term, facts(&cluster, cut_off).await?.term];
+    let term = until_async("both to be in one term", WAIT_TIMEOUT, async || {
+        let [one, other] = [node_status(&cluster, leader).await?.term, node_status(&cluster, cut_off).await?.term];
         Ok((one == other).then_some(one))
     })
     .await
@@ -104,59 +104,59 @@ async fn isolated_node_keeps_its_raft_term() {
         load.progress(1).await.unwrap();
     }
     followed.write_until_acknowledged(&cluster, leader).await.unwrap();
-    assert_eq!(facts(&cluster, cut_off).await.unwrap().term, term);
+    assert_eq!(node_status(&cluster, cut_off).await.unwrap().term, term);
 
     // The other nodes may have held an unrelated election.
     let leader = cluster.leader(Some(cut_off)).await.unwrap();
-    let term = facts(&cluster, leader).await.unwrap().term;
+    let term = node_status(&cluster, leader).await.unwrap().term;
     links.heal_all();
     cluster.settled().await.unwrap();
     for id in cluster.ids().unwrap() {
-        until_async(&format!("node {id} to follow node {leader} in term {term}"), PATIENCE, async || {
-            let facts = facts(&cluster, id).await?;
+        until_async(&format!("node {id} to follow node {leader} in term {term}"), WAIT_TIMEOUT, async || {
+            let facts = node_status(&cluster, id).await?;
             Ok(((facts.term, facts.leader) == (term, Some(leader))).then_some(()))
         })
         .await
         .unwrap();
     }
-    println!("{:?}", followed.all_agree(&cluster, load).await);
+    println!("{:?}", followed.assert_converged(&cluster, load).await);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resumed_leader_serves_nothing_stale() {
     let cluster = Cluster::start(3).unwrap();
-    let mut followed = Followed::create(&cluster).await.unwrap();
+    let mut followed = TrackedSecret::create(&cluster).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
 
-    for _ in 0..NAPS {
+    for _ in 0..PAUSES {
         load.progress(PROGRESS).await.unwrap();
         let sleeper = cluster.leader(None).await.unwrap();
         // Establish the connection before the pause.
         let awake = Probes::connect(&cluster, sleeper).await.unwrap();
         cluster.pause(sleeper).unwrap();
-        followed.the_others_go_on(&cluster, sleeper).await;
+        followed.assert_majority_serves(&cluster, sleeper).await;
         // The leader sees these requests first on resuming, while it still believes that it is the leader.
         let port = cluster.node(sleeper).unwrap().client_addr.parse::<SocketAddr>().unwrap().port();
         let before = unread_bytes(port).unwrap();
         let probes = Probes::send(&awake, &mut followed);
-        until("the requests to lie before the sleeper", PATIENCE, || {
+        until("the requests to lie before the sleeper", WAIT_TIMEOUT, || {
             let came = unread_bytes(port)?.saturating_sub(before);
             Ok((came >= 2 * PROBES as u64 * REQUEST_BYTES).then_some(()))
         })
         .unwrap();
         cluster.resume(sleeper).unwrap();
 
-        followed.none_was_served_wrongly(probes).await;
+        followed.assert_none_stale(probes).await;
         // The first read that it does serve is not stale either.
         assert_eq!(followed.read(&cluster, sleeper).await.unwrap(), followed.count);
         cluster.settled().await.unwrap();
     }
-    println!("{:?}", followed.all_agree(&cluster, load).await);
+    println!("{:?}", followed.assert_converged(&cluster, load).await);
 }
 
 /// A sequentially written secret, and a record of all the test's writes other than the background load.
-struct Followed {
+struct TrackedSecret {
     name: String,
     /// The last acknowledged value, which is the number of writes.
     count: u64,
@@ -164,7 +164,7 @@ struct Followed {
     oracle: Oracle,
 }
 
-impl Followed {
+impl TrackedSecret {
     async fn create(cluster: &Cluster) -> Result<Self> {
         let name = "partition/followed".to_owned();
         let mut node = cluster.secrets(cluster.leader(None).await?)?;
@@ -177,9 +177,9 @@ impl Followed {
         let next = self.count + 1;
         let token = Uuid::new_v4().to_string();
         let node = cluster.secrets(id)?;
-        until_async(&format!("node {id} to acknowledge a write"), PATIENCE, async || {
+        until_async(&format!("node {id} to acknowledge a write"), WAIT_TIMEOUT, async || {
             let request = requests::put_secret_value(&self.name, &token, &next.to_string());
-            let answer = tokio::time::timeout(ANSWER_TIMEOUT, node.clone().put_secret_value(request)).await;
+            let answer = tokio::time::timeout(RESPONSE_TIMEOUT, node.clone().put_secret_value(request)).await;
             Ok(answer.is_ok_and(|answer| answer.is_ok()).then_some(()))
         })
         .await?;
@@ -190,7 +190,7 @@ impl Followed {
     /// Reads the value from a node, retrying until it succeeds.
     async fn read(&self, cluster: &Cluster, id: u64) -> Result<u64> {
         let mut node = cluster.secrets(id)?;
-        let seen = until_async(&format!("node {id} to answer a read"), PATIENCE, async || {
+        let seen = until_async(&format!("node {id} to answer a read"), WAIT_TIMEOUT, async || {
             Ok(read(&mut node, &self.name, None).await.ok())
         })
         .await?;
@@ -199,7 +199,7 @@ impl Followed {
     }
 
     /// Asserts that the other nodes have a leader, acknowledge writes and return them.
-    async fn the_others_go_on(&mut self, cluster: &Cluster, without: u64) {
+    async fn assert_majority_serves(&mut self, cluster: &Cluster, without: u64) {
         cluster.leader(Some(without)).await.unwrap();
         for id in cluster.ids().unwrap().into_iter().filter(|id| *id != without) {
             self.write_until_acknowledged(cluster, id).await.unwrap();
@@ -208,14 +208,16 @@ impl Followed {
     }
 
     /// Asserts that every probe got an error from the server itself, and none got a value or an acknowledgement.
-    async fn none_was_served(&mut self, probes: Probes) {
-        for answer in probes.answers().await {
+    async fn assert_none_served(&mut self, probes: Probes) {
+        for answer in probes.results().await {
             match answer {
-                Answer::Read(Ok(value)) => panic!("a read was answered with {value}"),
-                Answer::Written(probe, Ok(())) => panic!("{} was acknowledged", probe.secret),
-                Answer::Read(Err(status)) => assert!(refusal(&status).is_some(), "not a clear answer: {status:?}"),
-                Answer::Written(probe, Err(status)) => {
-                    let clear = refusal(&status).is_some() || said_unknown(&status);
+                ProbeResult::Read(Ok(value)) => panic!("a read was answered with {value}"),
+                ProbeResult::Written(probe, Ok(())) => panic!("{} was acknowledged", probe.secret),
+                ProbeResult::Read(Err(status)) => {
+                    assert!(as_rejection(&status).is_some(), "not a clear answer: {status:?}")
+                }
+                ProbeResult::Written(probe, Err(status)) => {
+                    let clear = as_rejection(&status).is_some() || is_reported_unknown(&status);
                     assert!(clear, "not a clear answer: {status:?}");
                     self.settle(&probe, Err(status));
                 }
@@ -224,27 +226,27 @@ impl Followed {
     }
 
     /// Asserts that no probe read a stale value. Acknowledged writes are checked against the final state.
-    async fn none_was_served_wrongly(&mut self, probes: Probes) {
-        for answer in probes.answers().await {
+    async fn assert_none_stale(&mut self, probes: Probes) {
+        for answer in probes.results().await {
             match answer {
-                Answer::Read(Ok(value)) => assert_eq!(value, self.count.to_string(), "a stale read"),
-                Answer::Read(Err(_)) => {}
-                Answer::Written(probe, outcome) => self.settle(&probe, outcome),
+                ProbeResult::Read(Ok(value)) => assert_eq!(value, self.count.to_string(), "a stale read"),
+                ProbeResult::Read(Err(_)) => {}
+                ProbeResult::Written(probe, outcome) => self.settle(&probe, outcome),
             }
         }
     }
 
     fn settle(&mut self, probe: &Probe, outcome: Result<(), Status>) {
         let Probe { secret, version } = probe;
-        match outcome.map_err(|status| judge(&status)) {
+        match outcome.map_err(|status| classify_failure(&status)) {
             Ok(()) => self.oracle.acknowledged(secret, version, self.ticks.next()),
-            Err(Fate::Refused(_)) => self.oracle.refused(secret, version),
-            Err(Fate::Unknown(_)) => self.oracle.unknown(secret, version),
+            Err(WriteFailure::Refused(_)) => self.oracle.refused(secret, version),
+            Err(WriteFailure::Unknown(_)) => self.oracle.unknown(secret, version),
         }
     }
 
     /// Asserts that no acknowledged write was lost and that all nodes have the same state at the same index.
-    async fn all_agree(self, cluster: &Cluster, load: Load) -> Counts {
+    async fn assert_converged(self, cluster: &Cluster, load: Load) -> Counts {
         let mut oracle = load.stop().await.unwrap();
         oracle.merge(self.oracle.clone());
         cluster.settled().await.unwrap();
@@ -263,17 +265,17 @@ struct Probe {
     version: String,
 }
 
-enum Answer {
+enum ProbeResult {
     Read(Result<String, Status>),
     Written(Probe, Result<(), Status>),
 }
 
 /// Reads of the tracked secret and writes to new secrets, all in flight on one node.
-struct Probes(JoinSet<Answer>);
+struct Probes(JoinSet<ProbeResult>);
 
 impl Probes {
     /// Sends the probes over a new connection. The partition does not affect clients.
-    fn start(cluster: &Cluster, id: u64, followed: &mut Followed) -> Result<Self> {
+    fn start(cluster: &Cluster, id: u64, followed: &mut TrackedSecret) -> Result<Self> {
         Ok(Self::send(&cluster.secrets(id)?, followed))
     }
 
@@ -285,13 +287,13 @@ impl Probes {
         Ok(node)
     }
 
-    fn send(node: &SecretsClient<Channel>, followed: &mut Followed) -> Self {
+    fn send(node: &SecretsClient<Channel>, followed: &mut TrackedSecret) -> Self {
         let mut probes = JoinSet::new();
         for _ in 0..PROBES {
             let (mut node, request) = (node.clone(), requests::secret_value(&followed.name, None));
             probes.spawn(async move {
-                let answer = in_time(node.get_secret_value(request)).await;
-                Answer::Read(answer.map(|answer| answer.get_ref().secret_string.clone().unwrap_or_default()))
+                let answer = with_timeout(node.get_secret_value(request)).await;
+                ProbeResult::Read(answer.map(|answer| answer.get_ref().secret_string.clone().unwrap_or_default()))
             });
         }
         for _ in 0..PROBES {
@@ -301,28 +303,28 @@ impl Probes {
             followed.oracle.sent(&probe.secret, &probe.version, &value, followed.ticks.next());
             let (mut node, request) = (node.clone(), requests::create_secret(&probe.secret, &probe.version, &value));
             probes.spawn(async move {
-                let answer = in_time(node.create_secret(request)).await;
-                Answer::Written(probe, answer.map(drop))
+                let answer = with_timeout(node.create_secret(request)).await;
+                ProbeResult::Written(probe, answer.map(drop))
             });
         }
         Self(probes)
     }
 
-    async fn answers(self) -> Vec<Answer> {
+    async fn results(self) -> Vec<ProbeResult> {
         self.0.join_all().await
     }
 }
 
-async fn in_time<T>(
+async fn with_timeout<T>(
     call: impl Future<Output = Result<tonic::Response<T>, Status>>,
 ) -> Result<tonic::Response<T>, Status> {
     let late = |_| Err(Status::deadline_exceeded("no answer within the server's own deadline"));
-    tokio::time::timeout(ANSWER_TIMEOUT, call).await.unwrap_or_else(late)
+    tokio::time::timeout(RESPONSE_TIMEOUT, call).await.unwrap_or_else(late)
 }
 
 /// Returns a node's self-reported status.
-async fn facts(cluster: &Cluster, id: u64) -> Result<NodeFacts> {
-    let answer = tokio::time::timeout(ANSWER_TIMEOUT, cluster.admin(id)?.status(StatusRequest {})).await;
+async fn node_status(cluster: &Cluster, id: u64) -> Result<NodeFacts> {
+    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, cluster.admin(id)?.status(StatusRequest {})).await;
     let nodes = answer.context("no answer in time")??.into_inner().nodes;
     let own = nodes.into_iter().find(|node| node.id == id).and_then(|node| node.facts);
     own.context("a node says nothing of itself")

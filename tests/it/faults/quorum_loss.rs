@@ -5,8 +5,8 @@ use std::time::Duration;
 use http::StatusCode;
 use proto::cluster::v1::cluster_client::ClusterClient;
 use proto::cluster::v1::{NodeFacts, Role, StatusRequest};
-use testkit::outcome::refusal;
-use testkit::{Cluster, Links, PATIENCE, requests, until_async};
+use testkit::outcome::as_rejection;
+use testkit::{Cluster, Links, WAIT_TIMEOUT, requests, until_async};
 use tonic::Code;
 use uuid::Uuid;
 
@@ -14,13 +14,13 @@ use uuid::Uuid;
 const SLOW: Duration = Duration::from_millis(225);
 
 /// Returns a node's self-reported status, queried directly.
-async fn facts(cluster: &Cluster, id: u64) -> NodeFacts {
+async fn node_status(cluster: &Cluster, id: u64) -> NodeFacts {
     let nodes = cluster.admin(id).unwrap().status(StatusRequest {}).await.unwrap().into_inner().nodes;
     nodes.into_iter().find(|node| node.id == id).unwrap().facts.unwrap()
 }
 
 async fn until_ready(cluster: &Cluster, id: u64, expected: (StatusCode, &str)) {
-    until_async(&format!("node {id} to say {expected:?}"), PATIENCE, async || {
+    until_async(&format!("node {id} to say {expected:?}"), WAIT_TIMEOUT, async || {
         let (status, body) = cluster.get(id, "/readyz").await?;
         Ok(((status, body.as_str()) == expected).then_some(()))
     })
@@ -37,7 +37,7 @@ async fn minority_reports_no_quorum_until_healed() {
     let ids = cluster.ids().unwrap();
     for id in &ids {
         until_ready(&cluster, *id, READY).await;
-        assert_eq!(facts(&cluster, *id).await.quorum, Some(true));
+        assert_eq!(node_status(&cluster, *id).await.quorum, Some(true));
     }
 
     let leader = cluster.leader(None).await.unwrap();
@@ -46,17 +46,17 @@ async fn minority_reports_no_quorum_until_healed() {
     links.partition(&[&minority, majority]);
     for id in minority {
         until_ready(&cluster, id, NO_QUORUM).await;
-        until_async("it to follow nobody", PATIENCE, async || {
-            let facts = facts(&cluster, id).await;
+        until_async("it to follow nobody", WAIT_TIMEOUT, async || {
+            let facts = node_status(&cluster, id).await;
             let follows_nobody = facts.role() != Role::Leader && facts.leader.is_none();
             Ok((facts.quorum == Some(false) && follows_nobody).then_some(()))
         })
         .await
         .unwrap();
         let refused = cluster.secrets(id).unwrap().get_secret_value(requests::secret_value("none", None)).await;
-        assert!(refusal(&refused.unwrap_err()).is_some());
+        assert!(as_rejection(&refused.unwrap_err()).is_some());
         // An unknown certificate gets an authentication error rather than "no quorum".
-        let nobody = cluster.channel_by(id, "spiffe://corp/nobody").unwrap();
+        let nobody = cluster.channel_as(id, "spiffe://corp/nobody").unwrap();
         let refused = ClusterClient::new(nobody).status(StatusRequest {}).await.unwrap_err();
         assert_eq!(refused.code(), Code::Unauthenticated, "{refused:?}");
     }
@@ -82,7 +82,7 @@ async fn leader_on_slow_link_transfers_leadership() {
 
     let mut node = cluster.secrets(slow).unwrap();
     let create = || requests::create_secret("slow", &Uuid::nil().to_string(), "1");
-    until_async("a write through the slow node", PATIENCE, async || {
+    until_async("a write through the slow node", WAIT_TIMEOUT, async || {
         Ok(node.create_secret(create()).await.is_ok().then_some(()))
     })
     .await
@@ -102,7 +102,7 @@ async fn cluster_serves_and_elects_over_slow_links() {
     let write_everywhere = async |turn: &str| {
         for id in cluster.ids().unwrap() {
             let (mut node, name) = (cluster.secrets(id).unwrap(), format!("{turn}/{id}"));
-            until_async(&format!("a write through node {id}"), PATIENCE, async || {
+            until_async(&format!("a write through node {id}"), WAIT_TIMEOUT, async || {
                 let create = requests::create_secret(&name, &Uuid::nil().to_string(), "1");
                 Ok(node.create_secret(create).await.is_ok().then_some(()))
             })

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::process::is_alive;
-use testkit::{Cluster, PATIENCE, until};
+use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 use crate::support::server::{Running, issue_arguments, server};
 
@@ -41,7 +41,7 @@ async fn only_rolled_back_node_must_rejoin() {
 
     // With the old copy in place, the node exits once it detects the rollback, and immediately on the next start.
     cluster.kill_9(&[node.id]).unwrap();
-    put_back(saved.path(), &node.data_dir);
+    restore_copy(saved.path(), &node.data_dir);
     let leader = cluster.leader(Some(node.id)).await.unwrap();
     for _ in 0..2 {
         let refused = server(&cluster, node.id, &[]).run().unwrap();
@@ -59,10 +59,10 @@ async fn only_rolled_back_node_must_rejoin() {
     let _rejoined = Running::start(&server(&cluster, id, &["--rejoin"]), saved.path());
     let add =
         ["cluster", "add-node", &id.to_string(), "--peer-addr", &node.peer_addr, "--client-addr", &node.client_addr];
-    until("the node to be added", PATIENCE, || Ok((cluster.conclave(add).run()?.code == Some(0)).then_some(())))
+    until("the node to be added", WAIT_TIMEOUT, || Ok((cluster.conclave(add).run()?.code == Some(0)).then_some(())))
         .unwrap();
     write(&cluster, "with-it-again");
-    until("equal digests", PATIENCE, || {
+    until("equal digests", WAIT_TIMEOUT, || {
         let digest = cluster.conclave(["cluster", "digest", "--output", "json"]).run()?.json()?;
         let nodes = digest["nodes"].as_array().unwrap();
         assert!(nodes.iter().any(|node| node["id"] == id), "{digest}");
@@ -98,7 +98,7 @@ async fn leader_rejects_copy_missing_acked_entries() {
     cluster.settled().await.unwrap();
     assert_eq!(cluster.leader(None).await.unwrap(), leader, "the node that is put back must have acknowledged to it");
     cluster.kill_9(&[id]).unwrap();
-    put_back(saved.path(), &node.data_dir);
+    restore_copy(saved.path(), &node.data_dir);
 
     let pid = cluster.node(leader).unwrap().pid;
     let refused = server(&cluster, id, &[]).run().unwrap();
@@ -122,7 +122,7 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     cluster.restart(node.id).unwrap();
     cluster.settled().await.unwrap();
     // Once the state records its start, the node forgets the earlier boots, which it no longer needs to report.
-    until("the start to be known", PATIENCE, || Ok((reported_boots(&node.data_dir) == 1).then_some(()))).unwrap();
+    until("the start to be known", WAIT_TIMEOUT, || Ok((reported_boots(&node.data_dir) == 1).then_some(()))).unwrap();
     write(&cluster, "before");
     cluster.settled().await.unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
@@ -130,14 +130,14 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     cluster.kill_9(&[lags]).unwrap();
     write(&cluster, "acknowledged");
     cluster.kill_9(&[leader, node.id]).unwrap();
-    put_back(saved.path(), &node.data_dir);
+    restore_copy(saved.path(), &node.data_dir);
     cluster.restart(lags).unwrap();
     let mut put_back = Running::start(&server(&cluster, node.id, &[]), saved.path());
     // One peer reports the rollback. That is enough for the node to stop participating, but not for it to exit.
-    until("the doubt", PATIENCE, || Ok(put_back.log().contains("the voters are asked").then_some(()))).unwrap();
-    assert!(put_back.ended().is_none(), "{}", put_back.log());
+    until("the doubt", WAIT_TIMEOUT, || Ok(put_back.log().contains("the voters are asked").then_some(()))).unwrap();
+    assert!(put_back.exit_status().is_none(), "{}", put_back.log());
     cluster.restart(leader).unwrap();
-    let ended = until("the older copy to end", PATIENCE, || Ok(put_back.ended())).unwrap();
+    let ended = until("the older copy to end", WAIT_TIMEOUT, || Ok(put_back.exit_status())).unwrap();
     assert_eq!(ended.code(), Some(1), "{}", put_back.log());
     assert!(put_back.log().contains(OLDER_COPY), "{}", put_back.log());
     cluster.leader(Some(node.id)).await.unwrap();
@@ -173,7 +173,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn put_back(saved: &Path, dir: &Path) {
+fn restore_copy(saved: &Path, dir: &Path) {
     fs::remove_dir_all(dir).unwrap();
     copy(saved, dir);
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use serde_json::Value;
-use testkit::{Cluster, PATIENCE};
+use testkit::{Cluster, WAIT_TIMEOUT};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -25,7 +25,7 @@ pub(crate) async fn post_form(address: SocketAddr, path: &str, cookie: &str, for
     );
     let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), String::new());
     stream.write_all(request.as_bytes()).await.unwrap();
-    timeout(PATIENCE, stream.read_to_string(&mut response)).await.unwrap().unwrap();
+    timeout(WAIT_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
     response
 }
 
@@ -48,7 +48,8 @@ async fn idle_connections_cannot_block_the_console() {
         socket.bind("127.0.0.2:0".parse().unwrap()).unwrap();
         idle.push(socket.connect(address).await.unwrap());
     }
-    let read = timeout(PATIENCE, idle.last_mut().unwrap().read(&mut [0])).await.expect("the node closes the excess");
+    let read =
+        timeout(WAIT_TIMEOUT, idle.last_mut().unwrap().read(&mut [0])).await.expect("the node closes the excess");
     assert!(matches!(read, Ok(0) | Err(_)));
     sign_in(&cluster).await;
 }

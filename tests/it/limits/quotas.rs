@@ -51,12 +51,12 @@ async fn quotas_apply_everywhere_and_survive_restarts() {
         let put = node.call("PutSecretValue", &body(json!({"SecretString": "v"}))).await.unwrap();
         assert!(put.status.is_success(), "{}", put.body);
     }
-    past_the_quotas_everything_is_refused(&cluster, &ids).await;
+    assert_quotas_enforced(&cluster, &ids).await;
 
     // Restart from the checkpoint alone, then with log entries after it.
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     restart_all(&cluster, &ids).await;
-    past_the_quotas_everything_is_refused(&cluster, &ids).await;
+    assert_quotas_enforced(&cluster, &ids).await;
     conclave(&["cluster", "set-quota", "versions-per-secret", "11"]).success().unwrap();
     restart_all(&cluster, &ids).await;
     assert_eq!(versions()["value"], 11);
@@ -70,7 +70,7 @@ async fn quotas_apply_everywhere_and_survive_restarts() {
 }
 
 /// Asserts that every node rejects more versions and tags for the secret `s`.
-async fn past_the_quotas_everything_is_refused(cluster: &Cluster, ids: &[u64]) {
+async fn assert_quotas_enforced(cluster: &Cluster, ids: &[u64]) {
     for id in ids {
         let node = cluster.signed(*id).unwrap();
         let put = json!({"SecretId": "s", "ClientRequestToken": Uuid::new_v4().to_string(), "SecretString": "v"});

@@ -13,8 +13,8 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use proto::secrets::v1::secrets_client::SecretsClient;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
-use testkit::outcome::refusal;
-use testkit::{Cluster, PATIENCE, SignedClient, expensive_requests, requests, scaled, until_async};
+use testkit::outcome::as_rejection;
+use testkit::{Cluster, SignedClient, WAIT_TIMEOUT, expensive_requests, requests, scaled, until_async};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::{JoinHandle, JoinSet};
@@ -40,16 +40,16 @@ const HALF_SENT: usize = 1_000;
 /// The number of streams with partial requests on each connection.
 const HALF_SENT_PER_CONNECTION: usize = 50;
 /// The allowed memory growth per connection or request, and for everything else.
-const BYTES_EACH: usize = 48 << 10;
-const BYTES_BESIDE: usize = 64 << 20;
+const BYTES_PER_CLIENT: usize = 48 << 10;
+const OVERHEAD_BYTES: usize = 64 << 20;
 /// The number of concurrent requests that are as expensive as the limits allow.
 const COSTLY_REQUESTS: usize = 16;
 /// The number of concurrent unauthenticated requests of the maximum size. The node may hold each body, plus a copy
 /// while the buffer grows.
-const STRANGERS: usize = 24;
-const BYTES_OF_STRANGER: usize = 2 * limits::REQUEST_BODY_BYTES;
+const UNAUTHENTICATED_REQUESTS: usize = 24;
+const BYTES_PER_UNAUTHENTICATED_REQUEST: usize = 2 * limits::REQUEST_BODY_BYTES;
 /// The interval between reads by the well-behaved client.
-const PULSE: Duration = Duration::from_millis(25);
+const READ_INTERVAL: Duration = Duration::from_millis(25);
 /// The number of wrong signatures within which throttling must start.
 const GUESSES: usize = 1_000;
 
@@ -57,12 +57,12 @@ const GUESSES: usize = 1_000;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_input_is_rejected_without_disruption() {
     let cluster = Cluster::start(1).unwrap();
-    let pulse = Pulse::start(&cluster).await;
+    let pulse = BackgroundReader::start(&cluster).await;
     let before = resident(&cluster);
     over_aws(&cluster.signed(NODE).unwrap()).await;
     over_grpc(&cluster).await;
-    http1_garbage_is_answered(&cluster).await;
-    http2_garbage_ends_the_connection(&cluster).await;
+    http1_garbage_gets_an_error(&cluster).await;
+    http2_garbage_closes_the_connection(&cluster).await;
     guesses_are_throttled(&cluster.signed(NODE).unwrap()).await;
     pulse.stop(&cluster, before, 0).await;
 }
@@ -73,7 +73,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
     let idle = scaled(IDLE_CONNECTIONS);
     allow_open_files(idle + 2 * SILENT_CONNECTIONS + HALF_SENT + 1_000);
     let cluster = Cluster::start(1).unwrap();
-    let pulse = Pulse::start(&cluster).await;
+    let pulse = BackgroundReader::start(&cluster).await;
     let before = resident(&cluster);
 
     let idle_connections = idle_connections(&cluster, idle).await;
@@ -82,7 +82,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
     let half_sent = HalfSent::begin(&cluster).await;
     let with_all = resident(&cluster);
     // The node times out each request with a response or by closing the connection.
-    half_sent.end().await;
+    half_sent.wait_for_timeouts().await;
     for mut connection in silent {
         assert_eq!(read_to_end(&mut connection).await, b"");
     }
@@ -90,7 +90,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
     for channel in &idle_connections {
         assert_eq!(health(channel.clone()).await, StatusCode::OK);
     }
-    say(&format!(
+    print_line(&format!(
         "memory of the node: {} MiB at first, {} MiB with {idle} idle connections, {} MiB with {SILENT_CONNECTIONS} \
          silent ones and {HALF_SENT} half-sent requests beside",
         before >> 20,
@@ -126,7 +126,7 @@ async fn the_most_expensive_listings_cause_no_election() {
 
 /// Returns the current leader, and the Raft term of the original `leader`.
 async fn leadership(cluster: &Cluster, leader: u64) -> (u64, u64) {
-    let term = until_async("the term of the leader", PATIENCE, async || {
+    let term = until_async("the term of the leader", WAIT_TIMEOUT, async || {
         let nodes = cluster.status(None).await?.unwrap_or_default();
         let facts = nodes.iter().find(|node| node.id == leader).and_then(|node| node.facts.as_ref());
         Ok(facts.map(|facts| facts.term))
@@ -151,22 +151,23 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
 
     let before = resident(&cluster);
     let mut strangers = JoinSet::new();
-    for _ in 0..STRANGERS {
+    for _ in 0..UNAUTHENTICATED_REQUESTS {
         let (client, signed) = (client.clone(), signed.clone());
         strangers.spawn(async move { client.send(signed).await.unwrap().status.as_u16() });
     }
     for answer in strangers.join_all().await {
         assert_eq!(answer, 503);
     }
-    let channel = cluster.channel_by(NODE, "spiffe://nobody/at-all").unwrap();
+    let channel = cluster.channel_as(NODE, "spiffe://nobody/at-all").unwrap();
     let mut strangers = JoinSet::new();
-    for _ in 0..STRANGERS {
+    for _ in 0..UNAUTHENTICATED_REQUESTS {
         let (mut client, certified) = (SecretsClient::new(channel.clone()), certified.clone());
         strangers.spawn(async move { client.create_secret(certified).await.unwrap_err() });
     }
     strangers.join_all().await;
-    let (most, bound) = (peak(&cluster), before + STRANGERS * BYTES_OF_STRANGER + BYTES_BESIDE);
-    say(&format!(
+    let (most, bound) =
+        (peak(&cluster), before + UNAUTHENTICATED_REQUESTS * BYTES_PER_UNAUTHENTICATED_REQUEST + OVERHEAD_BYTES);
+    print_line(&format!(
         "memory of the node: {} MiB before, {} MiB at most, bound {} MiB",
         before >> 20,
         most >> 20,
@@ -176,12 +177,12 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
 }
 
 /// A well-behaved client that reads sequentially in the background.
-struct Pulse {
+struct BackgroundReader {
     stop: Arc<AtomicBool>,
     task: JoinHandle<(usize, Duration)>,
 }
 
-impl Pulse {
+impl BackgroundReader {
     async fn start(cluster: &Cluster) -> Self {
         let mut node = cluster.secrets(NODE).unwrap();
         let token = Uuid::new_v4().to_string();
@@ -193,11 +194,11 @@ impl Pulse {
             while !stopped.load(Ordering::Relaxed) {
                 let begun = Instant::now();
                 let read = node.get_secret_value(requests::secret_value(SECRET, None));
-                let answer = tokio::time::timeout(PATIENCE, read).await.expect("an answer").unwrap();
+                let answer = tokio::time::timeout(WAIT_TIMEOUT, read).await.expect("an answer").unwrap();
                 assert_eq!(answer.get_ref().secret_string.as_deref(), Some("value"));
                 slowest = slowest.max(begun.elapsed());
                 reads += 1;
-                tokio::time::sleep(PULSE).await;
+                tokio::time::sleep(READ_INTERVAL).await;
             }
             (reads, slowest)
         });
@@ -210,8 +211,8 @@ impl Pulse {
         let (reads, slowest) = self.task.await.unwrap();
         assert!(reads > 0);
         let (after, most) = (resident(cluster), peak(cluster));
-        let bound = before + BYTES_BESIDE + clients * BYTES_EACH;
-        say(&format!(
+        let bound = before + OVERHEAD_BYTES + clients * BYTES_PER_CLIENT;
+        print_line(&format!(
             "{reads} reads meanwhile, the slowest in {slowest:?}; memory of the node: {} MiB before, {} MiB at most, \
              {} MiB after, bound {} MiB",
             before >> 20,
@@ -279,7 +280,7 @@ async fn over_grpc(cluster: &Cluster) {
     let mut client = cluster.secrets(NODE).unwrap();
     let token = Uuid::new_v4().to_string();
     let refused = |status: Status, code: Code, reason: &str| {
-        let ours = refusal(&status).unwrap_or_else(|| panic!("{reason}: not the node's own answer: {status:?}"));
+        let ours = as_rejection(&status).unwrap_or_else(|| panic!("{reason}: not the node's own answer: {status:?}"));
         assert_eq!((ours.status, ours.code.as_str()), (code, reason), "{status:?}");
         assert!(!ours.message.is_empty(), "{reason}");
     };
@@ -352,7 +353,7 @@ async fn status_of(response: Response<Body>) -> Status {
     }
 }
 
-async fn http1_garbage_is_answered(cluster: &Cluster) {
+async fn http1_garbage_gets_an_error(cluster: &Cluster) {
     let json = "content-type: application/x-amz-json-1.1\r\nx-amz-target: secretsmanager.GetSecretValue\r\n";
     let cases = [
         ("GARBAGE\r\n\r\n".to_owned(), "400"),
@@ -390,7 +391,7 @@ async fn http1_garbage_is_answered(cluster: &Cluster) {
     assert!(answer.starts_with("HTTP/1.1 400 ") && answer.ends_with("use https://\n"), "{answer}");
 }
 
-async fn http2_garbage_ends_the_connection(cluster: &Cluster) {
+async fn http2_garbage_closes_the_connection(cluster: &Cluster) {
     const DATA: u8 = 0;
     const HEADERS: u8 = 1;
     const RST_STREAM: u8 = 3;
@@ -449,7 +450,7 @@ async fn guesses_are_throttled(good: &SignedClient) {
     }
     let looked_at = codes.len() - 1;
     assert!(codes[..looked_at].iter().all(|code| code == "UnrecognizedClientException"), "{codes:?}");
-    say(&format!("throttled after {looked_at} wrong signatures"));
+    print_line(&format!("throttled after {looked_at} wrong signatures"));
     // A client at the same address with a valid signature is still served.
     let answer = good.call("GetSecretValue", &body).await.unwrap();
     assert_eq!(answer.json().unwrap()["SecretString"], Value::from("value"));
@@ -530,7 +531,7 @@ impl HalfSent {
     }
 
     /// Waits until the node has timed out each request.
-    async fn end(self) {
+    async fn wait_for_timeouts(self) {
         for mut connection in self.heads {
             // The request head is incomplete, so there may be no response.
             let answer = read_to_end(&mut connection).await;
@@ -542,7 +543,7 @@ impl HalfSent {
             assert!(answer.starts_with("HTTP/1.1 408 ") && answer.contains("RequestTimeoutException"), "{answer}");
         }
         for status in self.messages.join_all().await {
-            let ours = refusal(&status).unwrap_or_else(|| panic!("not the node's own answer: {status:?}"));
+            let ours = as_rejection(&status).unwrap_or_else(|| panic!("not the node's own answer: {status:?}"));
             assert_eq!((ours.status, ours.code.as_str()), (Code::Unavailable, "RequestTimeoutException"));
         }
     }
@@ -560,7 +561,7 @@ async fn tls(cluster: &Cluster, protocol: &str) -> TlsStream<TcpStream> {
 /// Reads until the node closes or resets the connection.
 async fn read_to_end(connection: &mut (impl tokio::io::AsyncRead + Unpin)) -> Vec<u8> {
     let mut all = Vec::new();
-    let _reset = tokio::time::timeout(PATIENCE, connection.read_to_end(&mut all)).await.expect("an end");
+    let _reset = tokio::time::timeout(WAIT_TIMEOUT, connection.read_to_end(&mut all)).await.expect("an end");
     all
 }
 
@@ -590,7 +591,7 @@ fn allow_open_files(count: usize) {
     }
 }
 
-fn say(line: &str) {
+fn print_line(line: &str) {
     use std::io::Write;
     writeln!(std::io::stderr().lock(), "{line}").unwrap();
 }

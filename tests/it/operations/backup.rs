@@ -16,7 +16,7 @@ use state::State;
 use storage::backup::BackupReader;
 use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
-use testkit::{Canary, Cluster, PATIENCE, Program, StoreServer, requests, scaled, until};
+use testkit::{Canary, Cluster, Program, StoreServer, WAIT_TIMEOUT, requests, scaled, until};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -36,10 +36,10 @@ const NAME: &str = "canary-of-all-names";
 const VALUE: &str = "canary-of-all-values";
 /// The manual page whose steps the test runs, and the file name that those steps use.
 const GUIDE: &str = "deploy/docs/operations/backup-restore.md";
-const BACKUP_OF_GUIDE: &str = "conclave-7f0c1c9e-e1-i48211907.backup";
+const EXAMPLE_BACKUP_NAME: &str = "conclave-7f0c1c9e-e1-i48211907.backup";
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The delay after a failed write.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// One client per node that creates secrets and records the acknowledged ones.
 struct Writers {
@@ -62,7 +62,7 @@ impl Writers {
                         Ok(Ok(answer)) => {
                             acknowledged.lock().unwrap().push(SecretArn::from_stored(&answer.get_ref().arn));
                         }
-                        _ => tokio::time::sleep(PAUSE).await,
+                        _ => tokio::time::sleep(RETRY_DELAY).await,
                     }
                 }
             });
@@ -72,7 +72,7 @@ impl Writers {
 
     /// Waits until more than `last` secrets are acknowledged, and returns them all.
     fn acknowledged(&self, last: usize) -> Result<Vec<SecretArn>> {
-        until("acknowledged writes", PATIENCE, || {
+        until("acknowledged writes", WAIT_TIMEOUT, || {
             let acknowledged = self.acknowledged.lock().unwrap();
             Ok((acknowledged.len() > last).then(|| acknowledged.clone()))
         })
@@ -92,7 +92,7 @@ fn state_in(backup: &Path, keyfile: &Path) -> Result<State> {
     let backup = BackupReader::begin(BufReader::new(File::open(backup)?))?;
     let keyfile = Keyfile::open(keyfile)?;
     let barrier = Arc::new(backup.header().keyring.unseal(&[&keyfile as &dyn RootKeyProvider])?.barrier);
-    Ok(backup.receive(&barrier)?.state)
+    Ok(backup.load_state(&barrier)?.state)
 }
 
 /// Lists the files in `directory` with the given extension.
@@ -113,7 +113,7 @@ fn check_all(cluster: &Cluster, place: &Path) -> Result<usize> {
 }
 
 /// Starts a backup, then kills the command or the `victim` node after a delay.
-async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Duration) -> Result<()> {
+async fn interrupt_backup(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Duration) -> Result<()> {
     let mut command = create(cluster, place).command();
     let mut command = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     // This sleep sets the time of the crash; it is not for synchronization.
@@ -125,7 +125,7 @@ async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Du
         }
         None => command.kill()?,
     }
-    until("the end of a backup", PATIENCE, || Ok(command.try_wait()?))?;
+    until("the end of a backup", WAIT_TIMEOUT, || Ok(command.try_wait()?))?;
     Ok(())
 }
 
@@ -155,10 +155,15 @@ async fn backups_are_complete_despite_crashes() {
         assert!(files(place.path(), "part").unwrap().is_empty());
 
         if round < kills {
-            cut_off(&cluster, place.path(), None, took.mul_f64(fastrand::f64())).await.unwrap();
-            cut_off(&cluster, place.path(), fastrand::choice(ids.iter().copied()), took.mul_f64(fastrand::f64()))
-                .await
-                .unwrap();
+            interrupt_backup(&cluster, place.path(), None, took.mul_f64(fastrand::f64())).await.unwrap();
+            interrupt_backup(
+                &cluster,
+                place.path(),
+                fastrand::choice(ids.iter().copied()),
+                took.mul_f64(fastrand::f64()),
+            )
+            .await
+            .unwrap();
             cluster.settled().await.unwrap();
             assert!(check_all(&cluster, place.path()).unwrap() > usize::try_from(round).unwrap());
         }
@@ -173,8 +178,8 @@ async fn backups_are_complete_despite_crashes() {
 }
 
 /// Waits until a scheduled backup has succeeded or, if `has_failed`, has failed.
-fn turn(cluster: &Cluster, has_failed: bool) -> Result<Value> {
-    until("a scheduled backup", PATIENCE, || {
+fn wait_for_scheduled_backup(cluster: &Cluster, has_failed: bool) -> Result<Value> {
+    until("a scheduled backup", WAIT_TIMEOUT, || {
         let told = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;
         let member = if has_failed { "failure" } else { "last" };
         Ok((!told[member].is_null()).then_some(told))
@@ -189,7 +194,7 @@ async fn schedule_writes_backups_to_a_directory() {
     cluster.conclave(["secret", "create", "payroll"]).stdin("value").run().unwrap().success().unwrap();
     let set = ["backup", "schedule", "set", "--every", "1h", "--keep", "1d", "--to"];
     cluster.conclave(set).args([place.path()]).run().unwrap().success().unwrap();
-    let told = turn(&cluster, false).unwrap();
+    let told = wait_for_scheduled_backup(&cluster, false).unwrap();
     assert_eq!((&told["last"]["secrets"], &told["overdue"]), (&json!(1), &json!(false)), "{told}");
     assert_eq!(check_all(&cluster, place.path()).unwrap(), 1);
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
@@ -203,7 +208,7 @@ async fn schedule_writes_backups_to_a_directory() {
     let path = format!("{}:/usr/bin:/bin", cluster.provision().binary().parent().unwrap().display());
     let bash = || cluster.program("/bin/bash").in_directory(cluster.dir()).envs([("PATH", &path)]);
     let adapt = |command: &str| {
-        let shown = [("/mnt/backup", &*directory), (BACKUP_OF_GUIDE, "*.backup"), ("root.keyfile", &*keyfile)];
+        let shown = [("/mnt/backup", &*directory), (EXAMPLE_BACKUP_NAME, "*.backup"), ("root.keyfile", &*keyfile)];
         shown.into_iter().fold(command.to_owned(), |text, (shown, real)| text.replace(shown, real))
     };
     follow(GUIDE, &["Create a backup", "Verify a backup"], bash(), adapt);
@@ -237,11 +242,11 @@ async fn stores_receive_manual_and_scheduled_backups() {
     let wrong = json!({ "access_key_id": "AKIAOFNOBODY", "secret_access_key": "wrong" }).to_string();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(wrong).run().unwrap().success().unwrap();
     set();
-    let told = turn(&cluster, true).unwrap();
+    let told = wait_for_scheduled_backup(&cluster, true).unwrap();
     assert!(told["last"].is_null(), "{told}");
     cluster.conclave(["secret", "put", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();
     set();
-    let told = turn(&cluster, false).unwrap();
+    let told = wait_for_scheduled_backup(&cluster, false).unwrap();
     assert_eq!(told["failure"], Value::Null, "{told}");
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
     let names = listed["backups"].as_array().unwrap().iter().map(|backup| &backup["name"]);
@@ -283,7 +288,7 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
         (format!("s3://{BUCKET}/prod"), store.endpoint(), store.ca_file().display().to_string());
     let set = ["backup", "schedule", "set", "--every", "1h", "--credentials-secret", "ops/s3", "--to", &place];
     json(&[&set[..], &["--endpoint-url", &endpoint, "--s3-ca", &ca, "--s3-addressing-style", "virtual"]].concat());
-    let shown = turn(&cluster, false).unwrap();
+    let shown = wait_for_scheduled_backup(&cluster, false).unwrap();
     assert_eq!(shown["schedule"]["addressing_style"], "virtual");
     assert_ne!(tunnels.load(Ordering::Relaxed), 0);
 

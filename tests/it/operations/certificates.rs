@@ -12,7 +12,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use rustix::process::Signal;
 use serde_json::Value;
 use testkit::process::{is_alive, signal};
-use testkit::{Cluster, Finished, PATIENCE, http_get, requests, scaled, until, until_async};
+use testkit::{Cluster, ProcessOutput, WAIT_TIMEOUT, http_get, requests, scaled, until, until_async};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use uuid::Uuid;
@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::support::load::read;
 
 /// Sets the certificate lifetime to 30 seconds.
-const BRIEF: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
+const SHORT_LIFETIME: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
 /// Renewals that are waited for.
 const RENEWALS: usize = 12;
 /// Leaders that are killed while both authorities change.
@@ -31,9 +31,9 @@ const RENEWED: &str = "the node has renewed a certificate";
 const ACCOUNT: &str = "123456789012";
 const NAME: &str = "certificates/read";
 const VALUE: &str = "always the same";
-const PAUSE: Duration = Duration::from_millis(20);
+const READ_INTERVAL: Duration = Duration::from_millis(20);
 /// A number of days that exceeds the lifetime of every leaf certificate.
-const LONG: u32 = 400;
+const DAYS_PAST_EXPIRY: u32 = 400;
 
 /// Clients that read from a set of nodes until stopped, over both persistent and new connections.
 struct Readers {
@@ -62,7 +62,7 @@ impl Readers {
                             other => failures.push(format!("{address}, {kind} connection: {other:?}")),
                         }
                     }
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(READ_INTERVAL).await;
                 }
                 failures
             });
@@ -85,7 +85,7 @@ async fn write_secret(cluster: &Cluster) {
     cluster.secrets(1).unwrap().create_secret(request).await.unwrap();
 }
 
-fn run(cluster: &Cluster, line: &[&str]) -> Finished {
+fn run(cluster: &Cluster, line: &[&str]) -> ProcessOutput {
     cluster.conclave(["cluster"]).args(line).run().unwrap()
 }
 
@@ -94,9 +94,9 @@ fn certificates(cluster: &Cluster) -> Value {
 }
 
 /// Waits until every node reports two certificates that it renews automatically.
-async fn until_all_renew_themselves(cluster: &Cluster) {
+async fn wait_for_auto_renewal(cluster: &Cluster) {
     let count = 2 * cluster.ids().unwrap().len();
-    until_async("all nodes to renew their certificates", PATIENCE, async || {
+    until_async("all nodes to renew their certificates", WAIT_TIMEOUT, async || {
         let told = certificates(cluster);
         let told = told["certificates"].as_array().unwrap();
         Ok((told.iter().filter(|told| told["renews"].is_string()).count() == count).then_some(()))
@@ -120,8 +120,8 @@ fn authority(cluster: &Cluster, role: &str) -> (u64, bool, Vec<u64>) {
     (found["number"].as_u64().unwrap(), found["former"].is_string(), waits_for)
 }
 
-async fn until_nobody_is_waited_for(cluster: &Cluster) {
-    until_async("certificates of the new authorities everywhere", PATIENCE, async || {
+async fn wait_for_no_pending_nodes(cluster: &Cluster) {
+    until_async("certificates of the new authorities everywhere", WAIT_TIMEOUT, async || {
         let (node, server) = (authority(cluster, "node"), authority(cluster, "server"));
         Ok((!node.1 && server.2.is_empty()).then_some(()))
     })
@@ -132,15 +132,15 @@ async fn until_nobody_is_waited_for(cluster: &Cluster) {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn renewal_and_ca_rotation_fail_no_requests() {
-    let cluster = Cluster::start_with(3, &BRIEF).unwrap();
+    let cluster = Cluster::start_with(3, &SHORT_LIFETIME).unwrap();
     write_secret(&cluster).await;
-    until_all_renew_themselves(&cluster).await;
+    wait_for_auto_renewal(&cluster).await;
     let pids = || cluster.nodes().unwrap().into_iter().map(|node| node.pid).collect::<Vec<_>>();
     let (before, ids) = (pids(), cluster.ids().unwrap());
 
     let readers = Readers::start(&cluster, &ids);
     let (begun, wanted) = (renewals(&cluster), scaled(RENEWALS));
-    let patience = PATIENCE + 30 * Duration::from_secs(wanted.try_into().unwrap());
+    let patience = WAIT_TIMEOUT + 30 * Duration::from_secs(wanted.try_into().unwrap());
     until_async("renewals", patience, async || Ok((renewals(&cluster) >= begun + wanted).then_some(()))).await.unwrap();
     readers.stop().await;
     assert_eq!(pids(), before, "no node was restarted");
@@ -153,7 +153,7 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
     let readers = Readers::start(&cluster, &others);
     for role in ["node", "server"] {
         run(&cluster, &["authority", "rotate", role]).success().unwrap();
-        until_async("the others to have new certificates", PATIENCE, async || {
+        until_async("the others to have new certificates", WAIT_TIMEOUT, async || {
             Ok((authority(&cluster, role) == (2, true, vec![away])).then_some(()))
         })
         .await
@@ -162,7 +162,7 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
         assert!(refused.code == Some(1) && refused.stderr.contains(&format!("Node {away} has no certificate")));
     }
     cluster.restart(away).unwrap();
-    until_nobody_is_waited_for(&cluster).await;
+    wait_for_no_pending_nodes(&cluster).await;
     run(&cluster, &["authority", "rotate", "server", "--drop"]).success().unwrap();
     readers.stop().await;
     assert_eq!(authority(&cluster, "server"), (2, false, Vec::new()));
@@ -178,7 +178,7 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
         cluster.restart(leader).unwrap();
         cluster.settled().await.unwrap();
     }
-    until_nobody_is_waited_for(&cluster).await;
+    wait_for_no_pending_nodes(&cluster).await;
     assert_eq!((authority(&cluster, "node").0, authority(&cluster, "server").0), (3, 3));
     let readers = Readers::start(&cluster, &ids);
     cluster.common_digest().await.unwrap();
@@ -206,7 +206,7 @@ async fn reload_ignores_invalid_certificate_files() {
     let key = own.key.expose_secret();
     for (told, bad) in (1..).zip([&key[..key.len() / 2], other.key.expose_secret()]) {
         put(bad);
-        until("the node to name the file", PATIENCE, || {
+        until("the node to name the file", WAIT_TIMEOUT, || {
             Ok((log_of(&cluster).matches("a file cannot be used, and the old one is").count() >= told).then_some(()))
         })
         .unwrap();
@@ -219,7 +219,7 @@ async fn reload_ignores_invalid_certificate_files() {
     let root = PrivateKeyPem::new(file("CONCLAVE_KEY"));
     let tls = client_config(site.to_pem().0, Some((&file("CONCLAVE_CERT"), &root))).unwrap();
     let channel = || client_channel(&node.client_addr, tls.clone()).unwrap();
-    until_async("the new certificate", PATIENCE, async || {
+    until_async("the new certificate", WAIT_TIMEOUT, async || {
         Ok(read(&mut SecretsClient::new(channel()), NAME, None).await.ok().flatten())
     })
     .await
@@ -229,7 +229,7 @@ async fn reload_ignores_invalid_certificate_files() {
 
     let authority = cluster.dir().join("site.pem");
     fs::write(&authority, site.to_pem().0).unwrap();
-    until("the certificate to be shown", PATIENCE, || {
+    until("the certificate to be shown", WAIT_TIMEOUT, || {
         let shown = cluster.conclave(["cluster", "certificates"]).envs([("CONCLAVE_CA", &authority)]).run()?;
         Ok(shown.success()?.contains("/nodes/1/tls/server.pem: yours to renew; read again").then_some(()))
     })
@@ -239,9 +239,11 @@ async fn reload_ignores_invalid_certificate_files() {
 /// Waits for a line to appear in a node's metrics, which are rendered once per second.
 async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
     let line = format!("\n{line}\n");
-    until_async(&line, PATIENCE, async || Ok(http_get(connect(), "/metrics").await?.1.contains(&line).then_some(())))
-        .await
-        .unwrap();
+    until_async(&line, WAIT_TIMEOUT, async || {
+        Ok(http_get(connect(), "/metrics").await?.1.contains(&line).then_some(()))
+    })
+    .await
+    .unwrap();
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -249,16 +251,16 @@ async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
 async fn a_cluster_that_was_off_past_expiry_recovers() {
     let cluster = Cluster::start(3).unwrap();
     write_secret(&cluster).await;
-    until_all_renew_themselves(&cluster).await;
+    wait_for_auto_renewal(&cluster).await;
     let nodes = cluster.nodes().unwrap();
     for node in &nodes {
         signal(node.pid, Signal::TERM);
     }
     for node in &nodes {
-        until("the end of all nodes", PATIENCE, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        until("the end of all nodes", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
     }
 
-    let later = cluster.provision().days_ahead(LONG).unwrap();
+    let later = cluster.provision().clock_offset_env(DAYS_PAST_EXPIRY).unwrap();
     for node in &nodes {
         cluster.restart_command(node.id).envs(later.clone()).run().unwrap().success().unwrap();
     }
@@ -268,7 +270,7 @@ async fn a_cluster_that_was_off_past_expiry_recovers() {
     issue.args(["--out"]).args([&renewed]).envs(later.clone()).run().unwrap().success().unwrap();
     let own = [("CONCLAVE_CERT", renewed.join("root.pem")), ("CONCLAVE_KEY", renewed.join("root.key"))];
     for node in &nodes {
-        until(&format!("node {} to serve", node.id), PATIENCE, || {
+        until(&format!("node {} to serve", node.id), WAIT_TIMEOUT, || {
             let endpoint = [("CONCLAVE_ENDPOINTS", &node.client_addr)];
             let get = cluster.conclave(["secret", "get", NAME]).envs(later.clone()).envs(own.clone());
             Ok((get.envs(endpoint).run()?.stdout.trim_end() == VALUE).then_some(()))

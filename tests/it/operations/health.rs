@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use net::{Asked, FetchError, Trust, fetch};
-use testkit::wait::{PATIENCE, until_async};
+use net::{FetchError, FetchRequest, Trust, fetch};
+use testkit::wait::{WAIT_TIMEOUT, until_async};
 use testkit::{Cluster, Strace};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -15,7 +15,7 @@ async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16
     let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
     let address = format!("https://{address}{path}");
     let (trust, limit) = (Trust::Authorities(&authority), Duration::from_secs(10));
-    let asked = Asked { address: &address, trust, bearer: None, message: None, most: 1 << 20, limit };
+    let asked = FetchRequest { address: &address, trust, bearer: None, message: None, most: 1 << 20, limit };
     match fetch(&asked, |_, _| true).await {
         Ok(text) => Ok(String::from_utf8(text).unwrap()),
         Err(FetchError::Status(status)) => Err(status.as_u16()),
@@ -59,7 +59,7 @@ async fn metrics_default_to_the_client_port() {
     assert_eq!(grpc_health(&cluster, &client_port).await, ServingStatus::NotServing);
     assert_eq!(get(&cluster, &client_port, "/metrics").await, Err(404));
     conclave(&cluster, &["operator", "unseal"]);
-    until_async("the unsealed node's metrics", PATIENCE, async || {
+    until_async("the unsealed node's metrics", WAIT_TIMEOUT, async || {
         Ok(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 0\n").then_some(()))
     })
     .await
@@ -102,5 +102,5 @@ async fn hanging_disk_makes_a_node_unready() {
 /// Waits for a matching response of node 1 and returns its status.
 async fn until_readyz_says(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
     let look = async || Ok(cluster.get(1, "/readyz").await.ok().filter(|(_, body)| matches(body)));
-    until_async("a response of /readyz", PATIENCE, look).await.unwrap().0.as_u16()
+    until_async("a response of /readyz", WAIT_TIMEOUT, look).await.unwrap().0.as_u16()
 }

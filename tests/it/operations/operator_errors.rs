@@ -14,7 +14,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use testkit::process::{Program, signal};
 use testkit::provision::Provision;
-use testkit::{Cluster, Finished, PATIENCE, free_port, until};
+use testkit::{Cluster, ProcessOutput, WAIT_TIMEOUT, free_port, until};
 
 use crate::encryption::seal;
 use crate::support::terminal::Terminal;
@@ -34,16 +34,16 @@ fn add_node_verifies_the_peer_identity() {
 
     // First nothing listens at the address, then a different node does.
     let dead = add(&cluster, 2, &peer_addr, client);
-    refused_without_a_change(&cluster, &dead, &format!("node 2 does not answer at {peer_addr}"));
+    assert_rejected_without_change(&cluster, &dead, &format!("node 2 does not answer at {peer_addr}"));
     let first = cluster.node(1).unwrap();
     let other = add(&cluster, 2, &first.peer_addr, client);
-    refused_without_a_change(&cluster, &other, "node 2 does not answer at");
+    assert_rejected_without_change(&cluster, &other, "node 2 does not answer at");
     assert!(other.stderr.contains("node 1 does"), "{}", other.stderr);
     let client_port = add(&cluster, 2, &first.client_addr, client);
-    refused_without_a_change(&cluster, &client_port, "--peer-addr is the port for the other nodes");
+    assert_rejected_without_change(&cluster, &client_port, "--peer-addr is the port for the other nodes");
 
     let _server = Server::start(&cluster, &config);
-    until("node 2 to answer clients", PATIENCE, || {
+    until("node 2 to answer clients", WAIT_TIMEOUT, || {
         let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
         let told = cluster.conclave(["operator", "seal-status"]).envs(endpoint).run()?;
         Ok(told.stdout.contains("node 2 is not sealed").then_some(()))
@@ -52,7 +52,7 @@ fn add_node_verifies_the_peer_identity() {
     for (port, why) in
         [(port(&first.client_addr), "node 1 answers at --client-addr"), (peer, "no certificate for clients")]
     {
-        refused_without_a_change(&cluster, &add(&cluster, 2, &peer_addr, port), why);
+        assert_rejected_without_change(&cluster, &add(&cluster, 2, &peer_addr, port), why);
     }
     let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
     let alone = cluster.conclave(["cluster", "status"]).envs(endpoint).run().unwrap();
@@ -62,8 +62,10 @@ fn add_node_verifies_the_peer_identity() {
     assert!(removed.starts_with("node 8 was no member; its id can no longer be used\n"), "{removed}");
 
     for _ in 0..2 {
-        until("node 2 to be added", PATIENCE, || Ok((add(&cluster, 2, &peer_addr, client).code == OK).then_some(())))
-            .unwrap();
+        until("node 2 to be added", WAIT_TIMEOUT, || {
+            Ok((add(&cluster, 2, &peer_addr, client).code == OK).then_some(()))
+        })
+        .unwrap();
     }
     assert_eq!(members(&cluster), 2);
     let elsewhere = add(&cluster, 2, "127.0.0.1:9", client);
@@ -102,7 +104,7 @@ fn node_id_is_issued_only_once() {
     }
     cluster.kill_9(&[1]).unwrap();
     cluster.restart(1).unwrap();
-    until("the node to serve with its new certificates", PATIENCE, || {
+    until("the node to serve with its new certificates", WAIT_TIMEOUT, || {
         let got = cluster.conclave(["secret", "get", "s"]).run()?;
         Ok((got.stdout.trim_end() == "value").then_some(()))
     })
@@ -132,7 +134,7 @@ async fn one_endpoint_unseals_every_node() {
     assert_eq!(partly.code, REFUSED, "{partly:?}");
     assert!(partly.stderr.contains("still sealed: node 3 at 127.0.0.1:"), "{}", partly.stderr);
     assert!(!partly.stderr.contains("node 2"), "{}", partly.stderr);
-    until("the status to show the sealed node", PATIENCE, || {
+    until("the status to show the sealed node", WAIT_TIMEOUT, || {
         let status = through_first(&["cluster", "status"]);
         let line =
             status.stdout.lines().find(|line| line.trim_start().starts_with("3 ")).unwrap_or_default().to_owned();
@@ -140,10 +142,10 @@ async fn one_endpoint_unseals_every_node() {
     })
     .unwrap();
 
-    seal::show_keyfile(&cluster, 3);
+    seal::restore_keyfile(&cluster, 3);
     through_first(&["operator", "unseal"]).success().unwrap();
     for id in &ids {
-        seal::reads(&cluster, *id).await;
+        seal::assert_readable(&cluster, *id).await;
     }
     let told = through_first(&["operator", "seal-status", "--output", "json"]).json().unwrap();
     let told: Vec<u64> = told["nodes"].as_array().unwrap().iter().map(|node| node["id"].as_u64().unwrap()).collect();
@@ -154,7 +156,7 @@ async fn one_endpoint_unseals_every_node() {
     cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
     for line in [&["operator", "unseal"][..], &["operator", "seal-status"]] {
         // Retry until the other follower has learned of the removal too.
-        until(&format!("{line:?} to succeed"), PATIENCE, || {
+        until(&format!("{line:?} to succeed"), WAIT_TIMEOUT, || {
             Ok((cluster.conclave(line).run()?.code == OK).then_some(()))
         })
         .unwrap();
@@ -175,7 +177,7 @@ fn status_ignores_a_removed_endpoint() {
     let alone = status(&removed);
     assert!(alone.code == REFUSED && alone.stderr.contains("was removed from the cluster"), "{alone:?}");
     let endpoints = format!("{removed},{}", cluster.node(1).unwrap().client_addr);
-    until("the others to answer each other", PATIENCE, || {
+    until("the others to answer each other", WAIT_TIMEOUT, || {
         let others = status(&endpoints).json()?;
         let of_each =
             |field: &str| others["nodes"].as_array().unwrap().iter().map(|node| node[field].clone()).collect();
@@ -196,20 +198,20 @@ fn unseal_shares_are_never_echoed() {
 
     // An interrupted rekey reports which shares are valid.
     let mut given_up = Terminal::start(&cluster.conclave(["operator", "rekey", "--shares", "3", "--threshold", "2"]));
-    given_up.shows("Share 1");
+    given_up.wait_for_text("Share 1");
     given_up.interrupt();
-    assert_eq!(given_up.end().0, Some(130));
-    given_up.shows("Both are good");
+    assert_eq!(given_up.wait_for_exit().0, Some(130));
+    given_up.wait_for_text("Both are good");
 
     let unseal = || {
         // Retry, because a node that was just unsealed may not be serving yet.
-        until("the node to be sealed", PATIENCE, || {
+        until("the node to be sealed", WAIT_TIMEOUT, || {
             Ok((cluster.conclave(["operator", "seal"]).run()?.code == OK).then_some(()))
         })
         .unwrap();
         seal::until_sealed(&cluster, &[1]);
         let terminal = Terminal::start(&cluster.conclave(["operator", "unseal", "--with-shares"]));
-        terminal.shows("Share 1");
+        terminal.wait_for_text("Share 1");
         assert!(!terminal.echoes());
         terminal
     };
@@ -217,11 +219,11 @@ fn unseal_shares_are_never_echoed() {
     // Paste the remaining shares while the node is still processing the first.
     let mut terminal = unseal();
     cluster.pause(1).unwrap();
-    terminal.types(&format!("{}\n", shares[0]));
-    terminal.shows("): \r\n");
-    terminal.types(&format!("{}\n{}\n", shares[1], shares[2]));
+    terminal.type_text(&format!("{}\n", shares[0]));
+    terminal.wait_for_text("): \r\n");
+    terminal.type_text(&format!("{}\n{}\n", shares[1], shares[2]));
     cluster.resume(1).unwrap();
-    let (code, left_to_the_shell) = terminal.end();
+    let (code, left_to_the_shell) = terminal.wait_for_exit();
     let screen = terminal.screen();
     assert_eq!((code, left_to_the_shell), (OK, 0), "{screen}");
     assert!(!screen.contains("CKS"), "{screen}");
@@ -230,7 +232,7 @@ fn unseal_shares_are_never_echoed() {
 
     let mut interrupted = unseal();
     interrupted.interrupt();
-    assert_eq!(interrupted.end().0, Some(130));
+    assert_eq!(interrupted.wait_for_exit().0, Some(130));
     assert!(interrupted.echoes(), "the shell would be blind");
 }
 
@@ -239,14 +241,14 @@ fn unseal_shares_are_never_echoed() {
 fn sealing_the_cluster_requires_confirmation() {
     let cluster = Cluster::start(1).unwrap();
     let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
-    asked.shows("This seals the whole cluster (nodes: 1)");
-    asked.types("no\n");
-    assert_eq!(asked.end().0, REFUSED);
-    assert_eq!(seal::seals(&cluster)[&1]["sealed"], false);
+    asked.wait_for_text("This seals the whole cluster (nodes: 1)");
+    asked.type_text("no\n");
+    assert_eq!(asked.wait_for_exit().0, REFUSED);
+    assert_eq!(seal::seal_statuses(&cluster)[&1]["sealed"], false);
     let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
-    asked.shows("Type `seal` to go on");
-    asked.types("seal\n");
-    assert_eq!(asked.end().0, OK, "{}", asked.screen());
+    asked.wait_for_text("Type `seal` to go on");
+    asked.type_text("seal\n");
+    assert_eq!(asked.wait_for_exit().0, OK, "{}", asked.screen());
     seal::until_sealed(&cluster, &[1]);
 }
 
@@ -268,7 +270,7 @@ fn init_and_issue_node_output_works() {
     let sourced = Program::new("/bin/sh", own.path()).args(["-c", ". \"$0\"; \"$@\""]);
     let sourced = sourced.args([own.path().join("operator/env"), provision.binary().to_owned()]);
     let sourced = sourced.args(["secret", "list", "--output", "json"]);
-    until("the first node to serve", PATIENCE, || Ok((sourced.run()?.code == OK).then_some(()))).unwrap();
+    until("the first node to serve", WAIT_TIMEOUT, || Ok((sourced.run()?.code == OK).then_some(()))).unwrap();
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -339,7 +341,7 @@ fn corrupt_store_error_explains_recovery() {
 fn dev_reports_exit_of_restarted_node() {
     let cluster = Cluster::start(3).unwrap();
     let deaths = |count: usize| {
-        until(&format!("{count} reports"), PATIENCE, || {
+        until(&format!("{count} reports"), WAIT_TIMEOUT, || {
             let log = fs::read_to_string(cluster.dir().join("dev.log"))?;
             Ok((log.matches("node 2 has ended").count() == count).then_some(()))
         })
@@ -422,7 +424,7 @@ fn foreign_node_error_names_both_cas() {
     let cluster = Cluster::start(1).unwrap();
     let (own, operator) = (TempDir::new().unwrap(), cluster.dir().join("operator"));
     let import = || cluster.conclave(["cluster", "authority", "import", "node", "--dir"]).args([&operator]).run();
-    until("the cluster to have its CA", PATIENCE, || {
+    until("the cluster to have its CA", WAIT_TIMEOUT, || {
         Ok(import()?.stdout.contains("Nothing was changed").then_some(()))
     })
     .unwrap();
@@ -432,13 +434,13 @@ fn foreign_node_error_names_both_cas() {
     fs::write(operator.join("node-ca.key"), other.to_pem().1.expose_secret()).unwrap();
     let [client, peer] = [free_port().unwrap(), free_port().unwrap()];
     let _server = Server::start(&cluster, &issue(&cluster, 2, &own.path().join("2"), client, peer));
-    let added = until("the new node to respond", PATIENCE, || {
+    let added = until("the new node to respond", WAIT_TIMEOUT, || {
         let added = add(&cluster, 2, &format!("127.0.0.1:{peer}"), client);
         Ok(added.stderr.contains("other node CA").then_some(added))
     });
     for rejected in [added.unwrap(), import().unwrap()] {
         for part in ["other node CA", "conclave node CA", "authority rotate node"] {
-            refused_without_a_change(&cluster, &rejected, part);
+            assert_rejected_without_change(&cluster, &rejected, part);
         }
     }
 }
@@ -449,7 +451,7 @@ fn commands_report_a_missing_quorum() {
     let cluster = Cluster::start(3).unwrap();
     let backups = TempDir::new().unwrap();
     cluster.kill_9(&[2, 3]).unwrap();
-    let status = until("the status to fail", PATIENCE, || {
+    let status = until("the status to fail", WAIT_TIMEOUT, || {
         Ok(Some(cluster.conclave(["cluster", "status"]).run()?).filter(|status| status.code == REFUSED))
     })
     .unwrap();
@@ -471,13 +473,13 @@ fn issue(cluster: &Cluster, id: u64, out: &Path, client: u16, peer: u16) -> Path
     out.join("conclave.toml")
 }
 
-fn add(cluster: &Cluster, id: u64, peer_addr: &str, client_port: u16) -> Finished {
+fn add(cluster: &Cluster, id: u64, peer_addr: &str, client_port: u16) -> ProcessOutput {
     let (id, client_addr) = (id.to_string(), format!("127.0.0.1:{client_port}"));
     let line = ["cluster", "add-node", &id, "--peer-addr", peer_addr, "--client-addr", &client_addr];
     cluster.conclave(line).run().unwrap()
 }
 
-fn refused_without_a_change(cluster: &Cluster, answer: &Finished, why: &str) {
+fn assert_rejected_without_change(cluster: &Cluster, answer: &ProcessOutput, why: &str) {
     assert_eq!(answer.code, REFUSED, "{answer:?}");
     assert!(answer.stderr.contains(why) && answer.stderr.contains("Nothing was changed"), "{}", answer.stderr);
     assert_eq!(members(cluster), 1);

@@ -19,7 +19,7 @@ fn backup_progress_requires_a_terminal() {
         (cluster.conclave(["restore", "--check", "--keyfile"]).args([&keyfile, &file]), "reading backups: "),
     ] {
         let mut terminal = Terminal::start(&command);
-        assert_eq!(terminal.end().0, Some(0), "{}", terminal.screen());
+        assert_eq!(terminal.wait_for_exit().0, Some(0), "{}", terminal.screen());
         // The line is erased before the result is printed.
         let screen = terminal.screen();
         assert!(screen.contains(phase) && screen.contains(" \rc"), "{screen:?}");

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use regex::Regex;
 use serde_json::{Value, json};
 use testkit::provision::source_root;
-use testkit::{Cluster, PATIENCE, Program, free_port, tool, until, until_async};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, free_port, tool, until, until_async};
 
 use crate::support::server::Running;
 
@@ -16,12 +16,12 @@ const CANARY: &str = "canary-of-metrics";
 /// The scrape targets in `prometheus.yml`.
 const TARGETS: &str = "node1.example.com:7400, node2.example.com:7400, node3.example.com:7400";
 
-fn folder() -> PathBuf {
+fn observability_dir() -> PathBuf {
     source_root().join("deploy/observability")
 }
 
 fn file(name: &str) -> String {
-    fs::read_to_string(folder().join(name)).unwrap()
+    fs::read_to_string(observability_dir().join(name)).unwrap()
 }
 
 /// Returns a command that runs a Prometheus binary in `folder`.
@@ -41,7 +41,12 @@ fn alerts_fire_only_for_affected_nodes() {
     let alerts = found(r"- alert: (\w+)", &file("rules.yml"));
     assert!(!alerts.is_empty());
     assert_eq!(found(r#"alertname="(\w+)""#, &file("rules-test.yml")), alerts);
-    program("promtool", &folder()).args(["test", "rules", "rules-test.yml"]).run().unwrap().success().unwrap();
+    program("promtool", &observability_dir())
+        .args(["test", "rules", "rules-test.yml"])
+        .run()
+        .unwrap()
+        .success()
+        .unwrap();
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -62,10 +67,10 @@ async fn prometheus_queries_work_and_detect_node_loss() {
     }
     let queries = dashboard["panels"].as_array().unwrap().iter().flat_map(|panel| panel["targets"].as_array().unwrap());
     for query in queries {
-        prometheus.until_there_is(&query["expr"].as_str().unwrap().replace("$__rate_interval", "1m"));
+        prometheus.wait_for_result(&query["expr"].as_str().unwrap().replace("$__rate_interval", "1m"));
     }
     for metric in found(r"(conclave_\w+(\{[^}]*\})?)", &file("rules.yml")) {
-        prometheus.until_there_is(&metric);
+        prometheus.wait_for_result(&metric);
     }
     let reads = r#"conclave_requests_total{service="secretsmanager",operation="GetSecretValue""#;
     for counted in [
@@ -79,13 +84,13 @@ async fn prometheus_queries_work_and_detect_node_loss() {
         "min(conclave_disk_sync_duration_seconds_count) > 0",
         "sum(prometheus_rule_evaluations_total) > 0 and sum(prometheus_rule_evaluation_failures_total) == 0",
     ] {
-        prometheus.until_there_is(counted);
+        prometheus.wait_for_result(counted);
     }
-    the_text_is_clean_and_its_page_is_true(&cluster, home.path()).await;
+    check_metrics_and_their_docs(&cluster, home.path()).await;
 
     cluster.kill_9(&[3]).unwrap();
-    prometheus.until_there_is(r#"count(ALERTS{alertname="ConclaveNodeDown"}) == 1"#);
-    prometheus.until_there_is(r#"count(ALERTS{alertname="ConclavePeerUnreachable",peer="3"}) == 2"#);
+    prometheus.wait_for_result(r#"count(ALERTS{alertname="ConclaveNodeDown"}) == 1"#);
+    prometheus.wait_for_result(r#"count(ALERTS{alertname="ConclavePeerUnreachable",peer="3"}) == 2"#);
 }
 
 /// Sends node 1 three reads, a denied read, a request with a wrong signature, and an unknown operation.
@@ -101,9 +106,9 @@ async fn make_requests(cluster: &Cluster) {
     root.call(CANARY, &secret).await.unwrap();
 }
 
-async fn the_text_is_clean_and_its_page_is_true(cluster: &Cluster, home: &Path) {
+async fn check_metrics_and_their_docs(cluster: &Cluster, home: &Path) {
     // The node may not know of the first backup yet.
-    let text = until_async("the age of a backup", PATIENCE, async || {
+    let text = until_async("the age of a backup", WAIT_TIMEOUT, async || {
         Ok(Some(cluster.get(1, "/metrics").await?.1).filter(|text| text.contains("backup_age")))
     });
     let text = text.await.unwrap();
@@ -137,8 +142,10 @@ impl Prometheus {
     }
 
     /// Waits until a query returns a result.
-    fn until_there_is(&self, query: &str) {
-        until(query, PATIENCE, || Ok(self.promtool.clone().args([query]).run()?.stdout.contains("=>").then_some(())))
-            .unwrap();
+    fn wait_for_result(&self, query: &str) {
+        until(query, WAIT_TIMEOUT, || {
+            Ok(self.promtool.clone().args([query]).run()?.stdout.contains("=>").then_some(()))
+        })
+        .unwrap();
     }
 }

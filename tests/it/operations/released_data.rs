@@ -19,13 +19,13 @@ const DIRECTORY: &str = "@DIR@";
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn release_0_1_data_loads_intact() {
-    opens_whole(&Release::new("07e8c15")).await;
+    check_release_data(&Release::new("07e8c15")).await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn release_0_2_data_loads_intact() {
-    opens_whole(&Release::new("02a9ccf")).await;
+    check_release_data(&Release::new("02a9ccf")).await;
 }
 
 /// A directory of `golden/released`: a `conclave dev` cluster as the build of that commit left it.
@@ -50,7 +50,7 @@ impl Release {
         let level_2 = self.has_level_2.then(|| python("read_released_level2.py").args(console));
         for program in level_2.into_iter().chain([python("read_released.py")]) {
             let program = match restored {
-                Some(node) => node.finds_this(program),
+                Some(node) => node.redirect(program),
                 None => program,
             };
             program.run().unwrap().success().unwrap();
@@ -58,7 +58,7 @@ impl Release {
     }
 }
 
-async fn opens_whole(release: &Release) {
+async fn check_release_data(release: &Release) {
     let temporary = tempfile::tempdir().unwrap();
     unpack(&release.directory.join("dev-cluster.tar.xz"), temporary.path()).unwrap();
     let mut cluster = Cluster::start_in(temporary.path(), &[]).unwrap();
@@ -104,14 +104,14 @@ fn unpack(archive: &Path, directory: &Path) -> Result<()> {
     let unpack = "import sys, tarfile; tarfile.open(sys.argv[1], 'r:xz').extractall(sys.argv[2])";
     let python = testkit::provision::Provision::from_environment()?.python()?.to_owned();
     Program::new(python, home.path()).args(["-c", unpack]).args([archive, directory]).run()?.success()?;
-    name_directory(directory, &directory.display().to_string())
+    substitute_directory(directory, &directory.display().to_string())
 }
 
-fn name_directory(folder: &Path, name: &str) -> Result<()> {
+fn substitute_directory(folder: &Path, name: &str) -> Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.is_dir() {
-            name_directory(&path, name)?;
+            substitute_directory(&path, name)?;
             continue;
         }
         let is_text = path.extension().is_some_and(|extension| extension == "toml" || extension == "json")

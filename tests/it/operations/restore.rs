@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::s3_server::{BUCKET, PROFILE};
-use testkit::{Cluster, PATIENCE, SignedClient, StoreServer, scaled, until};
+use testkit::{Cluster, SignedClient, StoreServer, WAIT_TIMEOUT, scaled, until};
 
 use crate::operations::backup::files;
 use crate::support::bulk;
@@ -22,7 +22,7 @@ const USERS: usize = 4;
 /// Restores that are killed.
 const KILLS: usize = 3;
 /// The maximum delay before a restore is killed.
-const KILLED_MS: u64 = 400;
+const MAX_KILL_DELAY_MS: u64 = 400;
 /// Enough large secrets to make an incremental backup small by comparison.
 const LARGE: usize = 20;
 /// The minimum interval between scheduled backups.
@@ -41,12 +41,12 @@ struct Credentials {
 impl Credentials {
     fn client(&self, at: &SignedClient) -> SignedClient {
         match &self.token {
-            Some(token) => at.in_session(&self.id, &self.secret, token),
+            Some(token) => at.with_session(&self.id, &self.secret, token),
             None => at.with_key(&self.id, &self.secret),
         }
     }
 
-    async fn work(&self, at: &SignedClient) -> bool {
+    async fn are_accepted(&self, at: &SignedClient) -> bool {
         self.client(at).sts("GetCallerIdentity", &[]).await.unwrap().status.is_success()
     }
 
@@ -119,7 +119,7 @@ async fn restore_keeps_credentials_revoked() {
     cluster.terminate().unwrap();
 
     let mut node = Restored::new(&cluster);
-    refuses_what_does_not_open(&node, &first, place.path());
+    rejects_unreadable_backups(&node, &first, place.path());
     killed_restores_leave_no_node(&node, &first);
     let told = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
     assert!(told.contains("they stay ended") && told.contains("To revoke all: --revoke-credentials"), "{told}");
@@ -128,16 +128,16 @@ async fn restore_keeps_credentials_revoked() {
     assert_eq!(get(&node, NAME), "one");
     let here = node.signed();
     for key in ended {
-        assert!(!key.work(&here).await, "a deleted key works again");
+        assert!(!key.are_accepted(&here).await, "a deleted key works again");
     }
     for session in &old {
-        assert!(!session.work(&here).await, "a session of the old cluster works");
+        assert!(!session.are_accepted(&here).await, "a session of the old cluster works");
     }
     for user in kept {
-        assert!(user.work(&here).await && user.begin_session(&here).await.work(&here).await);
+        assert!(user.are_accepted(&here).await && user.begin_session(&here).await.are_accepted(&here).await);
     }
     assert_eq!(status(&node)["held"], true);
-    old_nodes_end(&cluster, &node);
+    old_nodes_are_fenced(&cluster, &node);
     node.conclave(["cluster", "resume", "--yes"]).run().unwrap().success().unwrap();
     node.start();
     assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("one", &Value::Bool(false)));
@@ -151,7 +151,7 @@ async fn restore_keeps_credentials_revoked() {
 }
 
 /// Checks that a wrong keyfile or a truncated backup is rejected without side effects.
-fn refuses_what_does_not_open(node: &Restored<'_>, backup: &Path, place: &Path) {
+fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, place: &Path) {
     let (wrong, cut) = (place.join("wrong.keyfile"), place.join("cut"));
     let mut options = fs::OpenOptions::new();
     let mut file = options.write(true).create_new(true).mode(0o600).open(&wrong).unwrap();
@@ -172,7 +172,7 @@ fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
     for _ in 0..scaled(KILLS) {
         let mut command = node.restore(backup, &node.keyfile()).command();
         let mut restore = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        std::thread::sleep(Duration::from_millis(fastrand::u64(0..KILLED_MS)));
+        std::thread::sleep(Duration::from_millis(fastrand::u64(0..MAX_KILL_DELAY_MS)));
         restore.kill().unwrap();
         let was_done = restore.wait().unwrap().success();
         let check = node.server(&["--check"]).run().unwrap();
@@ -185,7 +185,7 @@ fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
 }
 
 /// Checks that nodes of the old cluster shut down permanently when started, while the restored node keeps serving.
-fn old_nodes_end(cluster: &Cluster, node: &Restored<'_>) {
+fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
     let before = status(node);
     let logs = TempDir::with_prefix("conclave-old-").unwrap();
     for _ in 0..2 {
@@ -195,7 +195,7 @@ fn old_nodes_end(cluster: &Cluster, node: &Restored<'_>) {
             Running::start(&server(cluster, id, &[]), &log)
         };
         for mut old in cluster.ids().unwrap().into_iter().map(start).collect::<Vec<_>>() {
-            let ended = until("the end of an old node", PATIENCE, || Ok(old.ended())).unwrap();
+            let ended = until("the end of an old node", WAIT_TIMEOUT, || Ok(old.exit_status())).unwrap();
             let log = old.log();
             assert!(!ended.success() && log.contains("the cluster went on without this node (epoch 2"), "{log}");
         }
@@ -218,7 +218,7 @@ async fn an_increment_restores_later_writes() {
     let schedule = ["backup", "schedule", "set", "--full", "cron(30 2 29 2 ? *)", "--every", "1m", "--to"];
     cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
     let made = |is_increment: bool| {
-        until("a scheduled backup", SHORTEST_INTERVAL + PATIENCE, || {
+        until("a scheduled backup", SHORTEST_INTERVAL + WAIT_TIMEOUT, || {
             let mut files = files(place.path(), "backup")?.into_iter();
             Ok(files.find(|file| file.to_string_lossy().contains("-since-") == is_increment))
         })
@@ -267,7 +267,7 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     run(&["secret", "create", NAME, "--description", "the main one"], "one");
     let schedule = ["backup", "schedule", "set", "--every", "1m", "--to"];
     cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
-    let file = until("a scheduled backup", PATIENCE, || Ok(files(place.path(), "backup")?.pop())).unwrap();
+    let file = until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(place.path(), "backup")?.pop())).unwrap();
     let then = Timestamp::now().to_string();
 
     // Overwrite the secret, and later delete it permanently.
@@ -309,13 +309,13 @@ async fn new_provider_triggers_a_decryptable_backup() {
     let schedule = ["backup", "schedule", "set", "--every", "12h", "--to"];
     cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
     let show = || cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json();
-    until("the first backup", PATIENCE, || Ok(show()?["last"].is_object().then_some(()))).unwrap();
+    until("the first backup", WAIT_TIMEOUT, || Ok(show()?["last"].is_object().then_some(()))).unwrap();
 
     fs::write(place.path().join("emptied.backup"), "").unwrap();
     let add = cluster.conclave(["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2"]);
     let output = add.run().unwrap().success().unwrap();
     assert!(output.contains("1 scheduled backups open only with keyfile"), "{output}");
-    let shown = until("a backup with the shares", PATIENCE, || {
+    let shown = until("a backup with the shares", WAIT_TIMEOUT, || {
         Ok(Some(show()?).filter(|shown| shown["kept"][1]["opens_with"].to_string().contains("shares")))
     })
     .unwrap();

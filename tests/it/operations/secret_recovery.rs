@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::json;
 use tempfile::TempDir;
-use testkit::{Cluster, PATIENCE, until};
+use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 use crate::operations::backup::files;
 use crate::security::builtin_policies::User;
@@ -20,7 +20,7 @@ fn recovered_secret_keeps_policy_and_is_audited() {
     run(&["secret", "create", "payroll"], "salaries");
     run(&["secret", "policy", "put", "payroll", "--from-file", "-"], &json!({ "Statement": deny }).to_string());
     run(&["backup", "schedule", "set", "--every", "1h", "--to", place.path().to_str().unwrap()], "");
-    until("a scheduled backup", PATIENCE, || Ok(files(place.path(), "backup")?.pop())).unwrap();
+    until("a scheduled backup", WAIT_TIMEOUT, || Ok(files(place.path(), "backup")?.pop())).unwrap();
     let then = Timestamp::now().to_string();
     run(&["secret", "delete", "payroll", "--force", "--yes"], "");
 
@@ -32,7 +32,7 @@ fn recovered_secret_keeps_policy_and_is_audited() {
     user.assert_denied(&["secret", "get", "copy"], "secretsmanager:GetSecretValue");
 
     let lookup = ["audit", "lookup", "--resource", "payroll"];
-    until("both recoveries in the trail", PATIENCE, || {
+    until("both recoveries in the trail", WAIT_TIMEOUT, || {
         Ok((run(&lookup, "").matches("RecoverSecret").count() == 2).then_some(()))
     })
     .unwrap();

@@ -8,11 +8,11 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 
 use http::StatusCode;
-use testkit::process::Finished;
-use testkit::{PATIENCE, until};
+use testkit::process::ProcessOutput;
+use testkit::{WAIT_TIMEOUT, until};
 
 use crate::encryption::seal::{NAME, VALUE, get_by};
-use crate::support::manual_cluster::ByHand;
+use crate::support::manual_cluster::ManualCluster;
 
 /// The UID of `nobody`.
 const NOBODY: u32 = 65_534;
@@ -41,7 +41,7 @@ fn chown_all(directory: &Path, user: u32) {
 }
 
 /// Asserts that both starting a node and checking its configuration fail with `reasons` and change nothing.
-fn refused(cluster: &ByHand, id: u64, reasons: &[&str]) {
+fn assert_start_fails(cluster: &ManualCluster, id: u64, reasons: &[&str]) {
     let data = cluster.node_dir(id).join("data");
     let before = files(&data);
     for more in [&["--check"][..], &[]] {
@@ -53,8 +53,8 @@ fn refused(cluster: &ByHand, id: u64, reasons: &[&str]) {
     }
 }
 
-fn cluster_with_a_secret() -> ByHand {
-    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+fn cluster_with_a_secret() -> ManualCluster {
+    let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let ids = cluster.ids();
     cluster.start(&ids);
@@ -73,16 +73,16 @@ fn stale_keyring_is_reported_and_replaceable() {
     cluster.conclave(["operator", "rotate-barrier"]).run().unwrap().success().unwrap();
     // A node that serves a read has applied the preceding rotation.
     for id in [1, 2] {
-        cluster.reads(id, NAME, VALUE);
+        cluster.assert_readable(id, NAME, VALUE);
     }
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     let count = cluster.node_dir(2).join("data/term-count.json");
     let path = of_second.display().to_string();
     let reasons = ["this keyring is older than the data", path.as_str(), "Copy `keyring` from another node"];
-    let copy_and_start = |cluster: &mut ByHand| {
+    let copy_and_start = |cluster: &mut ManualCluster| {
         fs::copy(&of_first, &of_second).unwrap();
         cluster.start(&[2]);
-        cluster.reads(2, NAME, VALUE);
+        cluster.assert_readable(2, NAME, VALUE);
     };
 
     // Data from an older version, which lacks this file, has to be opened first, but is not reported as damaged either.
@@ -94,32 +94,32 @@ fn stale_keyring_is_reported_and_replaceable() {
     assert!(!tried.stderr.contains("damaged"), "{tried:?}");
     copy_and_start(&mut cluster);
 
-    until("the checkpoint's term to be written down", PATIENCE, || {
+    until("the checkpoint's term to be written down", WAIT_TIMEOUT, || {
         Ok(fs::read_to_string(&count)?.contains("\"needed\":2").then_some(()))
     })
     .unwrap();
     cluster.kill(2);
     fs::write(&of_second, &old).unwrap();
-    refused(&cluster, 2, &reasons);
+    assert_start_fails(&cluster, 2, &reasons);
     copy_and_start(&mut cluster);
 
     cluster.kill(2);
     let data = cluster.node_dir(2).join("data");
     let (log, aside) = (data.join("log"), cluster.path().join("log-of-2"));
     fs::rename(&log, &aside).unwrap();
-    refused(&cluster, 2, &["node 2 has had data in", "its log is gone", "conclave server --rejoin"]);
+    assert_start_fails(&cluster, 2, &["node 2 has had data in", "its log is gone", "conclave server --rejoin"]);
     fs::rename(&aside, &log).unwrap();
     let file = cluster.node_dir(2).join("conclave.toml");
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, text.replacen("id = 2", "id = 9", 1)).unwrap();
-    refused(&cluster, 2, &["belongs to node 2", "conclave server --rejoin"]);
+    assert_start_fails(&cluster, 2, &["belongs to node 2", "conclave server --rejoin"]);
     fs::write(&file, text).unwrap();
     cluster.start(&[2]);
-    cluster.reads(2, NAME, VALUE);
+    cluster.assert_readable(2, NAME, VALUE);
 }
 
 /// Runs a copy of the binary as another user, who cannot access the directory of the original.
-fn as_user(cluster: &ByHand, user: u32) -> Finished {
+fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
     let program = cluster.path().join("conclave");
     let command = cluster.server(2, &["--check"]).command();
     if !program.exists() {
@@ -129,7 +129,7 @@ fn as_user(cluster: &ByHand, user: u32) -> Finished {
     let output = std::process::Command::new(&program).args(command.get_args()).uid(user).gid(user).output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     let (stdout, stderr) = (text(output.stdout), text(output.stderr));
-    Finished { command: "conclave server".to_owned(), code: output.status.code(), stdout, stderr }
+    ProcessOutput { command: "conclave server".to_owned(), code: output.status.code(), stdout, stderr }
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -145,7 +145,7 @@ fn startup_checks_file_ownership() {
         return;
     }
     chown_all(&cluster.node_dir(2), NOBODY);
-    refused(&cluster, 2, &["this is root", "runuser -u nobody -- conclave server --config"]);
+    assert_start_fails(&cluster, 2, &["this is root", "runuser -u nobody -- conclave server --config"]);
 
     fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o711)).unwrap();
     as_user(&cluster, NOBODY).success().unwrap();
@@ -157,13 +157,13 @@ fn startup_checks_file_ownership() {
 
     chown_all(&cluster.node_dir(2), 0);
     cluster.start(&[2]);
-    cluster.reads(2, NAME, VALUE);
+    cluster.assert_readable(2, NAME, VALUE);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn check_detects_startup_errors() {
-    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let good = cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
     assert_eq!(good, "good: node 2 can start with this configuration\n");
@@ -188,14 +188,14 @@ fn check_detects_startup_errors() {
     ] {
         assert_ne!(changed, text, "{reason}");
         fs::write(&file, changed).unwrap();
-        refused(&cluster, 2, &[reason]);
+        assert_start_fails(&cluster, 2, &[reason]);
     }
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn unusable_setting_fails_check_but_not_startup() {
-    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let file = cluster.node_dir(1).join("conclave.toml");
     fs::write(&file, fs::read_to_string(&file).unwrap() + "\n[audit.file]\npath = \"/none/audit.json\"\n").unwrap();
@@ -209,13 +209,13 @@ fn unusable_setting_fails_check_but_not_startup() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn unjoined_node_suggests_add_node() {
-    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     cluster.start(&[1, 2]);
     let advice = "node 2 is in no cluster yet: `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
     let asked = cluster.at(&[2], ["cluster", "status"]).run().unwrap();
     assert!(asked.code != Some(0) && asked.stderr.contains(advice), "{asked:?}");
-    until("the advice in the log", PATIENCE, || Ok(cluster.logged(2).contains(advice).then_some(()))).unwrap();
+    until("the advice in the log", WAIT_TIMEOUT, || Ok(cluster.logged(2).contains(advice).then_some(()))).unwrap();
     let (status, text) = get_by(cluster.channel(2), "/readyz").await;
     assert!(status == StatusCode::SERVICE_UNAVAILABLE && text.contains(advice), "{status}: {text}");
 }

@@ -11,10 +11,10 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use testkit::process::{is_alive, signal};
 use testkit::provision::source_root;
-use testkit::{Cluster, DatabaseServer, PATIENCE, Program, Software, until, until_async};
+use testkit::{Cluster, DatabaseKind, DatabaseServer, Program, WAIT_TIMEOUT, until, until_async};
 use types::limits;
 
-use crate::rotation::rotators::{RETRIES, rotate, succeeded};
+use crate::rotation::rotators::{RETRIES, rotate, wait_for_rotation};
 use crate::support::languages::Languages;
 
 /// The name of both the secret and the database user.
@@ -55,15 +55,16 @@ impl Service {
         lines.lines().count()
     }
 
-    fn goes_on(&self) {
+    fn wait_for_progress(&self) {
         let enough = self.queries() + MORE_QUERIES;
-        until(&format!("{} to go on", self.name), PATIENCE, || Ok((self.queries() >= enough).then_some(()))).unwrap();
+        until(&format!("{} to go on", self.name), WAIT_TIMEOUT, || Ok((self.queries() >= enough).then_some(())))
+            .unwrap();
     }
 
     /// Stops the service with SIGTERM.
     fn stop(mut self) {
         signal(self.process.id(), Signal::TERM);
-        until(&format!("the end of {}", self.name), PATIENCE, || Ok(self.process.try_wait()?)).unwrap();
+        until(&format!("the end of {}", self.name), WAIT_TIMEOUT, || Ok(self.process.try_wait()?)).unwrap();
         self.queries();
     }
 }
@@ -76,30 +77,30 @@ impl Drop for Service {
 }
 
 /// A database with a rotating password, and the services that use it.
-struct Stage {
+struct Fixture {
     client: Client,
     server: DatabaseServer,
     rotator: String,
     services: Vec<Service>,
 }
 
-impl Stage {
+impl Fixture {
     async fn sessions(&self) -> Vec<String> {
-        self.server.ask(&format!("SELECT pid FROM pg_stat_activity WHERE usename = '{APP}'")).await.unwrap()
+        self.server.query(&format!("SELECT pid FROM pg_stat_activity WHERE usename = '{APP}'")).await.unwrap()
     }
 
     /// Rotates the password, and waits until each service has connected with the new one.
     async fn rotate(&self) {
         let before = self.sessions().await;
         let version = rotate(&self.client, APP, &self.rotator).await;
-        succeeded(&self.client, APP, &version).await;
-        let connected = until_async("all services to connect again", PATIENCE, async || {
+        wait_for_rotation(&self.client, APP, &version).await;
+        let connected = until_async("all services to connect again", WAIT_TIMEOUT, async || {
             let now = self.sessions().await;
             let are_new = now.iter().all(|session| !before.contains(session));
             Ok((are_new && now.len() >= self.services.len()).then_some(()))
         });
         connected.await.unwrap();
-        self.services.iter().for_each(Service::goes_on);
+        self.services.iter().for_each(Service::wait_for_progress);
     }
 }
 
@@ -113,8 +114,8 @@ fn issue(cluster: &Cluster, folder: &Path, end: SystemTime) {
     fs::write(folder.join("client.key"), issued.key.expose_secret()).unwrap();
 }
 
-async fn stage(cluster: &Cluster, folder: &Path) -> Stage {
-    let server = DatabaseServer::start(Software::Postgres).await.unwrap();
+async fn start_fixture(cluster: &Cluster, folder: &Path) -> Fixture {
+    let server = DatabaseServer::start(DatabaseKind::Postgres).await.unwrap();
     server.create_user(APP, "the first").await.unwrap();
     let client = cluster.client().unwrap();
     let value = SecretValue::string(server.secret(APP, "the first").to_string());
@@ -127,7 +128,7 @@ async fn stage(cluster: &Cluster, folder: &Path) -> Stage {
     run(&["iam", "create-user", "--user-name", APP]);
     run(&["iam", "put-user-policy", "--user-name", APP, "--policy-name", "read", "--policy-document", READ]);
     run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", APP]);
-    Stage { client, server, rotator, services: Vec::new() }
+    Fixture { client, server, rotator, services: Vec::new() }
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -135,11 +136,11 @@ async fn stage(cluster: &Cluster, folder: &Path) -> Stage {
 async fn services_survive_rotation_failover_and_renewal() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
     let folder = TempDir::new().unwrap();
-    let mut stage = stage(&cluster, folder.path()).await;
+    let mut stage = start_fixture(&cluster, folder.path()).await;
     let languages = Languages::generate(&cluster).unwrap();
     let clients = source_root().join("proto/clients");
     let mut programs =
-        vec![("rust", cluster.program(cluster.provision().beside_binary("examples/follow_password").unwrap()))];
+        vec![("rust", cluster.program(cluster.provision().sibling_binary("examples/follow_password").unwrap()))];
     for (name, source) in [
         ("python", "python/follow_password.py"),
         ("javascript", "javascript/follow_password.js"),
@@ -155,7 +156,7 @@ async fn services_survive_rotation_failover_and_renewal() {
         let program = program.envs(identity.map(|(name, file)| (name, folder.path().join(file))));
         stage.services.push(Service::start(name, &program, folder.path()));
     }
-    stage.services.iter().for_each(Service::goes_on);
+    stage.services.iter().for_each(Service::wait_for_progress);
     // An open connection keeps using the first certificate until it expires.
     issue(&cluster, folder.path(), SystemTime::now() + LEAF_VALIDITY);
     stage.rotate().await;
@@ -171,7 +172,7 @@ async fn services_survive_rotation_failover_and_renewal() {
 
     for node in cluster.nodes().unwrap() {
         signal(node.pid, Signal::TERM);
-        until("the end of a node", PATIENCE, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        until("the end of a node", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
         cluster.restart(node.id).unwrap();
         cluster.settled().await.unwrap();
     }

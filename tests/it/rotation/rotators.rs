@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::databases::{MASTER, MASTER_PASSWORD};
 use testkit::provision::source_root;
-use testkit::{Cluster, DatabaseServer, PATIENCE, Program, Software, scaled, until_async};
+use testkit::{Cluster, DatabaseKind, DatabaseServer, Program, WAIT_TIMEOUT, scaled, until_async};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -23,13 +23,13 @@ use crate::support::python::{generate, script};
 /// `CONCLAVE_TEST_ROTATIONS`.
 const ROTATIONS: usize = 2;
 /// The interval between an application's logins.
-const PAUSE: Duration = Duration::from_millis(20);
+const LOGIN_INTERVAL: Duration = Duration::from_millis(20);
 /// Short retry delays, because the tests kill the process that makes the first attempt.
 pub(crate) const RETRIES: (&str, &str) = ("CONCLAVE_ROTATION_RETRY_AFTER_S", "[1, 1, 2, 2, 5, 5, 5, 5, 5, 5]");
 
 /// Waits until the rotation that creates `version` has finished, and asserts that it succeeded.
-pub(crate) async fn succeeded(client: &Client, secret: &str, version: &str) {
-    let progress = until_async("the end of a rotation", 2 * PATIENCE, async || {
+pub(crate) async fn wait_for_rotation(client: &Client, secret: &str, version: &str) {
+    let progress = until_async("the end of a rotation", 2 * WAIT_TIMEOUT, async || {
         // The node may have been killed during the request.
         let Ok(report) = client.describe_rotation(secret).await else { return Ok(None) };
         Ok(report.progress.filter(|progress| progress.version_id == version && progress.ended.is_some()))
@@ -59,7 +59,7 @@ async fn application(
     let mut refused = 0;
     while !seen.is_closed() {
         let (mut version, value) = read(&client, &secret).await;
-        if !server.takes(&value).await.unwrap() {
+        if !server.accepts_login(&value).await.unwrap() {
             refused += 1;
             // The database password changes shortly before the staging label moves.
             let value = loop {
@@ -68,12 +68,12 @@ async fn application(
                     version = next;
                     break value;
                 }
-                sleep(PAUSE).await;
+                sleep(LOGIN_INTERVAL).await;
             };
-            assert!(server.takes(&value).await.unwrap(), "fetching {secret} again does not help");
+            assert!(server.accepts_login(&value).await.unwrap(), "fetching {secret} again does not help");
         }
         seen.send_replace(version);
-        sleep(PAUSE).await;
+        sleep(LOGIN_INTERVAL).await;
     }
     refused
 }
@@ -129,18 +129,18 @@ impl Rotated {
     }
 
     /// Waits until the rotation has succeeded and the application uses the new version.
-    async fn succeeds(&mut self, client: &Client, version: &str, former: &Value) {
-        succeeded(client, &self.secret, version).await;
+    async fn wait_for_success(&mut self, client: &Client, version: &str, former: &Value) {
+        wait_for_rotation(client, &self.secret, version).await;
         self.seen.wait_for(|seen| seen == version).await.unwrap();
         let (current, value) = read(client, &self.secret).await;
         assert_eq!(current, version);
-        assert!(self.server.takes(&value).await.unwrap(), "{}: AWSCURRENT is not in force", self.secret);
-        let is_taken = self.server.takes(former).await.unwrap();
+        assert!(self.server.accepts_login(&value).await.unwrap(), "{}: AWSCURRENT is not in force", self.secret);
+        let is_taken = self.server.accepts_login(former).await.unwrap();
         assert_eq!(is_taken, self.takes_turns, "{}: the login before", self.secret);
     }
 
     /// Stops the application. With alternating users, asserts that no login failed.
-    async fn end(self, client: &Client) {
+    async fn finish(self, client: &Client) {
         drop(self.seen);
         let refused = self.running.await.unwrap();
         assert!(refused == 0 || !self.takes_turns, "{} was refused {refused} times", self.secret);
@@ -151,7 +151,7 @@ impl Rotated {
 
 /// Starts all rotations, and kills the leader while each database is executing a statement, so that the results are
 /// lost.
-async fn begin_as_the_leader_dies(
+async fn begin_and_kill_leader(
     cluster: &Cluster,
     servers: &[Arc<DatabaseServer>],
     all: &[Rotated],
@@ -162,7 +162,7 @@ async fn begin_as_the_leader_dies(
     }
     let begun = begin(&cluster.client().unwrap(), all).await;
     for server in servers {
-        let waiting = until_async("a statement that waits", PATIENCE, async || {
+        let waiting = until_async("a statement that waits", WAIT_TIMEOUT, async || {
             Ok((server.waiting_changes().await? > 0).then_some(()))
         });
         waiting.await.unwrap();
@@ -193,7 +193,7 @@ async fn databases_rotate_passwords_despite_leader_crashes() {
     let (mut servers, mut all) = (Vec::new(), Vec::new());
     // Start with the slowest, so that all have a statement in flight at the same time.
     for (software, builtin) in
-        [(Software::MongoDb, "mongodb"), (Software::MariaDb, "mysql"), (Software::Postgres, "postgres")]
+        [(DatabaseKind::MongoDb, "mongodb"), (DatabaseKind::MariaDb, "mysql"), (DatabaseKind::Postgres, "postgres")]
     {
         let server = Arc::new(DatabaseServer::start(software).await.unwrap());
         all.extend(Rotated::start(&cluster, &server, builtin).await);
@@ -204,14 +204,14 @@ async fn databases_rotate_passwords_despite_leader_crashes() {
     for number in 0..rotations {
         let begun = match number % 2 {
             0 => begin(&client, &all).await,
-            _ => begin_as_the_leader_dies(&cluster, &servers, &all).await,
+            _ => begin_and_kill_leader(&cluster, &servers, &all).await,
         };
         for (rotated, (version, former)) in all.iter_mut().zip(&begun) {
-            rotated.succeeds(&client, version, former).await;
+            rotated.wait_for_success(&client, version, former).await;
         }
     }
     for rotated in all {
-        rotated.end(&client).await;
+        rotated.finish(&client).await;
     }
 }
 
@@ -235,7 +235,7 @@ fn rotator_processes(cluster: &Cluster) -> Vec<u32> {
 async fn postgres_driver_is_isolated_and_retried() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
     let client = cluster.client().unwrap();
-    let server = DatabaseServer::start(Software::Postgres).await.unwrap();
+    let server = DatabaseServer::start(DatabaseKind::Postgres).await.unwrap();
     let ca = cluster.dir().join("database-ca.pem");
     fs::write(&ca, server.ca()).unwrap();
     let ca = ca.display().to_string();
@@ -247,7 +247,7 @@ async fn postgres_driver_is_isolated_and_retried() {
 
     let blocked = server.block_changes().await.unwrap();
     let version = rotate(&client, "app", &arn).await;
-    let waiting = until_async("a statement that waits", PATIENCE, async || {
+    let waiting = until_async("a statement that waits", WAIT_TIMEOUT, async || {
         Ok((server.waiting_changes().await? > 0).then_some(()))
     });
     waiting.await.unwrap();
@@ -258,20 +258,20 @@ async fn postgres_driver_is_isolated_and_retried() {
     testkit::process::signal(process, rustix::process::Signal::KILL);
     blocked.release().await.unwrap();
 
-    succeeded(&client, "app", &version).await;
+    wait_for_rotation(&client, "app", &version).await;
     let failure = client.describe_rotation("app").await.unwrap().progress.unwrap().last_failure.unwrap();
     assert!(failure.reason.contains("has crashed: signal: 9"), "{failure:?}");
-    assert!(server.takes(&read(&client, "app").await.1).await.unwrap());
-    let gone = until_async("the rotators' processes to end", PATIENCE, async || {
+    assert!(server.accepts_login(&read(&client, "app").await.1).await.unwrap());
+    let gone = until_async("the rotators' processes to end", WAIT_TIMEOUT, async || {
         Ok(rotator_processes(&cluster).is_empty().then_some(()))
     });
     gone.await.unwrap();
 }
 
 /// A server process that prints a line when it is ready. It is killed on drop.
-struct Serving(Child);
+struct ServerProcess(Child);
 
-impl Serving {
+impl ServerProcess {
     /// Starts the program and parses its port from the last word of its first line, which is a port or an address.
     fn start(program: &Program) -> (Self, u16) {
         let mut command: Command = program.command();
@@ -283,7 +283,7 @@ impl Serving {
     }
 }
 
-impl Drop for Serving {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         let _gone = self.0.kill();
         let _ended = self.0.wait();
@@ -333,7 +333,7 @@ async fn python_lambda_functions_rotate_with_own_credentials() {
         .envs([("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret)])
         .envs([("SECRETS_MANAGER_ENDPOINT", cluster.variable("AWS_ENDPOINT_URL").unwrap())])
         .envs([("PASSWORDS", &file)]);
-    let (_function, port) = Serving::start(&function);
+    let (_function, port) = ServerProcess::start(&function);
     let url = format!("http://127.0.0.1:{port}");
     let registered = cluster.conclave(["rotator", "create", "rotate-file", "--lambda-url", &url]).run().unwrap();
     assert_eq!(registered.success().unwrap().trim(), arn);
@@ -345,7 +345,7 @@ async fn python_lambda_functions_rotate_with_own_credentials() {
     let mut password = Value::from("the first");
     for _ in 0..2 {
         let version = rotate(&client, "rotated", arn).await;
-        succeeded(&client, "rotated", &version).await;
+        wait_for_rotation(&client, "rotated", &version).await;
         let (current, value) = read(&client, "rotated").await;
         assert_eq!((current, &value["owner"]), (version, &Value::from("kept")));
         assert_ne!(value["password"], password);
@@ -368,19 +368,19 @@ async fn python_and_rust_example_rotators_work() {
     let client = cluster.client().unwrap();
     let generated = generate(&cluster).unwrap();
     let files = TempDir::new().unwrap();
-    let rust = cluster.provision().beside_binary("examples/token_file").unwrap();
+    let rust = cluster.provision().sibling_binary("examples/token_file").unwrap();
     let python = cluster.python(&[&script("own_rotator.py")]).unwrap();
     let python = python.envs([("PYTHONPATH", generated.path())]);
     for (name, program) in [("rust", cluster.program(rust)), ("python", python)] {
         let file = files.path().join(name).display().to_string();
-        let (_service, port) = Serving::start(&program.args(["127.0.0.1:0", &file]).in_directory(&source_root()));
+        let (_service, port) = ServerProcess::start(&program.args(["127.0.0.1:0", &file]).in_directory(&source_root()));
         let url = format!("http://127.0.0.1:{port}");
         let registered = cluster.conclave(["rotator", "create", name, "--grpc-url", &url]).run().unwrap();
         let arn = registered.success().unwrap().trim().to_owned();
         client.create_secret(CreateSecret::new(name).value(SecretValue::string("the first"))).await.unwrap();
         for _ in 0..2 {
             let version = rotate(&client, name, &arn).await;
-            succeeded(&client, name, &version).await;
+            wait_for_rotation(&client, name, &version).await;
             let secret = client.get_secret_value(name).await.unwrap();
             assert_eq!(secret.version_id, version);
             assert_ne!(secret.value.expose_bytes(), b"the first");

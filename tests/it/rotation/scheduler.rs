@@ -31,12 +31,12 @@ const SECRETS: usize = 25;
 /// Clients that read meanwhile.
 const READERS: usize = 16;
 /// The extra time allowed per rotation when many are due at once.
-const TURN: Duration = Duration::from_millis(400);
+const TIME_PER_ROTATION: Duration = Duration::from_millis(400);
 /// The timeout for the remaining rotations after the last leader change.
-const PATIENCE: Duration = Duration::from_secs(120);
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A typical custom rotator service, with its own identity.
-struct Own {
+struct CustomRotator {
     client: Client,
     /// The duration of each step.
     pause: Duration,
@@ -51,7 +51,7 @@ struct Own {
 }
 
 #[tonic::async_trait]
-impl Rotator for Own {
+impl Rotator for CustomRotator {
     async fn rotate(&self, request: Request<RotateRequest>) -> Result<Response<RotateResponse>, Status> {
         let request = request.into_inner();
         *self.calls.lock().unwrap().entry((request.secret_id.clone(), request.step)).or_default() += 1;
@@ -73,7 +73,7 @@ impl Rotator for Own {
     }
 }
 
-impl Own {
+impl CustomRotator {
     fn quick(cluster: &Cluster) -> Self {
         Self {
             client: cluster.client().unwrap(),
@@ -104,7 +104,7 @@ impl Own {
     }
 }
 
-async fn serve(own: Own) -> SocketAddr {
+async fn serve(own: CustomRotator) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let router = tonic::transport::Server::builder().add_service(RotatorServer::new(own));
@@ -119,7 +119,7 @@ async fn result(client: &Client, secret: &str) -> Option<String> {
 }
 
 /// Waits for a rotation to finish and returns its result.
-async fn ended(client: &Client, secret: &str, patience: Instant) -> String {
+async fn wait_for_result(client: &Client, secret: &str, patience: Instant) -> String {
     loop {
         if let Some(result) = result(client, secret).await {
             return result;
@@ -157,7 +157,8 @@ async fn rotations_complete_once_across_leader_changes() {
     };
     let mark = format!("canary-{}", Uuid::new_v4().simple());
     // No leader lasts long enough during the storm to complete a rotation.
-    let mut own = Own { pause: Duration::from_millis(300), mark: mark.clone(), ..Own::quick(&cluster) };
+    let mut own =
+        CustomRotator { pause: Duration::from_millis(300), mark: mark.clone(), ..CustomRotator::quick(&cluster) };
     // Hang both before and after the work of each step.
     let steps = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
     for halt in steps.into_iter().flat_map(|step| [(step, false), (step, true)]) {
@@ -182,14 +183,14 @@ async fn rotations_complete_once_across_leader_changes() {
         sleep(Duration::from_secs(1)).await;
     }
     versions.extend(rotate(&client, &function, halts.keys()).await);
-    tokio::time::timeout(PATIENCE, halted.wait_for(|halted| *halted == halts.len())).await.unwrap().unwrap();
+    tokio::time::timeout(ROTATION_TIMEOUT, halted.wait_for(|halted| *halted == halts.len())).await.unwrap().unwrap();
     let leader = cluster.leader(None).await.unwrap();
     cluster.kill_9(&[leader]).unwrap();
     cluster.restart(leader).unwrap();
 
-    let patience = Instant::now() + PATIENCE;
+    let patience = Instant::now() + ROTATION_TIMEOUT;
     for (arn, version) in &versions {
-        ended(&client, arn, patience).await;
+        wait_for_result(&client, arn, patience).await;
         let progress = client.describe_rotation(arn).await.unwrap().progress.unwrap();
         assert_eq!(progress.ended.as_ref().unwrap().1, "succeeded", "{:?}: {progress:?}", halts.get(arn));
         assert_eq!(progress.version_id, *version);
@@ -217,7 +218,7 @@ async fn cli_registers_rotators_and_shows_rotations() {
         let done = cluster.conclave(arguments.iter().chain(&["--output", "json"])).run().unwrap();
         (done.code, serde_json::from_str::<Value>(&done.stdout).unwrap_or_default(), done.stderr)
     };
-    let address = serve(Own::quick(&cluster)).await;
+    let address = serve(CustomRotator::quick(&cluster)).await;
     let url = format!("http://{address}");
     let (status, created, errors) = run(&["rotator", "create", "own", "--grpc-url", &url]);
     assert_eq!(status, Some(0), "{errors}");
@@ -235,7 +236,7 @@ async fn cli_registers_rotators_and_shows_rotations() {
     assert_eq!(run(&["rotator", "test", "own", "a"]).1["passed"], true);
     let (status, _, errors) = run(&["secret", "rotate", "a", "--rotation-lambda-arn", &arn]);
     assert_eq!(status, Some(0), "{errors}");
-    ended(&client, "a", Instant::now() + PATIENCE).await;
+    wait_for_result(&client, "a", Instant::now() + ROTATION_TIMEOUT).await;
     let (_, shown, _) = run(&["secret", "rotation", "a"]);
     assert_eq!((&shown["progress"]["result"], &shown["enabled"]), (&"succeeded".into(), &true.into()), "{shown}");
     assert_eq!(shown["progress"]["done"].as_array().unwrap().len(), 4);
@@ -252,7 +253,7 @@ async fn cli_registers_rotators_and_shows_rotations() {
 /// Reads one secret through all nodes while `goes_on` returns true, and returns the 99th percentile latency.
 ///
 /// The result is the median of the per-second percentiles, which filters out noise from other processes on the machine.
-async fn slowest_in_a_hundred(clients: &[Client], goes_on: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
+async fn p99_read_latency(clients: &[Client], goes_on: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
     let (origin, mut reading) = (Instant::now(), JoinSet::new());
     for client in clients.iter().cycle().take(READERS) {
         let (client, goes_on) = (client.clone(), goes_on.clone());
@@ -282,7 +283,7 @@ async fn mass_rotation_completes_under_read_load() {
     let cluster = Cluster::start(3).unwrap();
     let client = cluster.client().unwrap();
     let readers: Vec<Client> = cluster.ids().unwrap().into_iter().map(|id| cluster.client_at(id).unwrap()).collect();
-    let address = serve(Own::quick(&cluster)).await;
+    let address = serve(CustomRotator::quick(&cluster)).await;
     let kind = RotatorKind::Grpc { url: format!("http://{address}") };
     let arn = client.create_rotator(CreateRotator::new("own", kind).at_once(64)).await.unwrap();
     client.create_secret(CreateSecret::new("read").value(SecretValue::string("v"))).await.unwrap();
@@ -293,7 +294,7 @@ async fn mass_rotation_completes_under_read_load() {
     let quiet = Duration::from_secs(u64::from(count / 100).clamp(1, 60));
     let undisturbed = async || {
         let end = Instant::now() + quiet;
-        slowest_in_a_hundred(&readers, move || Instant::now() < end).await
+        p99_read_latency(&readers, move || Instant::now() < end).await
     };
     let before = undisturbed().await;
 
@@ -304,10 +305,13 @@ async fn mass_rotation_completes_under_read_load() {
     let is_done = Arc::new(AtomicBool::new(false));
     let reading = tokio::spawn({
         let (readers, is_done) = (readers.clone(), is_done.clone());
-        async move { slowest_in_a_hundred(&readers, move || !is_done.load(Ordering::Relaxed)).await }
+        async move { p99_read_latency(&readers, move || !is_done.load(Ordering::Relaxed)).await }
     });
     for name in &names {
-        assert_eq!(ended(&client, name, begun + PATIENCE + TURN * count).await, "succeeded");
+        assert_eq!(
+            wait_for_result(&client, name, begun + ROTATION_TIMEOUT + TIME_PER_ROTATION * count).await,
+            "succeeded"
+        );
     }
     let took = begun.elapsed();
     is_done.store(true, Ordering::Relaxed);

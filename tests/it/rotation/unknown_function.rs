@@ -8,7 +8,7 @@ use uuid::Uuid;
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:unknown";
 
 /// Expects an error. Returns its code, and its message prefixed with the JSON key that held it.
-async fn refused(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
+async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let answer = node.call(operation, &body).await.unwrap();
     assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
     let json = answer.json().unwrap();
@@ -68,7 +68,7 @@ async fn unknown_function_is_rejected_without_side_effects() {
             "Message: Secrets Manager can't find the specified secret.",
         ),
     ] {
-        let refusal = refused(&cluster.signed(id).unwrap(), "RotateSecret", body).await;
+        let refusal = expect_error(&cluster.signed(id).unwrap(), "RotateSecret", body).await;
         assert_eq!((refusal.0.as_str(), refusal.1.as_str()), (code, text));
     }
     // Canceling succeeds even though there is nothing to cancel.

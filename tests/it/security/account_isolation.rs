@@ -33,7 +33,7 @@ impl Tenants {
     }
 }
 
-async fn done(client: &SignedClient, operation: &str, body: Value) -> Value {
+async fn call_ok(client: &SignedClient, operation: &str, body: Value) -> Value {
     let answer = client.call(operation, &body).await.unwrap();
     assert!(answer.status.is_success(), "{operation}: {}", answer.body);
     answer.json().unwrap()
@@ -44,12 +44,12 @@ async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
     let statement = |account: &str, actions: &str| json!({"Effect": "Allow", "Principal": {"AWS": account}, "Action": actions, "Resource": "*"});
     let policy =
         json!({"Version": "2012-10-17", "Statement": [statement(from, "kms:*"), statement(to, "kms:Decrypt")]});
-    let key = done(&owner.kms(), "CreateKey", json!({"Policy": policy.to_string()})).await;
+    let key = call_ok(&owner.kms(), "CreateKey", json!({"Policy": policy.to_string()})).await;
     let create = json!({"Name": "shared", "SecretString": from, "KmsKeyId": key["KeyMetadata"]["KeyId"],
         "ClientRequestToken": Uuid::new_v4().to_string()});
-    let arn = done(owner, "CreateSecret", create).await["ARN"].as_str().unwrap().to_owned();
+    let arn = call_ok(owner, "CreateSecret", create).await["ARN"].as_str().unwrap().to_owned();
     let policy = json!({"Version": "2012-10-17", "Statement": [statement(to, "secretsmanager:GetSecretValue")]});
-    done(owner, "PutResourcePolicy", json!({"SecretId": arn, "ResourcePolicy": policy.to_string()})).await;
+    call_ok(owner, "PutResourcePolicy", json!({"SecretId": arn, "ResourcePolicy": policy.to_string()})).await;
     arn
 }
 
@@ -63,10 +63,10 @@ async fn accounts_are_isolated_except_by_policy() {
     let arns = [shared(&first[0], FIRST, TENANT).await, shared(&tenant[1], TENANT, FIRST).await];
     for (clients, own, account) in [(first, &arns[0], FIRST), (tenant, &arns[1], TENANT)] {
         for client in clients {
-            let listed = done(client, "ListSecrets", json!({})).await;
+            let listed = call_ok(client, "ListSecrets", json!({})).await;
             assert_eq!(listed["SecretList"].as_array().unwrap().len(), 1);
             assert_eq!(listed["SecretList"][0]["ARN"], **own);
-            assert_eq!(done(client, "GetSecretValue", json!({"SecretId": "shared"})).await["SecretString"], account);
+            assert_eq!(call_ok(client, "GetSecretValue", json!({"SecretId": "shared"})).await["SecretString"], account);
         }
     }
 
@@ -74,30 +74,30 @@ async fn accounts_are_isolated_except_by_policy() {
     for (clients, owner, arn, account) in [(tenant, &first[2], &arns[0], FIRST), (first, &tenant[2], &arns[1], TENANT)]
     {
         for client in clients {
-            assert_eq!(done(client, "GetSecretValue", json!({"SecretId": arn})).await["SecretString"], account);
+            assert_eq!(call_ok(client, "GetSecretValue", json!({"SecretId": arn})).await["SecretString"], account);
             let put = json!({"SecretId": arn, "SecretString": "x", "ClientRequestToken": Uuid::new_v4().to_string()});
             let refused = client.call("PutSecretValue", &put).await.unwrap();
             assert_eq!(refused.error_code(), "ResourceNotFoundException", "{}", refused.body);
         }
-        done(owner, "DeleteResourcePolicy", json!({"SecretId": arn})).await;
+        call_ok(owner, "DeleteResourcePolicy", json!({"SecretId": arn})).await;
         for client in clients {
             let refused = client.call("GetSecretValue", &json!({"SecretId": arn})).await.unwrap();
             assert_eq!(refused.error_code(), "ResourceNotFoundException", "{}", refused.body);
         }
     }
-    every_operation_answers_as_if_the_thing_were_not_there(&tenants, &arns[0]).await;
-    the_root_of_a_tenant_administers_nothing(&tenants);
-    a_closed_account_is_refused_everywhere_until_it_is_opened_again(&tenants).await;
+    foreign_resources_look_missing(&tenants, &arns[0]).await;
+    tenant_root_is_not_a_cluster_admin(&tenants);
+    closed_account_is_rejected_until_reopened(&tenants).await;
     tenants.cluster.settled().await.unwrap();
     tenants.cluster.common_digest().await.unwrap();
 }
 
 /// Checks that every Secrets Manager and KMS operation treats another account's resource like a missing one. The
 /// request body sets every field that can identify a resource.
-async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenants, secret: &str) {
+async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
     let owner = tenants.first[0].kms();
-    let key = done(&owner, "CreateKey", json!({})).await["KeyMetadata"]["Arn"].as_str().unwrap().to_owned();
-    let sealed = done(&owner, "Encrypt", json!({"KeyId": key, "Plaintext": "dmFsdWU="})).await;
+    let key = call_ok(&owner, "CreateKey", json!({})).await["KeyMetadata"]["Arn"].as_str().unwrap().to_owned();
+    let sealed = call_ok(&owner, "Encrypt", json!({"KeyId": key, "Plaintext": "dmFsdWU="})).await;
     let (_, id) = key.rsplit_once('/').unwrap();
     let there = [secret.to_owned(), key.clone()];
     let nowhere =
@@ -135,7 +135,7 @@ async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenant
             assert_eq!(one.status, other.status, "{operation}: {} {}", one.body, other.body);
             let said = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
             assert_eq!(said.0, said.1, "{operation}");
-            let names = |answer: &testkit::signed_client::Answer| {
+            let names = |answer: &testkit::signed_client::AwsResponse| {
                 answer.headers.keys().map(ToString::to_string).collect::<Vec<_>>()
             };
             assert_eq!(names(&one), names(&other), "{operation}");
@@ -143,7 +143,7 @@ async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenant
     }
 }
 
-fn the_root_of_a_tenant_administers_nothing(tenants: &Tenants) {
+fn tenant_root_is_not_a_cluster_admin(tenants: &Tenants) {
     let cluster = &tenants.cluster;
     let out = cluster.dir().join("tenant-root");
     let (out, operator) = (out.to_str().unwrap(), cluster.dir().join("operator"));
@@ -175,7 +175,7 @@ fn the_root_of_a_tenant_administers_nothing(tenants: &Tenants) {
     }
 }
 
-async fn a_closed_account_is_refused_everywhere_until_it_is_opened_again(tenants: &Tenants) {
+async fn closed_account_is_rejected_until_reopened(tenants: &Tenants) {
     let call = async |client: &SignedClient| {
         let secrets = client.call("GetSecretValue", &json!({"SecretId": "shared"})).await.unwrap();
         let keys = client.kms().call("ListKeys", &json!({})).await.unwrap();

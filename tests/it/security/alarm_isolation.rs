@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 use testkit::provision::source_root;
 use testkit::webhook::{REJECTED, Received, SIGNING_KEY, UNRESPONSIVE};
-use testkit::{Canary, Cluster, PATIENCE, SignedClient, Webhook, until_async};
+use testkit::{Canary, Cluster, SignedClient, WAIT_TIMEOUT, Webhook, until_async};
 
 struct Fixture {
     cluster: Cluster,
@@ -31,7 +31,7 @@ impl Fixture {
 
     async fn wait_for(&self, prefix: &str, count: usize) -> Vec<Received> {
         let look = async || Ok(Some(self.webhook.received(prefix)).filter(|all| all.len() >= count));
-        until_async(prefix, PATIENCE, look).await.unwrap()
+        until_async(prefix, WAIT_TIMEOUT, look).await.unwrap()
     }
 
     /// Runs the manual's verification example and returns whether it accepts `request` as a message from `topic`.
@@ -112,7 +112,7 @@ async fn filter_policy_over_budget_delivers_and_is_reported() {
     }
     let bodies: Vec<_> = fixture.wait_for("/filtered", 2).await.into_iter().map(|request| request.body).collect();
     assert!(bodies == [&large, r#"{"a":7}"#]);
-    let reported = until_async("the metric", PATIENCE, async || {
+    let reported = until_async("the metric", WAIT_TIMEOUT, async || {
         let listed = fixture.tenant.cloudwatch("ListMetrics", &[("MetricName", "UnfilteredMessages")]).await?;
         Ok(listed.element("MetricName").ok().map(drop))
     });
@@ -154,7 +154,7 @@ async fn fire(client: &SignedClient, topic: &str, description: &str) {
 /// Waits until the history reports a failed action and a metric counts it, and returns the summary.
 async fn reported_failure(client: &SignedClient, metric: &str) -> String {
     let query = [("HistoryItemType", "Action"), ("AlarmTypes.member.1", "CompositeAlarm")];
-    let reported = until_async("the report", PATIENCE, async || {
+    let reported = until_async("the report", WAIT_TIMEOUT, async || {
         let listed = client.cloudwatch("ListMetrics", &[("MetricName", metric)]).await?;
         let history = client.cloudwatch("DescribeAlarmHistory", &query).await?;
         Ok(listed.element("MetricName").and(history.element("HistorySummary")).ok().map(str::to_owned))
@@ -198,7 +198,7 @@ async fn url_password_reaches_only_the_receiver() {
     for message in [REJECTED, "news"] {
         publish(first, &topic, message).await;
     }
-    let request = until_async("the request", PATIENCE, async || Ok(webhook.received("/").into_iter().nth(1)));
+    let request = until_async("the request", WAIT_TIMEOUT, async || Ok(webhook.received("/").into_iter().nth(1)));
     assert_eq!(request.await.unwrap().headers["authorization"], "Basic YW5uOmNhbmFyeS1vZi13ZWJob29rcw==");
 
     let listed = first.sns("ListSubscriptions", &[]).await.unwrap();

@@ -1,6 +1,6 @@
 //! Built-in policies on a running cluster, through the command line.
 
-use testkit::{Cluster, Finished};
+use testkit::{Cluster, ProcessOutput};
 
 /// A user who signs requests with an access key.
 pub(crate) struct User<'a> {
@@ -20,7 +20,7 @@ impl<'a> User<'a> {
         Self { cluster, key }
     }
 
-    pub(crate) fn run(&self, arguments: &[&str]) -> Finished {
+    pub(crate) fn run(&self, arguments: &[&str]) -> ProcessOutput {
         let [id, secret] = &self.key;
         let key = [("AWS_ACCESS_KEY_ID", id.as_str()), ("AWS_SECRET_ACCESS_KEY", secret.as_str())];
         let no_certificate = [("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")];

@@ -28,19 +28,19 @@ async fn unbinding_a_certificate_revokes_its_sessions() {
     run(&["iam", "bind-certificate", "--certificate-uri", URI, "--user-name", "ann"]);
 
     let ids = cluster.ids().unwrap();
-    let channel = cluster.channel_by(ids[0], URI).unwrap();
+    let channel = cluster.channel_as(ids[0], URI).unwrap();
     let begun = SessionsClient::new(channel).get_session_token(GetSessionTokenRequest::default()).await.unwrap();
     let session = begun.into_inner().credentials.clone().unwrap();
     let by_certificate = async |id| {
         let mut request = Request::new(GetSecretValueRequest { secret_id: NAME.to_owned(), ..Default::default() });
         let token = session.session_token.parse().unwrap();
         request.metadata_mut().insert(proto::SESSION_TOKEN_METADATA, token);
-        let mut client = SecretsClient::new(cluster.channel_by(id, URI).unwrap());
+        let mut client = SecretsClient::new(cluster.channel_as(id, URI).unwrap());
         client.get_secret_value(request).await.err().map(|status| status.code())
     };
     let by_signature = async |id| {
         let client = cluster.signed(id).unwrap();
-        let client = client.in_session(&session.access_key_id, &session.secret_access_key, &session.session_token);
+        let client = client.with_session(&session.access_key_id, &session.secret_access_key, &session.session_token);
         client.call("GetSecretValue", &json!({ "SecretId": NAME })).await.unwrap()
     };
     for id in &ids {

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use consensus::HolderOfTerms;
+use consensus::UnsealedHandshake;
 use key_service::{Barrier, Keyfile, Keyring};
 use net::identity::PeerIdentity;
-use net::pki::{CertificateAuthority, Issued, PrivateKeyPem};
+use net::pki::{CertificateAndKey, CertificateAuthority, PrivateKeyPem};
 use net::tls::{PeerDialer, client_config};
 use proto::cluster::v1::StatusRequest;
 use proto::cluster::v1::cluster_client::ClusterClient;
@@ -131,13 +131,16 @@ impl Files {
         CertificateAuthority::from_pem(&certificate, self.key(format!("operator/{name}.key"))).unwrap()
     }
 
-    fn node(&self, id: u64) -> Issued {
+    fn node(&self, id: u64) -> CertificateAndKey {
         let tls = format!("nodes/{id}/tls");
-        Issued { certificate: self.text(format!("{tls}/node.pem")), key: self.key(format!("{tls}/node.key")) }
+        CertificateAndKey {
+            certificate: self.text(format!("{tls}/node.pem")),
+            key: self.key(format!("{tls}/node.key")),
+        }
     }
 
-    fn issued(&self, certificate: &str, key: &str, cluster: &Cluster) -> Issued {
-        Issued {
+    fn issued(&self, certificate: &str, key: &str, cluster: &Cluster) -> CertificateAndKey {
+        CertificateAndKey {
             certificate: self.text(cluster.variable(certificate).unwrap()),
             key: self.key(cluster.variable(key).unwrap()),
         }
@@ -159,23 +162,23 @@ impl Files {
     }
 
     /// Connects to the peer port of `to` with a node certificate, as a node does.
-    fn peer(&self, own: &Issued, cluster: ClusterId, to: &Node) -> Channel {
+    fn peer(&self, own: &CertificateAndKey, cluster: ClusterId, to: &Node) -> Channel {
         let ca = self.authority("node-ca");
         let dialer = PeerDialer::new(ca.to_pem().0, &own.certificate, &own.key, cluster).unwrap();
-        let proof = Arc::new(HolderOfTerms::new(self.barrier(), dialer.node(), NodeId(to.id)));
+        let proof = Arc::new(UnsealedHandshake::new(self.barrier(), dialer.node(), NodeId(to.id)));
         net::connect::peer_channel(&to.peer_addr, dialer.config_for(NodeId(to.id)).unwrap(), proof).unwrap()
     }
 
     /// Connects to the peer port of `to` as node 1, verifying only the server's host name.
-    fn unpinned(&self, own: &Issued, to: &Node) -> Channel {
+    fn unpinned(&self, own: &CertificateAndKey, to: &Node) -> Channel {
         let ca = self.text("operator/node-ca.pem");
         let tls = client_config(&ca, Some((&own.certificate, &own.key))).unwrap();
-        let proof = Arc::new(HolderOfTerms::new(self.barrier(), NodeId(1), NodeId(to.id)));
+        let proof = Arc::new(UnsealedHandshake::new(self.barrier(), NodeId(1), NodeId(to.id)));
         net::connect::peer_channel(&to.peer_addr, tls, proof).unwrap()
     }
 }
 
-fn node(authority: &CertificateAuthority, cluster: ClusterId, id: u64) -> Issued {
+fn node(authority: &CertificateAuthority, cluster: ClusterId, id: u64) -> CertificateAndKey {
     authority.issue_node(cluster, NodeId(id), &["127.0.0.1".to_owned()], SystemTime::now()).unwrap()
 }
 
@@ -190,7 +193,7 @@ async fn vote(channel: Channel, candidate: u64) -> Result<(), Status> {
     RaftClient::new(channel).pre_vote(request).await.map(drop)
 }
 
-async fn list(files: &Files, own: &Issued, at: &Node) -> Result<(), Status> {
+async fn list(files: &Files, own: &CertificateAndKey, at: &Node) -> Result<(), Status> {
     let ca = files.text("operator/client-ca.pem");
     let tls = client_config(&ca, Some((&own.certificate, &own.key))).unwrap();
     let channel = net::connect::client_channel(&at.client_addr, tls).unwrap();

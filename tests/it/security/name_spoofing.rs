@@ -26,7 +26,7 @@ const CERTIFICATE: &str = "spiffe://corp/ann";
 const NEIGHBOURS: [&str; 6] = ["app/A", "APP/a", "app//a", "app/a.", "app/./a", "app/x/../a"];
 
 /// The ARN of the affected resource, or the error code.
-type Acted = Result<String, String>;
+type Resolution = Result<String, String>;
 
 /// One principal, with a client for each API.
 struct Caller {
@@ -44,7 +44,7 @@ enum Kind {
 }
 
 impl Caller {
-    async fn by_aws(&self, kind: Kind, name: &str) -> Acted {
+    async fn by_aws(&self, kind: Kind, name: &str) -> Resolution {
         let (answer, arn) = match kind {
             Kind::Secret => (self.aws.call("GetSecretValue", &json!({ "SecretId": name })).await, "/ARN"),
             Kind::Key => (self.aws.kms().call("DescribeKey", &json!({ "KeyId": name })).await, "/KeyMetadata/Arn"),
@@ -58,31 +58,31 @@ impl Caller {
         }
     }
 
-    async fn by_grpc(&self, kind: Kind, name: &str) -> Acted {
+    async fn by_grpc(&self, kind: Kind, name: &str) -> Resolution {
         let (channel, name) = (self.grpc.clone(), name.to_owned());
         match kind {
             Kind::Secret => {
                 let request = requests::secret_value(&name, None);
-                acted(SecretsClient::new(channel).get_secret_value(request).await, |answer| answer.arn.clone())
+                resolution(SecretsClient::new(channel).get_secret_value(request).await, |answer| answer.arn.clone())
             }
             Kind::Key => {
                 let request = DescribeKeyRequest { key_id: name, ..Default::default() };
                 let answer = KeysClient::new(channel).describe_key(request).await;
-                acted(answer, |answer| answer.key_metadata.unwrap().arn)
+                resolution(answer, |answer| answer.key_metadata.unwrap().arn)
             }
             Kind::User => {
                 let request = identity::GetUserRequest { user_name: Some(name) };
-                acted(IdentityClient::new(channel).get_user(request).await, |answer| answer.user.unwrap().arn)
+                resolution(IdentityClient::new(channel).get_user(request).await, |answer| answer.user.unwrap().arn)
             }
             Kind::Policy => {
                 let request = identity::GetPolicyRequest { policy_arn: name };
-                acted(IdentityClient::new(channel).get_policy(request).await, |answer| answer.policy.unwrap().arn)
+                resolution(IdentityClient::new(channel).get_policy(request).await, |answer| answer.policy.unwrap().arn)
             }
         }
     }
 }
 
-fn acted<M>(answer: Result<Response<M>, Status>, arn: impl FnOnce(M) -> String) -> Acted {
+fn resolution<M>(answer: Result<Response<M>, Status>, arn: impl FnOnce(M) -> String) -> Resolution {
     match answer {
         Ok(answer) => Ok(arn(answer.into_inner())),
         Err(status) => Err(proto::from_wire_error(&status)
@@ -95,7 +95,7 @@ fn text(json: &Value, path: &str) -> String {
     json.pointer(path).and_then(Value::as_str).unwrap_or_else(|| panic!("no {path} in {json}")).to_owned()
 }
 
-fn in_xml(body: &str) -> Acted {
+fn in_xml(body: &str) -> Resolution {
     let element = |name: &str| {
         let found = Regex::new(&format!("<{name}>([^<]*)</{name}>")).unwrap().captures(body)?;
         Some(found[1].to_owned())
@@ -187,7 +187,7 @@ async fn name_variants_cannot_bypass_deny() {
     let own = iam.create_access_key(CreateAccessKeyRequest { user_name: Some(user_name) }).await.unwrap();
     let ann = Caller {
         aws: root.aws.with_key(&own.access_key.as_ref().unwrap().access_key_id, &own.secret_access_key),
-        grpc: cluster.channel_by(node, CERTIFICATE).unwrap(),
+        grpc: cluster.channel_as(node, CERTIFICATE).unwrap(),
     };
 
     let alias_arn = key.replace(&format!("key/{key_id}"), "alias/team/app");

@@ -7,23 +7,23 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use consensus::{HolderOfTerms, WithoutTerms};
+use consensus::{SealedHandshake, UnsealedHandshake};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use key_service::{Barrier, Keyfile, Keyring};
-use net::peer_handshake::CallingExchange;
-use net::pki::{CertificateAuthority, Issued, PrivateKeyPem};
+use net::peer_handshake::ClientExchange;
+use net::pki::{CertificateAndKey, CertificateAuthority, PrivateKeyPem};
 use net::tls::PeerDialer;
 use proto::raft::v1::raft_client::RaftClient;
 use proto::raft::v1::{LocalSealRequest, LocalStatusRequest};
-use testkit::{Cluster, PATIENCE, until, until_async};
+use testkit::{Cluster, WAIT_TIMEOUT, until, until_async};
 use tonic::body::Body;
 use tonic::client::GrpcService;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use types::{ClusterId, NodeId};
 
-use crate::encryption::seal::{conclave, hide_keyfile, restart, seals, until_sealed};
+use crate::encryption::seal::{conclave, hide_keyfile, restart, seal_statuses, until_sealed};
 
 const GIVE_TERMS: &str = "/conclave.raft.v1.Raft/GiveTerms";
 /// The ID of a node that was issued but never added to the cluster.
@@ -65,19 +65,19 @@ impl<'a> Peers<'a> {
 
     fn dialer(&self, caller: u64) -> PeerDialer {
         let issued = self.authority.issue_node(self.id(), NodeId(caller), &[], SystemTime::now());
-        let Issued { certificate, key } = issued.unwrap();
+        let CertificateAndKey { certificate, key } = issued.unwrap();
         PeerDialer::new(self.authority.to_pem().0, &certificate, &key, self.id()).unwrap()
     }
 
     /// Opens a channel with the certificate of `caller` and whatever proof `exchange` provides.
-    fn channel(&self, caller: u64, to: u64, exchange: impl CallingExchange + 'static) -> Channel {
+    fn channel(&self, caller: u64, to: u64, exchange: impl ClientExchange + 'static) -> Channel {
         let (tls, address) = (self.dialer(caller).config_for(NodeId(to)).unwrap(), self.address(to));
         net::connect::peer_channel(&address, tls, Arc::new(exchange)).unwrap()
     }
 
     /// Opens a channel that proves possession of an encryption barrier.
     fn channel_with(&self, barrier: &Arc<Barrier>, caller: u64, to: u64) -> Channel {
-        self.channel(caller, to, HolderOfTerms::new(barrier.clone(), NodeId(caller), NodeId(to)))
+        self.channel(caller, to, UnsealedHandshake::new(barrier.clone(), NodeId(caller), NodeId(to)))
     }
 
     fn address(&self, id: u64) -> String {
@@ -85,10 +85,10 @@ impl<'a> Peers<'a> {
     }
 
     /// Calls every RPC without a barrier key term, in each way available to someone with a stolen node key.
-    async fn refuses_without_a_term(&self, caller: u64, to: u64) {
+    async fn assert_rejected_without_term(&self, caller: u64, to: u64) {
         let made_up = Arc::new(Barrier::ephemeral(self.id()));
         for path in calls() {
-            let refused = call(self.channel(caller, to, WithoutTerms), &path).await.unwrap();
+            let refused = call(self.channel(caller, to, SealedHandshake), &path).await.unwrap();
             let expected = if path == GIVE_TERMS { None } else { Some(Code::Unauthenticated) };
             assert!(expected.is_none_or(|code| refused.code() == code), "node {caller}, {path}: {refused:?}");
             let tls = self.dialer(caller).config_for(NodeId(to)).unwrap();
@@ -131,7 +131,7 @@ async fn peer_rpcs_require_a_barrier_term() {
     // Positive control: the same certificate is accepted together with the barrier key term.
     assert_eq!(is_served(peers.channel_with(&peers.barrier, 1, 2)).await, Ok(true));
     for caller in [1, NEVER_ADDED] {
-        peers.refuses_without_a_term(caller, 2).await;
+        peers.assert_rejected_without_term(caller, 2).await;
     }
     cluster.settled().await.unwrap();
 
@@ -140,7 +140,7 @@ async fn peer_rpcs_require_a_barrier_term() {
     let refusal = async || as_never_added().local_status(LocalStatusRequest {}).await.unwrap_err();
     assert_eq!(refusal().await.message(), "not a member");
     conclave(&cluster, &["cluster", "remove-node", &NEVER_ADDED.to_string()]);
-    until_async("the node to know of the removal", PATIENCE, async || {
+    until_async("the node to know of the removal", WAIT_TIMEOUT, async || {
         Ok(refusal().await.message().contains("was removed").then_some(()))
     })
     .await
@@ -154,7 +154,7 @@ async fn sealed_node_trusts_only_members_with_term() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let peers = Peers::of(&cluster);
     let data_dir = cluster.node(3).unwrap().data_dir;
-    until("the terms to be written down", PATIENCE, || {
+    until("the terms to be written down", WAIT_TIMEOUT, || {
         let known = std::fs::read_to_string(data_dir.join("peers.json")).unwrap_or_default();
         Ok(known.contains("\"terms\":{\"1\":").then_some(()))
     })
@@ -165,15 +165,15 @@ async fn sealed_node_trusts_only_members_with_term() {
 
     let marker = data_dir.join("sealed");
     for caller in [1, NEVER_ADDED] {
-        peers.refuses_without_a_term(caller, 3).await;
+        peers.assert_rejected_without_term(caller, 3).await;
     }
-    let holder = HolderOfTerms::new(peers.barrier.clone(), NodeId(NEVER_ADDED), NodeId(3)).or_sealed();
+    let holder = UnsealedHandshake::new(peers.barrier.clone(), NodeId(NEVER_ADDED), NodeId(3)).allow_sealed();
     let mut never_added = RaftClient::new(peers.channel(NEVER_ADDED, 3, holder));
     assert!(never_added.local_seal(LocalSealRequest {}).await.is_err());
     assert!(!marker.exists());
 
     // The other nodes are members and hold the barrier key term.
-    until("the status of a sealed node", PATIENCE, || {
+    until("the status of a sealed node", WAIT_TIMEOUT, || {
         let status = conclave(&cluster, &["cluster", "status"]);
         let third = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == 3).unwrap();
         Ok((third["sealed"] == true && third["reachable"] == true && third["version"] != "").then_some(()))
@@ -185,8 +185,8 @@ async fn sealed_node_trusts_only_members_with_term() {
     assert!(marker.exists());
     until_sealed(&cluster, &[1, 2, 3]);
     // The node checks for the marker periodically.
-    until("the reason of the seal", PATIENCE, || {
-        Ok((seals(&cluster)[&3]["why"] == "an operator has sealed the node").then_some(()))
+    until("the reason of the seal", WAIT_TIMEOUT, || {
+        Ok((seal_statuses(&cluster)[&3]["why"] == "an operator has sealed the node").then_some(()))
     })
     .unwrap();
 }

@@ -20,7 +20,7 @@ const LEADER_CHANGES: usize = 10;
 /// The number of requests that each client must start after each change is acknowledged.
 const REQUESTS: usize = 3;
 /// The timeout for an event that must happen eventually.
-const AT_LAST: Duration = Duration::from_secs(60);
+const EVENTUAL_TIMEOUT: Duration = Duration::from_secs(60);
 const USER: &str = "ann";
 const POLICY: &str = "secrets";
 const SECRET: &str = "revoked";
@@ -65,18 +65,18 @@ impl Sender {
         Self { what: format!("{} at node {node}", if writes { "tag" } else { "get" }), stop, count, requests }
     }
 
-    async fn end(self) -> (String, Vec<Request>) {
+    async fn finish(self) -> (String, Vec<Request>) {
         self.stop.send_replace(true);
         (self.what, self.requests.await.unwrap())
     }
 }
 
 /// Waits until each sender has started and completed `requests` more requests.
-async fn more(senders: &mut [Sender], requests: usize) {
+async fn wait_for_requests(senders: &mut [Sender], requests: usize) {
     // Wait for one extra request, because the first may already be in flight.
     let wanted: Vec<usize> = senders.iter().map(|sender| *sender.count.borrow() + requests + 1).collect();
     for (Sender { what, count, .. }, wanted) in senders.iter_mut().zip(wanted) {
-        let waited = timeout(AT_LAST, count.wait_for(|count| *count >= wanted)).await;
+        let waited = timeout(EVENTUAL_TIMEOUT, count.wait_for(|count| *count >= wanted)).await;
         waited.unwrap_or_else(|_| panic!("{what} gets no answers")).unwrap();
     }
 }
@@ -131,19 +131,19 @@ async fn revocation_takes_effect_immediately() {
     let mut senders: Vec<Sender> = senders.collect();
     let mut without = Vec::new();
     for turn in 0..scaled(REVOCATIONS) {
-        more(&mut senders, REQUESTS).await;
+        wait_for_requests(&mut senders, REQUESTS).await;
         // Transfer leadership during the revocation or right after it.
         let change =
             (turn % LEADER_CHANGES == LEADER_CHANGES / 2).then(|| cluster.conclave(["cluster", "transfer-leader"]));
         // Under load the next leader may have to catch up first.
         let change = change.map(|program| {
             tokio::task::spawn_blocking(move || {
-                until("the leader to change", AT_LAST, || Ok((program.run()?.code == Some(0)).then_some(())))
+                until("the leader to change", EVENTUAL_TIMEOUT, || Ok((program.run()?.code == Some(0)).then_some(())))
             })
         });
         revoke(&identity).await;
         let acknowledged = Instant::now();
-        more(&mut senders, REQUESTS).await;
+        wait_for_requests(&mut senders, REQUESTS).await;
         without.push((acknowledged, Instant::now()));
         allow(&identity).await;
         if let Some(change) = change {
@@ -153,7 +153,7 @@ async fn revocation_takes_effect_immediately() {
 
     let (mut refused, mut served) = (0, 0);
     for sender in senders {
-        let (what, requests) = sender.end().await;
+        let (what, requests) = sender.finish().await;
         for request in &requests {
             let inside = without.iter().any(|(from, to)| request.began > *from && request.ended < *to);
             match &request.code {

@@ -6,7 +6,7 @@ use serde_json::json;
 use testkit::Cluster;
 use testkit::bulk_calls::{Call, Caller};
 
-use crate::support::manual_cluster::ByHand;
+use crate::support::manual_cluster::ManualCluster;
 
 const HOSTILE: &str = "ok\x1b[2K\rforged\u{9b}\u{202e}\nforged line";
 
@@ -21,9 +21,9 @@ async fn user_text_is_escaped_except_values() {
     let value = json!({ HOSTILE: 1 }).to_string();
     let put =
         json!({"SecretId": "a", "ClientRequestToken": version(2), "SecretString": value, "VersionStages": [HOSTILE]});
-    caller.ask(&Call::secrets("CreateSecret", &create)).await.unwrap();
-    caller.ask(&Call::secrets("PutSecretValue", &put)).await.unwrap();
-    let key = caller.ask(&Call::kms("CreateKey", &json!({"Description": HOSTILE}))).await.unwrap().json().unwrap();
+    caller.send(&Call::secrets("CreateSecret", &create)).await.unwrap();
+    caller.send(&Call::secrets("PutSecretValue", &put)).await.unwrap();
+    let key = caller.send(&Call::kms("CreateKey", &json!({"Description": HOSTILE}))).await.unwrap().json().unwrap();
     let key = key["KeyMetadata"]["KeyId"].as_str().unwrap();
 
     let commands: [&[&str]; 7] = [
@@ -53,7 +53,7 @@ async fn user_text_is_escaped_except_values() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn errors_never_quote_key_material() {
-    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let node = cluster.node_dir(1);
     let check_with = |file: &str, content: &str, secret: &str, cause: &str| {

@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 use proto::cluster::v1::CheckpointRequest;
 use proto::cluster::v1::node_checkpoint::Result as Checkpointed;
 use proto::secrets::v1::secrets_client::SecretsClient;
-use testkit::outcome::said_unknown;
-use testkit::{Cluster, PATIENCE, requests};
+use testkit::outcome::is_reported_unknown;
+use testkit::{Cluster, WAIT_TIMEOUT, requests};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -51,14 +51,14 @@ async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<()> {
     loop {
         let request = requests::create_secret(&format!("bulk/{token}"), &token, value);
         match node.create_secret(request).await {
-            Err(status) if may_pass(&status) && began.elapsed() < PATIENCE => tokio::task::yield_now().await,
+            Err(status) if is_transient(&status) && began.elapsed() < WAIT_TIMEOUT => tokio::task::yield_now().await,
             answer => return Ok(answer.map(drop)?),
         }
     }
 }
 
-fn may_pass(status: &Status) -> bool {
-    status.code() == Code::Unavailable || said_unknown(status)
+fn is_transient(status: &Status) -> bool {
+    status.code() == Code::Unavailable || is_reported_unknown(status)
 }
 
 /// Requests a checkpoint on all running nodes and returns the IDs of those that took one.
@@ -79,7 +79,7 @@ pub(crate) async fn purge(cluster: &Cluster, leader: u64, away: u64, segment: &P
     let leader_node = cluster.node(leader)?;
     let began = Instant::now();
     while leader_node.log_segments()?.first().is_some_and(|first| first.as_path() <= segment) {
-        anyhow::ensure!(began.elapsed() < PATIENCE, "the leader does not purge its log");
+        anyhow::ensure!(began.elapsed() < WAIT_TIMEOUT, "the leader does not purge its log");
         write(cluster, WRITERS, Some(away)).await?;
         checkpoint(cluster, leader).await?;
     }

@@ -8,23 +8,23 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use regex::{Captures, Regex};
 use serde_json::{Map, Value, json};
 use testkit::SignedClient;
-use testkit::outcome::refusal;
+use testkit::outcome::as_rejection;
 use tonic::transport::Channel;
 use types::Timestamp;
 
 /// An error response from either API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refused {
+pub(crate) struct ErrorResponse {
     pub(crate) code: String,
     pub(crate) message: String,
 }
 
-pub(crate) enum Front {
+pub(crate) enum Frontend {
     Aws(SignedClient),
     Grpc(SecretsClient<Channel>),
 }
 
-impl Front {
+impl Frontend {
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Aws(_) => "aws",
@@ -33,19 +33,19 @@ impl Front {
     }
 
     /// Calls an operation with AWS field names. Blobs are base64-encoded in both directions.
-    pub(crate) async fn call(&mut self, operation: &str, body: Value) -> Result<Value, Refused> {
+    pub(crate) async fn call(&mut self, operation: &str, body: Value) -> Result<Value, ErrorResponse> {
         match self {
             Self::Aws(client) => over_aws(client, operation, &body).await,
             Self::Grpc(client) => over_grpc(client, operation, &body).await.map_err(|status| {
-                let ours = refusal(&status).unwrap_or_else(|| panic!("{operation}: not our answer: {status:?}"));
-                Refused { code: ours.code, message: in_aws_words(&ours.message) }
+                let ours = as_rejection(&status).unwrap_or_else(|| panic!("{operation}: not our answer: {status:?}"));
+                ErrorResponse { code: ours.code, message: with_aws_field_names(&ours.message) }
             }),
         }
     }
 }
 
 /// Maps protobuf field names to the names in AWS error messages. Each name must come after any name that contains it.
-const MEMBERS: [(&str, &str); 10] = [
+const FIELD_NAMES: [(&str, &str); 10] = [
     ("client_request_token", "ClientRequestToken"),
     ("force_delete_without_recovery", "ForceDeleteWithoutRecovery"),
     ("move_to_version_id", "MoveToVersionId"),
@@ -59,7 +59,7 @@ const MEMBERS: [(&str, &str); 10] = [
 ];
 
 /// Rewrites an error message to use AWS field names.
-pub(crate) fn in_aws_words(message: &str) -> String {
+pub(crate) fn with_aws_field_names(message: &str) -> String {
     let camel = |name: &str| {
         let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
         let (first, rest) = name.split_once('_').unwrap_or((name, ""));
@@ -73,10 +73,10 @@ pub(crate) fn in_aws_words(message: &str) -> String {
         });
         format!(" at '{}' failed to satisfy", steps.collect::<Vec<_>>().join("."))
     });
-    MEMBERS.iter().fold(text.into_owned(), |text, (ours, aws)| text.replace(ours, aws))
+    FIELD_NAMES.iter().fold(text.into_owned(), |text, (ours, aws)| text.replace(ours, aws))
 }
 
-async fn over_aws(client: &SignedClient, operation: &str, body: &Value) -> Result<Value, Refused> {
+async fn over_aws(client: &SignedClient, operation: &str, body: &Value) -> Result<Value, ErrorResponse> {
     let answer = client.call(operation, body).await.unwrap();
     let json = answer.json().unwrap();
     assert!(answer.headers.contains_key("x-amzn-requestid"), "{operation}: no request id");
@@ -90,14 +90,14 @@ async fn over_aws(client: &SignedClient, operation: &str, body: &Value) -> Resul
     let messages = [&json["Message"], &json["message"]];
     let message = messages.iter().find_map(|message| message.as_str()).unwrap_or_default().to_owned();
     assert!(messages.iter().any(|message| message.is_null()), "{operation}: both spellings: {json}");
-    Err(Refused { code, message })
+    Err(ErrorResponse { code, message })
 }
 
 async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &Value) -> Result<Value, tonic::Status> {
     Ok(match operation {
         "CreateSecret" => created(client.create_secret(create(body)).await?.into_inner()),
-        "GetSecretValue" => got(client.get_secret_value(get(body)).await?.get_ref()),
-        "PutSecretValue" => put_answer(client.put_secret_value(put(body)).await?.into_inner()),
+        "GetSecretValue" => get_response(client.get_secret_value(get(body)).await?.get_ref()),
+        "PutSecretValue" => put_response(client.put_secret_value(put(body)).await?.into_inner()),
         "DescribeSecret" => {
             let request = pb::DescribeSecretRequest { secret_id: text(body, "SecretId").unwrap_or_default() };
             let answer = client.describe_secret(request).await?.into_inner();
@@ -240,7 +240,7 @@ fn versions(answer: pb::ListSecretVersionIdsResponse) -> Value {
 
 fn batch(answer: pb::BatchGetSecretValueResponse) -> Value {
     let error = |error: &pb::BatchError| json!({"SecretId": error.secret_id, "ErrorCode": error.error_code, "Message": error.message});
-    let values: Vec<Value> = answer.secret_values.iter().map(got).collect();
+    let values: Vec<Value> = answer.secret_values.iter().map(get_response).collect();
     let errors: Vec<Value> = answer.errors.iter().map(error).collect();
     object([
         ("SecretValues", Some(json!(values))),
@@ -339,7 +339,7 @@ fn created(answer: pb::CreateSecretResponse) -> Value {
     ])
 }
 
-fn got(answer: &pb::GetSecretValueResponse) -> Value {
+fn get_response(answer: &pb::GetSecretValueResponse) -> Value {
     object([
         ("ARN", Some(json!(answer.arn))),
         ("Name", Some(json!(answer.name))),
@@ -351,7 +351,7 @@ fn got(answer: &pb::GetSecretValueResponse) -> Value {
     ])
 }
 
-fn put_answer(answer: pb::PutSecretValueResponse) -> Value {
+fn put_response(answer: pb::PutSecretValueResponse) -> Value {
     object([
         ("ARN", Some(json!(answer.arn))),
         ("Name", Some(json!(answer.name))),

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use proto::secrets::v1::secrets_client::SecretsClient;
-use testkit::oracle::Seen;
-use testkit::outcome::refusal;
-use testkit::{Cluster, Fate, Oracle, PATIENCE, Ticks, judge, requests, until_async};
+use testkit::oracle::ObservedSecret;
+use testkit::outcome::as_rejection;
+use testkit::{Cluster, Oracle, Ticks, WAIT_TIMEOUT, WriteFailure, classify_failure, requests, until_async};
 use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -22,7 +22,7 @@ const VERSIONS: usize = 60;
 /// The number of attempts per write for writers that retry.
 const ATTEMPTS: usize = 30;
 /// The delay after a failed attempt, so that writers do not spin on a node that is down.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The retryable error from a node without a leader.
 const UNAVAILABLE: &str = "ServiceUnavailable";
 /// The number of concurrent requests when reading everything back.
@@ -73,7 +73,7 @@ impl Load {
 
     /// Waits until `count` more writes are acknowledged.
     pub(crate) async fn progress(&self, count: u64) -> Result<()> {
-        self.progress_within(count, PATIENCE).await
+        self.progress_within(count, WAIT_TIMEOUT).await
     }
 
     /// Like [`Self::progress`], with a custom timeout for large counts.
@@ -151,15 +151,15 @@ impl Writer {
                     self.acknowledged.fetch_add(1, Ordering::Relaxed);
                     return;
                 }
-                Err(Fate::Refused(refusal)) => {
+                Err(WriteFailure::Refused(refusal)) => {
                     self.oracle.refused(secret, &version);
                     if refusal.code != UNAVAILABLE {
                         return;
                     }
                 }
-                Err(Fate::Unknown(_)) => self.oracle.unknown(secret, &version),
+                Err(WriteFailure::Unknown(_)) => self.oracle.unknown(secret, &version),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -174,7 +174,7 @@ async fn attempt_at(
     version: &str,
     value: &str,
     create: bool,
-) -> Result<(), Fate> {
+) -> Result<(), WriteFailure> {
     let attempt = async {
         if create {
             let request = requests::create_secret(secret, version, value);
@@ -185,13 +185,13 @@ async fn attempt_at(
         }
     };
     match tokio::time::timeout(ATTEMPT_TIMEOUT, attempt).await {
-        Ok(answer) => answer.map_err(|status| judge(&status)),
-        Err(_) => Err(Fate::Unknown("no answer in time".to_owned())),
+        Ok(answer) => answer.map_err(|status| classify_failure(&status)),
+        Err(_) => Err(WriteFailure::Unknown("no answer in time".to_owned())),
     }
 }
 
 /// Reads every written version and the current version of each secret, spreading the reads over all nodes.
-pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTreeMap<String, Seen>> {
+pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTreeMap<String, ObservedSecret>> {
     let nodes = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
     let mut work: Vec<(String, Option<String>)> = Vec::new();
     for (secret, versions) in oracle.written() {
@@ -212,7 +212,7 @@ pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTree
             anyhow::Ok(found)
         });
     }
-    let mut seen: BTreeMap<String, Seen> = BTreeMap::new();
+    let mut seen: BTreeMap<String, ObservedSecret> = BTreeMap::new();
     while let Some(found) = readers.join_next().await {
         for (secret, version, answer) in found?? {
             let Some((id, value)) = answer else { continue };
@@ -245,5 +245,5 @@ pub(crate) async fn read(
 }
 
 fn is_not_found(status: &Status) -> bool {
-    refusal(status).is_some_and(|refusal| refusal.code == "ResourceNotFoundException")
+    as_rejection(status).is_some_and(|refusal| refusal.code == "ResourceNotFoundException")
 }

@@ -10,9 +10,9 @@ use std::process::{Child, Stdio};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
-use testkit::process::{Finished, Program, signal};
+use testkit::process::{ProcessOutput, Program, signal};
 use testkit::provision::Provision;
-use testkit::{PATIENCE, free_port, until};
+use testkit::{WAIT_TIMEOUT, free_port, until};
 use tonic::transport::Channel;
 
 /// The number of log bytes to show when a test fails.
@@ -27,13 +27,13 @@ struct Node {
 }
 
 /// A manually created cluster. Dropping it kills its servers.
-pub(crate) struct ByHand {
+pub(crate) struct ManualCluster {
     dir: TempDir,
     provision: Provision,
     nodes: BTreeMap<u64, Node>,
 }
 
-impl ByHand {
+impl ManualCluster {
     /// Runs `operator init` with `lines` on stdin. Returns the cluster and the command's output.
     pub(crate) fn init(arguments: &[&str], lines: &str) -> (Self, Value) {
         let cluster = Self {
@@ -116,7 +116,7 @@ impl ByHand {
         }
         for id in ids {
             let port = self.nodes[id].client;
-            until(&format!("node {id} to listen"), PATIENCE, || {
+            until(&format!("node {id} to listen"), WAIT_TIMEOUT, || {
                 Ok(std::net::TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok())
             })
             .unwrap();
@@ -160,7 +160,7 @@ impl ByHand {
             let [number, peer, client] =
                 [id.to_string(), address(self.nodes[&id].peer), address(self.nodes[&id].client)];
             let line = ["cluster", "add-node", &number, "--peer-addr", &peer, "--client-addr", &client];
-            until(&format!("node {id} to be added"), PATIENCE, || {
+            until(&format!("node {id} to be added"), WAIT_TIMEOUT, || {
                 Ok((self.at(&[1], line).run()?.code == Some(0)).then_some(()))
             })
             .unwrap();
@@ -172,15 +172,15 @@ impl ByHand {
         // A fixed token makes the retry idempotent after an attempt with an unknown outcome.
         let token = "0123456789abcdef0123456789abcdef";
         let line = ["secret", "create", name, "--client-request-token", token];
-        until("a secret to be made", PATIENCE, || {
+        until("a secret to be made", WAIT_TIMEOUT, || {
             Ok((self.conclave(line).stdin(value).run()?.code == Some(0)).then_some(()))
         })
         .unwrap();
     }
 
     /// Waits until a node serves the secret.
-    pub(crate) fn reads(&self, id: u64, name: &str, value: &str) {
-        until(&format!("node {id} to serve"), PATIENCE, || {
+    pub(crate) fn assert_readable(&self, id: u64, name: &str, value: &str) {
+        until(&format!("node {id} to serve"), WAIT_TIMEOUT, || {
             let got = self.at(&[id], ["secret", "get", name]).run()?;
             if got.code != Some(0) {
                 return Ok(None);
@@ -192,7 +192,7 @@ impl ByHand {
     }
 
     /// Returns the seal status that each node reports, by node ID. Unreachable nodes are omitted.
-    pub(crate) fn seals(&self) -> BTreeMap<u64, Value> {
+    pub(crate) fn seal_statuses(&self) -> BTreeMap<u64, Value> {
         let finished = self.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
         let told: Value = serde_json::from_str(&finished.stdout).unwrap();
         let nodes = told["nodes"].as_array().unwrap().iter();
@@ -200,20 +200,20 @@ impl ByHand {
     }
 
     pub(crate) fn until_sealed(&self, ids: &[u64]) {
-        until("the seal", PATIENCE, || {
-            let seals = self.seals();
+        until("the seal", WAIT_TIMEOUT, || {
+            let seals = self.seal_statuses();
             Ok(ids.iter().all(|id| seals.get(id).is_some_and(|seal| seal["sealed"] == true)).then_some(()))
         })
         .unwrap();
     }
 
     /// Runs `operator unseal` on all nodes with `lines` on stdin.
-    pub(crate) fn unseal(&self, with: &str, lines: &str) -> Finished {
+    pub(crate) fn unseal(&self, with: &str, lines: &str) -> ProcessOutput {
         self.conclave(["operator", "unseal", with]).stdin(lines).run().unwrap()
     }
 }
 
-impl Drop for ByHand {
+impl Drop for ManualCluster {
     fn drop(&mut self) {
         for id in self.ids() {
             self.kill(id);

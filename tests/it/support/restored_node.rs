@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use testkit::{Cluster, PATIENCE, Program, SignedClient, free_port, until};
+use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, free_port, until};
 
 use crate::docs::follow;
 use crate::support::server::Running;
@@ -62,7 +62,7 @@ impl<'a> Restored<'a> {
     pub(crate) fn start_with(&mut self, settings: &[(&str, &str)]) {
         self.running = None;
         self.running = Some(Running::start(&self.server(&[]).envs(settings.iter().copied()), self.place.path()));
-        until("the restored node to serve", PATIENCE, || {
+        until("the restored node to serve", WAIT_TIMEOUT, || {
             Ok((self.conclave(["secret", "list"]).run()?.code == Some(0)).then_some(()))
         })
         .unwrap();
@@ -72,7 +72,7 @@ impl<'a> Restored<'a> {
     pub(crate) fn follow(&self, page: &str, headings: &[&str], place: &Path) {
         let provision = self.cluster.provision();
         let path = format!("{}:/usr/bin:/bin", provision.binary().parent().unwrap().display());
-        let bash = self.finds_this(self.cluster.program("/bin/bash")).envs([("PATH", path)]);
+        let bash = self.redirect(self.cluster.program("/bin/bash")).envs([("PATH", path)]);
         let ([dir, data], keyfile) = (self.directories().map(|path| path.display().to_string()), self.keyfile());
         let (client, peer) = (self.client_port, self.peer_port);
         let host = format!(
@@ -98,14 +98,14 @@ impl<'a> Restored<'a> {
     }
 
     /// Points a command at this node instead of the original cluster.
-    pub(crate) fn finds_this(&self, program: Program) -> Program {
+    pub(crate) fn redirect(&self, program: Program) -> Program {
         let address = self.address();
         program.envs([("AWS_ENDPOINT_URL", format!("https://{address}")), ("CONCLAVE_ENDPOINTS", address)])
     }
 
     /// Builds a `conclave` command that runs as root against this node.
     pub(crate) fn conclave<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Program {
-        self.finds_this(self.cluster.conclave(arguments))
+        self.redirect(self.cluster.conclave(arguments))
     }
 
     /// Returns a client for this node that signs with the cluster's root access key.

@@ -23,7 +23,7 @@ impl Running {
     }
 
     /// Returns the exit status if the server has exited.
-    pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
+    pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().unwrap()
     }
 

@@ -10,10 +10,10 @@ use rustix::process::Signal;
 use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 use testkit::process::{Program, signal};
-use testkit::{PATIENCE, until};
+use testkit::{WAIT_TIMEOUT, until};
 
 /// A sentinel that the test writes as the last line on the screen.
-const ENDED: &str = "the program has ended";
+const EXIT_SENTINEL: &str = "the program has ended";
 
 /// A program on its own pseudo-terminal, killed on drop.
 pub(crate) struct Terminal {
@@ -52,11 +52,12 @@ impl Terminal {
         self.screen.lock().unwrap().clone()
     }
 
-    pub(crate) fn shows(&self, text: &str) {
-        until(&format!("{text:?} on the screen"), PATIENCE, || Ok(self.screen().contains(text).then_some(()))).unwrap();
+    pub(crate) fn wait_for_text(&self, text: &str) {
+        until(&format!("{text:?} on the screen"), WAIT_TIMEOUT, || Ok(self.screen().contains(text).then_some(())))
+            .unwrap();
     }
 
-    pub(crate) fn types(&mut self, text: &str) {
+    pub(crate) fn type_text(&mut self, text: &str) {
         self.keyboard.write_all(text.as_bytes()).unwrap();
     }
 
@@ -72,10 +73,10 @@ impl Terminal {
 
     /// Waits until the program has exited and all its output is captured. Returns its exit code and the amount of
     /// unread input that it left for the shell.
-    pub(crate) fn end(&mut self) -> (Option<i32>, u64) {
+    pub(crate) fn wait_for_exit(&mut self) -> (Option<i32>, u64) {
         let code = self.program.wait().unwrap().code();
-        self.line.write_all(ENDED.as_bytes()).unwrap();
-        self.shows(ENDED);
+        self.line.write_all(EXIT_SENTINEL.as_bytes()).unwrap();
+        self.wait_for_text(EXIT_SENTINEL);
         (code, ioctl_fionread(&self.line).unwrap())
     }
 }

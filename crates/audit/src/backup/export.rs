@@ -9,7 +9,7 @@ use types::{NodeId, Timestamp};
 
 use super::format::{BackupFile, Chunk, End, Listed, PackedRun, Series};
 use crate::replication::compressed_run::Packed;
-use crate::replication::copies::{Collected, read_after};
+use crate::replication::copies::{RecordSpan, read_after};
 use crate::retention::retained::{Records, is_damage};
 use crate::store::catalog::Catalog;
 use crate::store::files::{Reader, Store};
@@ -135,7 +135,7 @@ impl Export {
         Ok(())
     }
 
-    fn push(&mut self, Collected { facts, before, after, frames }: Collected) -> io::Result<()> {
+    fn push(&mut self, RecordSpan { facts, before, after, frames }: RecordSpan) -> io::Result<()> {
         let (node, content) = (facts.node, &mut self.series.content);
         let previous = content.ends.get(&node.0).filter(|end| end.sequence == before.sequence && !end.hash.is_empty());
         if previous.is_some_and(|end| end.hash != before.hash) {

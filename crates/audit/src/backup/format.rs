@@ -129,7 +129,7 @@ pub struct Series {
 impl Series {
     /// Starts an empty series with new keys.
     pub fn new(cluster: &Barrier) -> Self {
-        let (id, keys) = (u64::from_le_bytes(key_service::random()), cluster.begin_own());
+        let (id, keys) = (u64::from_le_bytes(key_service::random()), cluster.create_local());
         let (content, skipped) = (Content::default(), Vec::new());
         Self { id, keys, term: cluster.active_term(), content, skipped, at: Timestamp::ZERO }
     }
@@ -144,7 +144,7 @@ impl Series {
             rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)
         };
         let ((keys, content), binding) = (parts().ok_or(FileError::Malformed)?, name.to_string());
-        let keys = cluster.open_own(binding.as_bytes(), keys)?;
+        let keys = cluster.open_local(binding.as_bytes(), keys)?;
         let content = keys.open(SealedKind::AuditTable, binding.as_bytes(), content)?;
         let content = Content::decode(content.as_slice()).map_err(|_| FileError::Malformed)?;
         let at = Timestamp::from_millis(name.at_ms);
@@ -155,11 +155,11 @@ impl Series {
     pub fn manifest(&self, cluster: &Barrier, position: &Position) -> (ManifestName, BackupFile) {
         let manifest = ManifestName::new(cluster.cluster(), position, cluster.active_term(), self.id);
         let name = manifest.to_string();
-        let keys = cluster.seal_own(name.as_bytes(), &self.keys);
+        let keys = cluster.seal_local(name.as_bytes(), &self.keys);
         let length = u32::try_from(keys.len()).unwrap_or(u32::MAX).to_le_bytes();
         let front = [MANIFEST_MAGIC.as_slice(), length.as_slice(), keys.as_slice()].concat();
         let bytes =
-            self.keys.seal_behind(&front, SealedKind::AuditTable, name.as_bytes(), &self.content.encode_to_vec());
+            self.keys.seal_with_prefix(&front, SealedKind::AuditTable, name.as_bytes(), &self.content.encode_to_vec());
         (manifest, BackupFile { name, bytes: bytes.into() })
     }
 
@@ -216,7 +216,7 @@ impl Series {
         let (id, tail) = (u64::from_le_bytes(key_service::random()), &self.content.tail);
         let name = segment_name(self.cluster(), self.id, id);
         let bytes =
-            self.keys.seal_behind(SEGMENT_MAGIC, SealedKind::AuditBlock, name.as_bytes(), &tail.encode_to_vec());
+            self.keys.seal_with_prefix(SEGMENT_MAGIC, SealedKind::AuditBlock, name.as_bytes(), &tail.encode_to_vec());
         (Listed { id, bytes: bytes.len() as u64, latest_ms: tail.latest_ms }, BackupFile { name, bytes: bytes.into() })
     }
 }

@@ -11,7 +11,7 @@ use types::{NodeId, Timestamp};
 use super::format::{Chunk, FileError};
 use crate::record::Record;
 use crate::replication::compressed_run::Packed;
-use crate::replication::copies::Copied;
+use crate::replication::copies::CopiedRun;
 use crate::retention::retained::Records;
 use crate::store::catalog::{Catalog, Slot};
 use crate::store::files::{Archived, Store, append_durably};
@@ -110,7 +110,7 @@ impl RestoredTrail {
         if runs.iter().any(|run| run.facts.node == self.node) {
             return Err(io::Error::other(format!("the backup already has audit records of node {}", self.node)));
         }
-        self.append(runs.into_iter().map(Copied::Packed))?;
+        self.append(runs.into_iter().map(CopiedRun::Packed))?;
         for records in retained(chunk).map_err(io::Error::other)? {
             let mut files = self.store.retained.write().unwrap_or_else(PoisonError::into_inner);
             files.write(&self.store.terms.barrier, &records)?;
@@ -123,11 +123,11 @@ impl RestoredTrail {
         self.archive()?;
         let mut frames = Vec::new();
         records.iter().for_each(|record| push_record(&mut frames, record));
-        let runs = Run::cut(self.node, Head::new_chain(now, None), &frames);
-        self.append(runs.into_iter().map(|(run, after)| Copied::Run(run, after)))
+        let runs = Run::from_frames(self.node, Head::new_chain(now, None), &frames);
+        self.append(runs.into_iter().map(|(run, after)| CopiedRun::Run(run, after)))
     }
 
-    fn append(&mut self, runs: impl Iterator<Item = Copied>) -> io::Result<()> {
+    fn append(&mut self, runs: impl Iterator<Item = CopiedRun>) -> io::Result<()> {
         let mut entries = Vec::new();
         for (index, run) in (self.store.next()..).zip(runs) {
             entries.push(run.entry(&self.store.terms.barrier, index));

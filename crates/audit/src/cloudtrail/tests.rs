@@ -3,7 +3,7 @@ use types::{AccountId, TlsDetails};
 
 use super::*;
 use crate::record::{Failure, Federation, SessionIssuer};
-use crate::search::query::Place;
+use crate::search::query::RecordPosition;
 
 const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
 
@@ -35,7 +35,7 @@ fn session() -> Session {
     }
 }
 
-fn located(actor: Actor) -> Located {
+fn located(actor: Actor) -> LocatedRecord {
     let time = Timestamp::from_millis(1_722_512_722_500);
     let record = Record {
         time,
@@ -54,7 +54,7 @@ fn located(actor: Actor) -> Located {
         failure: None,
         parameters: vec![("secretId".to_owned(), Value::Text("prod/db".to_owned()))],
         response: Vec::new(),
-        resources: vec![Resource::of_arn(ARN.to_owned())],
+        resources: vec![Resource::from_arn(ARN.to_owned())],
         decision: Some(Decided {
             is_allowed: true,
             layer: "identity-based policy".to_owned(),
@@ -66,10 +66,10 @@ fn located(actor: Actor) -> Located {
         details: Vec::new(),
         count: 1,
     };
-    Located { place: Place { time, node: 2, sequence: 9 }, event_id: "event".to_owned(), record }
+    LocatedRecord { place: RecordPosition { time, node: 2, sequence: 9 }, event_id: "event".to_owned(), record }
 }
 
-fn written(located: &Located) -> Json {
+fn written(located: &LocatedRecord) -> Json {
     serde_json::from_str(&cloudtrail(located)).unwrap()
 }
 

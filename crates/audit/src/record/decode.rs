@@ -19,17 +19,17 @@ pub(crate) struct Malformed(&'static str);
 type Members = Vec<(String, Value)>;
 
 /// Returns an ID that is stored either as a 16-byte UUID or as a string.
-pub(crate) fn unpacked(uuid: &[u8], id: String) -> String {
+pub(crate) fn decode_id(uuid: &[u8], id: String) -> String {
     Uuid::from_slice(uuid).map_or(id, |uuid| uuid.to_string())
 }
 
-pub(crate) fn record_of(message: pb::Record) -> Result<Record, Malformed> {
+pub(crate) fn decode_record(message: pb::Record) -> Result<Record, Malformed> {
     let kind = match message.kind() {
         pb::Kind::Call => Kind::Call,
         pb::Kind::Service => Kind::Service,
         pb::Kind::Unspecified => return Err(Malformed("an unknown kind")),
     };
-    let request_id = unpacked(&message.request_uuid, message.request_id);
+    let request_id = decode_id(&message.request_uuid, message.request_id);
     Ok(Record {
         time: Timestamp::from_millis(message.time_ms),
         kind,
@@ -56,7 +56,7 @@ pub(crate) fn record_of(message: pb::Record) -> Result<Record, Malformed> {
         }),
         version_id: match message.version_uuid.as_slice() {
             [] => message.version_id,
-            uuid => Some(unpacked(uuid, String::new())),
+            uuid => Some(decode_id(uuid, String::new())),
         },
         applied_index: message.applied_index,
         details: members_from(message.details)?,
@@ -132,8 +132,8 @@ fn members_from(members: Vec<pb::Member>) -> Result<Members, Malformed> {
 fn value_from(value: pb::Value) -> Result<Value, Malformed> {
     Ok(match value.kind.ok_or(Malformed("a field without a value"))? {
         ValueKind::Text(text) => Value::Text(text),
-        ValueKind::Whole(whole) => Value::Whole(whole),
-        ValueKind::Flag(flag) => Value::Flag(flag),
+        ValueKind::Whole(whole) => Value::Integer(whole),
+        ValueKind::Flag(flag) => Value::Bool(flag),
         ValueKind::List(list) => Value::List(list.values.into_iter().map(value_from).collect::<Result<_, _>>()?),
         ValueKind::Map(map) => Value::Map(members_from(map.members)?),
     })
@@ -151,7 +151,7 @@ mod tests {
         let wrong = |change: fn(&mut pb::Record)| {
             let mut message = pb::Record::decode(&*encoded(&full())).unwrap();
             change(&mut message);
-            record_of(message).unwrap_err()
+            decode_record(message).unwrap_err()
         };
         assert_eq!(wrong(|message| message.kind = 9), Malformed("an unknown kind"));
         assert_eq!(wrong(|message| message.actor = None), Malformed("no caller"));

@@ -13,10 +13,10 @@ use crate::record::schema as pb;
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
 
 /// Protobuf wire types.
-const NUMBER: u64 = 0;
-const WITH_LENGTH: u64 = 2;
+const VARINT: u64 = 0;
+const LENGTH_DELIMITED: u64 = 2;
 /// Set in every byte of a varint except the last.
-const MORE: u8 = 0x80;
+const CONTINUATION_BIT: u8 = 0x80;
 
 /// Appends the protobuf encoding of a record.
 pub(crate) fn record(bytes: &mut Vec<u8>, record: &Record) {
@@ -163,8 +163,8 @@ impl Fields<'_> {
         self.message(field, |fields| match value {
             Value::Text(text) => fields.bytes(1, text.as_bytes()),
             // ZigZag encoding, as for `sint64`.
-            Value::Whole(whole) => fields.optional_number(2, Some(((whole << 1) ^ (whole >> 63)).cast_unsigned())),
-            Value::Flag(flag) => fields.optional_number(3, Some((*flag).into())),
+            Value::Integer(whole) => fields.optional_number(2, Some(((whole << 1) ^ (whole >> 63)).cast_unsigned())),
+            Value::Bool(flag) => fields.optional_number(3, Some((*flag).into())),
             Value::List(values) => fields.message(4, |list| values.iter().for_each(|value| list.value(1, value))),
             Value::Map(members) => fields.message(5, |map| map.members(1, members)),
         });
@@ -179,7 +179,7 @@ impl Fields<'_> {
 
     fn optional_number(&mut self, field: u64, number: Option<u64>) {
         if let Some(number) = number {
-            self.varint(field << 3 | NUMBER);
+            self.varint(field << 3 | VARINT);
             self.varint(number);
         }
     }
@@ -195,7 +195,7 @@ impl Fields<'_> {
     }
 
     fn bytes(&mut self, field: u64, bytes: &[u8]) {
-        self.varint(field << 3 | WITH_LENGTH);
+        self.varint(field << 3 | LENGTH_DELIMITED);
         self.varint(bytes.len() as u64);
         self.0.extend_from_slice(bytes);
     }
@@ -203,21 +203,21 @@ impl Fields<'_> {
     /// Writes a nested message. One byte is reserved for the length, and the message is shifted if the length needs
     /// more.
     fn message(&mut self, field: u64, write: impl FnOnce(&mut Self)) {
-        self.varint(field << 3 | WITH_LENGTH);
+        self.varint(field << 3 | LENGTH_DELIMITED);
         let mut at = self.0.len();
         self.0.push(0);
         write(self);
         let mut length = self.0.len() - at - 1;
-        while length >= usize::from(MORE) {
-            self.0.insert(at, length.to_le_bytes()[0] | MORE);
+        while length >= usize::from(CONTINUATION_BIT) {
+            self.0.insert(at, length.to_le_bytes()[0] | CONTINUATION_BIT);
             (at, length) = (at + 1, length >> 7);
         }
         self.0[at] = length.to_le_bytes()[0];
     }
 
     fn varint(&mut self, mut number: u64) {
-        while number >= u64::from(MORE) {
-            self.0.push(number.to_le_bytes()[0] | MORE);
+        while number >= u64::from(CONTINUATION_BIT) {
+            self.0.push(number.to_le_bytes()[0] | CONTINUATION_BIT);
             number >>= 7;
         }
         self.0.push(number.to_le_bytes()[0]);
@@ -230,7 +230,7 @@ mod tests {
 
     use super::*;
     use crate::fixtures::{encoded, full, read};
-    use crate::record::decode::record_of;
+    use crate::record::decode::decode_record;
 
     #[test]
     fn encoding_matches_prost_and_round_trips() {
@@ -238,8 +238,8 @@ mod tests {
         let mut edges = full();
         edges.account = AccountId::from_number(0);
         (edges.user_agent, edges.applied_index, edges.count) = (Some(String::new()), Some(0), u64::MAX);
-        let numbers = [i64::MIN, -1, 0, 63, 64, i64::MAX].map(Value::Whole);
-        let hollow = [Value::Flag(false), Value::List(Vec::new()), Value::Map(Vec::new())];
+        let numbers = [i64::MIN, -1, 0, 63, 64, i64::MAX].map(Value::Integer);
+        let hollow = [Value::Bool(false), Value::List(Vec::new()), Value::Map(Vec::new())];
         // The enclosing messages get length prefixes of one, two and three bytes.
         let texts = (120..130).chain(16_376..16_386).map(|length| Value::Text("a".repeat(length)));
         edges.details = numbers.into_iter().chain(hollow).chain(texts).map(|value| (String::new(), value)).collect();
@@ -247,7 +247,7 @@ mod tests {
             let bytes = encoded(&record);
             let message = pb::Record::decode(&*bytes).unwrap();
             assert_eq!(message.encode_to_vec(), bytes);
-            assert_eq!(record_of(message), Ok(record));
+            assert_eq!(decode_record(message), Ok(record));
         }
     }
 

@@ -28,7 +28,7 @@ const ALIASES: &[(&str, &[ErrorCode], &[&str])] = {
 };
 
 /// Returns whether a client may have seen `name` for a request that was recorded with this error code and action.
-pub fn names_error(name: &str, recorded: &str, action: &str) -> bool {
+pub fn matches_error_name(name: &str, recorded: &str, action: &str) -> bool {
     let service = action.split_once(':').map_or("", |(service, _)| service);
     let is_alias = |(alias, codes, services): &(&str, &[ErrorCode], &[&str])| {
         *alias == name
@@ -39,7 +39,7 @@ pub fn names_error(name: &str, recorded: &str, action: &str) -> bool {
 }
 
 /// Returns a substring shared by all recorded codes that match `name`, if there is one.
-pub(crate) fn common_text(name: &str) -> Option<&str> {
+pub(crate) fn common_substring(name: &str) -> Option<&str> {
     ALIASES.iter().all(|(alias, ..)| *alias != name).then(|| stem(name))
 }
 

@@ -30,7 +30,7 @@ pub(crate) fn event_id(cluster: ClusterId, node: u64, sequence: u64) -> String {
 }
 
 /// Returns the node and sequence number that an event ID encodes, or `None` if the ID is invalid.
-pub(crate) fn place_of(cluster: ClusterId, id: &str) -> Option<(u64, u64)> {
+pub(crate) fn decode_event_id(cluster: ClusterId, id: &str) -> Option<(u64, u64)> {
     let spread = Uuid::try_parse(id).ok()?.as_u128();
     let bits = spread >> 6 & HIGH_BITS | spread >> 2 & MIDDLE_BITS | spread & LOW_BITS;
     let half = |bits: u128| u64::try_from(bits & u128::from(HALF)).ok();
@@ -62,7 +62,7 @@ mod tests {
         for (node, sequence) in places {
             let id = event_id(CLUSTER, node, sequence);
             assert_eq!(Uuid::try_parse(&id).unwrap().get_version_num(), 4);
-            assert_eq!(place_of(CLUSTER, &id), Some((node, sequence)));
+            assert_eq!(decode_event_id(CLUSTER, &id), Some((node, sequence)));
             assert!(ids.insert(id));
         }
     }
@@ -72,8 +72,8 @@ mod tests {
         let id = event_id(CLUSTER, 1, 1);
         let other_version = format!("{}1{}", &id[..14], &id[15..]);
         for text in ["", "1", &id.to_uppercase(), &other_version] {
-            assert_eq!(place_of(CLUSTER, text), None, "{text}");
+            assert_eq!(decode_event_id(CLUSTER, text), None, "{text}");
         }
-        assert_ne!(place_of(ClusterId([8; 16]), &id), Some((1, 1)));
+        assert_ne!(decode_event_id(ClusterId([8; 16]), &id), Some((1, 1)));
     }
 }

@@ -243,7 +243,7 @@ impl Actor {
 
 impl Resource {
     /// Derives a resource's type, name and account from its ARN.
-    pub fn of_arn(arn: String) -> Self {
+    pub fn from_arn(arn: String) -> Self {
         let mut parts = arn.splitn(6, ':').skip(2);
         let (service, account) = (parts.next().unwrap_or_default(), parts.nth(1));
         let (word, name) = parts.next().and_then(|rest| rest.split_once([':', '/'])).unwrap_or_default();
@@ -289,8 +289,8 @@ pub struct Decided {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     Text(String),
-    Whole(i64),
-    Flag(bool),
+    Integer(i64),
+    Bool(bool),
     List(Vec<Self>),
     /// Named fields, in order.
     Map(Vec<(String, Self)>),
@@ -315,7 +315,7 @@ mod tests {
             ("arn:aws:iam::123456789012:root", "Conclave::Object", None),
             ("no arn", "Conclave::Object", None),
         ] {
-            let resource = Resource::of_arn(arn.to_owned());
+            let resource = Resource::from_arn(arn.to_owned());
             assert_eq!((resource.kind.as_str(), resource.name.as_deref()), (kind, name), "{arn}");
             assert_eq!(resource.account.is_some(), arn.starts_with("arn:"), "{arn}");
         }

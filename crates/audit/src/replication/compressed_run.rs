@@ -13,7 +13,7 @@ use key_service::{Barrier, SealedKind};
 use storage::log::{LogEntry, LogId, Payload};
 use types::{NodeId, Timestamp};
 
-use crate::store::run::{Damaged, Facts, HASH_BYTES, Head, Run, place};
+use crate::store::run::{Damaged, HASH_BYTES, Head, Run, RunSummary, associated_data};
 
 /// An impossible frame length, which identifies a packed run.
 const MARK: [u8; 4] = u32::MAX.to_le_bytes();
@@ -22,11 +22,11 @@ const HEADER_BYTES: usize = 2 * HASH_BYTES + MARK.len() + 3 * 8;
 /// Maximum decompressed size of a run's frames.
 const FRAMES_BYTES_LIMIT: usize = 1 << 20;
 /// The fastest zstd level. Higher levels gain little on such similar records.
-const LEVEL: i32 = 1;
+const ZSTD_LEVEL: i32 = 1;
 
 /// A compressed run.
 pub(crate) struct Packed {
-    pub(crate) facts: Facts,
+    pub(crate) facts: RunSummary,
     /// The chain heads before and after the run.
     pub(crate) before: Head,
     pub(crate) after: Head,
@@ -35,8 +35,8 @@ pub(crate) struct Packed {
 
 impl Packed {
     /// Compresses `frames`, which the other arguments must describe.
-    pub(crate) fn of(facts: Facts, before: Head, after: Head, frames: &[u8]) -> std::io::Result<Self> {
-        let frames = zstd::bulk::compress(frames, LEVEL)?;
+    pub(crate) fn of(facts: RunSummary, before: Head, after: Head, frames: &[u8]) -> std::io::Result<Self> {
+        let frames = zstd::bulk::compress(frames, ZSTD_LEVEL)?;
         let mut bytes = Vec::with_capacity(HEADER_BYTES + frames.len());
         bytes.extend_from_slice(&before.hash);
         bytes.extend_from_slice(&MARK);
@@ -49,7 +49,7 @@ impl Packed {
     }
 
     /// Returns whether the bytes of a run are in the packed format.
-    pub(crate) fn is_in(bytes: &[u8]) -> bool {
+    pub(crate) fn is_packed(bytes: &[u8]) -> bool {
         bytes.get(HASH_BYTES..).is_some_and(|rest| rest.starts_with(&MARK))
     }
 
@@ -64,7 +64,7 @@ impl Packed {
         let last = first.checked_add(count).filter(|_| first > 0 && count > 0).ok_or(Damaged::Malformed)? - 1;
         let [earliest, latest] = [earliest, latest].map(Timestamp::from_millis);
         Ok(Self {
-            facts: Facts { node, first, count, earliest, latest },
+            facts: RunSummary { node, first, count, earliest, latest },
             before: Head { sequence: first - 1, hash: before },
             after: Head { sequence: last, hash: after },
             bytes,
@@ -86,7 +86,7 @@ impl Packed {
 
     /// Encrypts the run, bound to its position in the chain.
     pub(crate) fn seal(&self, barrier: &Barrier) -> Bytes {
-        barrier.seal(SealedKind::AuditRun, &place(self.facts.node, self.facts.first), &self.bytes).into()
+        barrier.seal(SealedKind::AuditRun, &associated_data(self.facts.node, self.facts.first), &self.bytes).into()
     }
 
     /// Encrypts the run as a log entry.
@@ -114,9 +114,9 @@ mod tests {
         for record in [read(7), full(), read(3)] {
             push_record(&mut frames, &record);
         }
-        let (run, after) = Run::cut(NodeId(4), Head::before_first(9), &frames).remove(0);
+        let (run, after) = Run::from_frames(NodeId(4), Head::before_first(9), &frames).remove(0);
         let packed = Packed::of(run.facts, run.before(), after, run.frame_bytes()).unwrap();
-        assert!(Packed::is_in(&packed.bytes) && !Packed::is_in(run.bytes()));
+        assert!(Packed::is_packed(&packed.bytes) && !Packed::is_packed(run.bytes()));
         let read = Packed::read(NodeId(4), 10, packed.bytes.clone()).unwrap();
         assert_eq!((read.facts, read.before, read.after), (run.facts, run.before(), after));
         assert_eq!(read.unpack().unwrap().bytes(), run.bytes());

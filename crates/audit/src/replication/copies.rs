@@ -17,11 +17,11 @@ use crate::replication::compressed_run::Packed;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index};
 use crate::store::files::{ReadError, Reader, Store};
-use crate::store::run::{Damaged, Facts, Head, RUN_BYTES, Run, frames, open};
+use crate::store::run::{Damaged, Head, RUN_BYTES, Run, RunSummary, frames, open};
 
 /// Size at which a response is full. It is small because the requesting node writes the parcels in the same batch as
 /// records that its clients are waiting for.
-const ANSWER_BYTES: usize = 256 << 10;
+const RESPONSE_BYTES: usize = 256 << 10;
 /// Plaintext size at which a parcel is full.
 const PARCEL_BYTES: usize = 512 << 10;
 /// Capacity of the parcel cache: a few seconds of traffic on a busy node.
@@ -40,8 +40,8 @@ pub struct Parcel {
 
 impl Parcel {
     /// Returns whether a response reached the size limit, in which case the peer may have more records.
-    pub fn fill_an_answer(parcels: &[Self]) -> bool {
-        parcels.iter().map(|parcel| parcel.sealed.len()).sum::<usize>() >= ANSWER_BYTES
+    pub fn is_full_response(parcels: &[Self]) -> bool {
+        parcels.iter().map(|parcel| parcel.sealed.len()).sum::<usize>() >= RESPONSE_BYTES
     }
 }
 
@@ -53,7 +53,7 @@ impl std::fmt::Debug for Parcel {
 
 /// A parcel with metadata about its records.
 #[derive(Clone, Debug)]
-struct Made {
+struct CachedParcel {
     parcel: Parcel,
     is_packed: bool,
     /// Sequence number of the last record.
@@ -65,17 +65,17 @@ struct Made {
 /// A cache of recently built parcels, oldest first. Each peer resumes after the last parcel that it received, so a
 /// slower peer finds the next one here. Records are thus re-encrypted only once for all peers.
 #[derive(Debug, Default)]
-pub(crate) struct RecentParcels(Mutex<VecDeque<Made>>);
+pub(crate) struct RecentParcels(Mutex<VecDeque<CachedParcel>>);
 
 impl RecentParcels {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Made>> {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<CachedParcel>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the cached parcel that follows `sequence`. Parcels under an older barrier term are ignored, because the
     /// peer may no longer be able to decrypt them.
-    fn after(&self, node: NodeId, sequence: u64, term: u32, packed: bool) -> Option<Made> {
-        let is_next = |Made { parcel, is_packed, .. }: &&Made| {
+    fn after(&self, node: NodeId, sequence: u64, term: u32, packed: bool) -> Option<CachedParcel> {
+        let is_next = |CachedParcel { parcel, is_packed, .. }: &&CachedParcel| {
             let is_next = parcel.node == node && parcel.first == sequence + 1;
             is_next && *is_packed == packed && record_term(&parcel.sealed) == Some(term)
         };
@@ -86,12 +86,12 @@ impl RecentParcels {
     /// the size of the same records in the log, so it decrypts faster.
     pub(crate) fn run_after(&self, cluster: &Barrier, node: NodeId, sequence: u64) -> Option<Run> {
         let has_next =
-            |made: &&Made| made.parcel.node == node && (made.parcel.first - 1..made.last).contains(&sequence);
+            |made: &&CachedParcel| made.parcel.node == node && (made.parcel.first - 1..made.last).contains(&sequence);
         let Parcel { first, sealed, .. } = self.lock().iter().find(has_next)?.parcel.clone();
         Run::open(cluster, node, first, &sealed).ok()
     }
 
-    fn keep(&self, made: Option<&Made>) {
+    fn insert(&self, made: Option<&CachedParcel>) {
         let mut recent = self.lock();
         recent.extend(made.cloned());
         let mut bytes: usize = recent.iter().map(|made| made.parcel.sealed.len()).sum();
@@ -104,15 +104,15 @@ impl RecentParcels {
 }
 
 /// Consecutive records of one node.
-pub(crate) struct Collected {
-    pub(crate) facts: Facts,
+pub(crate) struct RecordSpan {
+    pub(crate) facts: RunSummary,
     pub(crate) before: Head,
     pub(crate) after: Head,
     pub(crate) frames: Vec<u8>,
 }
 
-impl Collected {
-    fn begin(facts: Facts, before: Head, after: Head, frames: &[u8]) -> Self {
+impl RecordSpan {
+    fn begin(facts: RunSummary, before: Head, after: Head, frames: &[u8]) -> Self {
         let mut collected = Self { facts, before, after, frames: Vec::with_capacity(PARCEL_BYTES + RUN_BYTES) };
         collected.frames.extend_from_slice(frames);
         collected
@@ -124,13 +124,13 @@ impl Collected {
             return false;
         }
         self.frames.extend_from_slice(run.frame_bytes());
-        (self.facts, self.after) = (self.facts.with(&run.facts), after);
+        (self.facts, self.after) = (self.facts.merged_with(&run.facts), after);
         true
     }
 }
 
 /// The storage and caches from which parcels are built.
-pub(crate) struct Source<'a> {
+pub(crate) struct ParcelSource<'a> {
     pub(crate) store: &'a Store,
     pub(crate) catalog: &'a Catalog,
     pub(crate) cluster: &'a Barrier,
@@ -139,7 +139,7 @@ pub(crate) struct Source<'a> {
     pub(crate) own: (NodeId, &'a RecentRuns),
 }
 
-impl Source<'_> {
+impl ParcelSource<'_> {
     /// Returns parcels with the records after `known`, which maps each node to the last sequence number that the peer
     /// has. Nodes missing from `known` start at their oldest record. `packed` selects compression.
     ///
@@ -154,16 +154,16 @@ impl Source<'_> {
         let (mut reader, mut parcels, mut bytes) = (Reader::new(self.store), Vec::new(), 0);
         for (node, head) in self.catalog.heads() {
             let mut sequence = known.get(&node).copied().unwrap_or(0);
-            while sequence < head.sequence && bytes < ANSWER_BYTES {
+            while sequence < head.sequence && bytes < RESPONSE_BYTES {
                 let made = self.made.after(node, sequence, self.cluster.active_term(), packed);
                 let made = match made.filter(|made| !is_expired(made.latest)) {
                     Some(made) => Ok(Some(made)),
                     None => self
-                        .make(&mut reader, node, sequence, packed, &is_expired)
-                        .inspect(|made| self.made.keep(made.as_ref())),
+                        .build_parcel(&mut reader, node, sequence, packed, &is_expired)
+                        .inspect(|made| self.made.insert(made.as_ref())),
                 };
                 match made {
-                    Ok(Some(Made { parcel, last, .. })) => {
+                    Ok(Some(CachedParcel { parcel, last, .. })) => {
                         (sequence, bytes) = (last, bytes + parcel.sealed.len());
                         parcels.push(parcel);
                     }
@@ -185,14 +185,14 @@ impl Source<'_> {
     }
 
     /// Builds a parcel from a node's next consecutive records.
-    fn make(
+    fn build_parcel(
         &self,
         reader: &mut Reader<'_>,
         node: NodeId,
         mut sequence: u64,
         is_packed: bool,
         is_expired: impl Fn(Timestamp) -> bool,
-    ) -> Result<Option<Made>, ReadError> {
+    ) -> Result<Option<CachedParcel>, ReadError> {
         let next = |sequence| self.catalog.after(node, sequence);
         while let Some((_, expired)) = next(sequence).filter(|(_, facts)| is_expired(facts.latest)) {
             sequence = expired.last();
@@ -201,26 +201,26 @@ impl Source<'_> {
             Some(collected) => Some(collected),
             None => read_after(reader, self.catalog, node, sequence)?,
         };
-        let Some(Collected { facts, before, after, frames }) = collected else { return Ok(None) };
+        let Some(RecordSpan { facts, before, after, frames }) = collected else { return Ok(None) };
         let sealed = if is_packed {
             Packed::of(facts, before, after, &frames)?.seal(self.cluster)
         } else {
             Run::parse(node, facts.first, Run::bytes_of(before, &frames))?.seal(self.cluster)
         };
         let parcel = Parcel { node, first: facts.first, sealed };
-        Ok(Some(Made { parcel, is_packed, last: facts.last(), latest: facts.latest }))
+        Ok(Some(CachedParcel { parcel, is_packed, last: facts.last(), latest: facts.latest }))
     }
 
     /// Returns the next records if they are still in memory.
-    fn newest(&self, node: NodeId, sequence: u64) -> Option<Collected> {
+    fn newest(&self, node: NodeId, sequence: u64) -> Option<RecordSpan> {
         let (this, own) = self.own;
         let collect = |runs: &mut dyn Iterator<Item = &(Run, Head)>| {
             let (first, after) = runs.next()?;
-            let mut collected = Collected::begin(first.facts, first.before(), *after, first.frame_bytes());
+            let mut collected = RecordSpan::begin(first.facts, first.before(), *after, first.frame_bytes());
             while runs.next().is_some_and(|(run, after)| collected.add(run, *after)) {}
             Some(collected)
         };
-        if node == this { own.behind(sequence, collect).flatten() } else { None }
+        if node == this { own.with_runs_after(sequence, collect).flatten() } else { None }
     }
 }
 
@@ -230,8 +230,8 @@ pub(crate) fn read_after(
     catalog: &Catalog,
     node: NodeId,
     mut sequence: u64,
-) -> Result<Option<Collected>, ReadError> {
-    let mut collected: Option<Collected> = None;
+) -> Result<Option<RecordSpan>, ReadError> {
+    let mut collected: Option<RecordSpan> = None;
     loop {
         let stored = match reader.after(catalog, node, sequence) {
             Ok(Some(stored)) => stored,
@@ -241,9 +241,9 @@ pub(crate) fn read_after(
         };
         // A block of the archive can exceed the size that a packed run may have.
         let (before, rest) = rest_of(&stored, sequence);
-        for (run, after) in Run::cut(node, before, rest) {
+        for (run, after) in Run::from_frames(node, before, rest) {
             match &mut collected {
-                None => collected = Some(Collected::begin(run.facts, run.before(), after, run.frame_bytes())),
+                None => collected = Some(RecordSpan::begin(run.facts, run.before(), after, run.frame_bytes())),
                 Some(so_far) => {
                     if !so_far.add(&run, after) {
                         return Ok(collected);
@@ -269,15 +269,15 @@ fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
 }
 
 /// A run copied from another node, in the form in which it is stored locally.
-pub(crate) enum Copied {
+pub(crate) enum CopiedRun {
     /// An uncompressed run and the chain head after it.
     Run(Run, Head),
     /// A run that is stored compressed.
     Packed(Packed),
 }
 
-impl Copied {
-    pub(crate) const fn facts(&self) -> Facts {
+impl CopiedRun {
+    pub(crate) const fn facts(&self) -> RunSummary {
         match self {
             Self::Run(run, _) => run.facts,
             Self::Packed(packed) => packed.facts,
@@ -302,19 +302,19 @@ impl Copied {
 }
 
 /// Decrypts the parcels that continue the chains in `heads`. Uncompressed parcels are split into runs.
-pub(crate) fn opened(
+pub(crate) fn open_parcels(
     cluster: &Barrier,
     this: NodeId,
     mut heads: BTreeMap<NodeId, Head>,
     parcels: &[Parcel],
-) -> Result<Vec<Copied>, Contradiction> {
+) -> Result<Vec<CopiedRun>, ParcelError> {
     let mut runs = Vec::new();
     for Parcel { node, first, sealed } in parcels {
         let known = heads.get(node).copied();
         if *node == this || known.is_some_and(|head| head.sequence >= *first) {
             continue;
         }
-        let contradiction = |why| Contradiction { node: *node, first: *first, why };
+        let contradiction = |why| ParcelError { node: *node, first: *first, why };
         let (before, copied) = read(cluster, *node, *first, sealed).map_err(|why| contradiction(Some(why)))?;
         if known.is_some_and(|head| head.sequence == before.sequence && head != before) {
             return Err(contradiction(None));
@@ -326,21 +326,21 @@ pub(crate) fn opened(
 }
 
 /// Decrypts a parcel. Returns the chain head before it, and its runs.
-fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(Head, Vec<Copied>), Damaged> {
+fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(Head, Vec<CopiedRun>), Damaged> {
     let bytes = open(cluster, node, first, sealed)?;
-    if Packed::is_in(&bytes) {
+    if Packed::is_packed(&bytes) {
         let packed = Packed::read(node, first, bytes)?;
-        return Ok((packed.before, vec![Copied::Packed(packed)]));
+        return Ok((packed.before, vec![CopiedRun::Packed(packed)]));
     }
     let run = Run::parse(node, first, bytes)?;
-    let runs = Run::cut(node, run.before(), run.frame_bytes());
-    Ok((run.before(), runs.into_iter().map(|(run, after)| Copied::Run(run, after)).collect()))
+    let runs = Run::from_frames(node, run.before(), run.frame_bytes());
+    Ok((run.before(), runs.into_iter().map(|(run, after)| CopiedRun::Run(run, after)).collect()))
 }
 
 /// The reason why records from a peer were rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the records of node {node} starting at {first} {}", fault(.why))]
-pub struct Contradiction {
+pub struct ParcelError {
     /// The node that wrote the records.
     pub node: NodeId,
     /// Sequence number of the first record.
@@ -353,10 +353,10 @@ fn fault(why: &Option<Damaged>) -> &'static str {
     if why.is_some() { "cannot be read" } else { "do not continue the records copied earlier" }
 }
 
-impl Contradiction {
+impl ParcelError {
     /// Returns whether the error proves that the node's trail was tampered with. Unreadable records do not: this node
     /// may not have received their barrier term yet.
-    pub const fn is_proved(&self) -> bool {
+    pub const fn is_tampering(&self) -> bool {
         self.why.is_none()
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::store::run::{Head, Run};
 
 /// Cache capacity: more than a busy node writes between two polls by a peer.
-const BYTES: usize = 4 << 20;
+const CAPACITY_BYTES: usize = 4 << 20;
 
 /// Consecutive runs, oldest first, each with the chain head after it.
 #[derive(Default)]
@@ -29,7 +29,7 @@ impl RecentRuns {
             recent.bytes += run.bytes().len();
             recent.runs.push_back((run, after));
         }
-        while recent.bytes > BYTES
+        while recent.bytes > CAPACITY_BYTES
             && let Some((oldest, _)) = recent.runs.pop_front()
         {
             recent.bytes -= oldest.bytes().len();
@@ -38,7 +38,7 @@ impl RecentRuns {
 
     /// Calls `look` with the runs after `sequence`. Returns `None` unless a cached run starts exactly at the next
     /// record.
-    pub(crate) fn behind<T>(
+    pub(crate) fn with_runs_after<T>(
         &self,
         sequence: u64,
         look: impl FnOnce(&mut dyn Iterator<Item = &(Run, Head)>) -> T,

@@ -20,14 +20,14 @@ use crate::retention::retained::{FILE_BYTES, Records, Retained, is_damage};
 use crate::store::archive::ArchiveError;
 use crate::store::catalog::{Catalog, Slot};
 use crate::store::files::Store;
-use crate::store::run::{Facts, Run, message, time};
+use crate::store::run::{Run, RunSummary, message, time};
 
 /// Minimum interval between deletions of expired files, so that a wrong clock deletes little before someone notices.
-const DELETION_PAUSE: Duration = Duration::from_mins(10);
+const DELETION_INTERVAL: Duration = Duration::from_mins(10);
 /// Time budget for measuring, and again for evicting, before the maintenance thread returns to archiving.
-const WORK_TIME: Duration = Duration::from_secs(1);
+const TIME_BUDGET: Duration = Duration::from_secs(1);
 /// Files are measured once less than 1/N of the capacity is free.
-const HEADROOM_PARTS: u64 = 4;
+const HEADROOM_DIVISOR: u64 = 4;
 /// A retained file with a smaller body is merged into the next one that is written.
 const SMALL_FILE_BYTES: u64 = FILE_BYTES as u64 / 4;
 
@@ -67,23 +67,23 @@ enum Source {
 impl Retention {
     pub(crate) fn run(&mut self, round: &Round<'_>, report: &mut Report) -> io::Result<()> {
         let store = round.store;
-        if self.last_expiry.is_none_or(|at| at.elapsed() >= DELETION_PAUSE) && round.delete_expired()? {
+        if self.last_expiry.is_none_or(|at| at.elapsed() >= DELETION_INTERVAL) && round.delete_expired()? {
             self.last_expiry = Some(Instant::now());
         }
         // While an expired file remains, it may be followed by a gap that only the eviction list explains.
         if !store.archive.oldest().is_some_and(|(_, latest)| (round.is_expired)(latest)) {
             store.evictions.expire(&store.terms.barrier, round.is_expired)?;
         }
-        if round.bytes() <= round.capacity - round.capacity / HEADROOM_PARTS {
+        if round.bytes() <= round.capacity - round.capacity / HEADROOM_DIVISOR {
             return Ok(());
         }
         let began = Instant::now();
         while round.bytes() > round.capacity && round.delete_expired()? {}
-        if !self.measure(round, began + WORK_TIME)? {
+        if !self.measure(round, began + TIME_BUDGET)? {
             return Ok(());
         }
         let began = Instant::now();
-        while round.bytes() > round.capacity && began.elapsed() < WORK_TIME {
+        while round.bytes() > round.capacity && began.elapsed() < TIME_BUDGET {
             let Some((source, owners)) = self.choose(round) else { break };
             if round.holds_own_head(source) {
                 report.needs_record = true;
@@ -137,7 +137,7 @@ impl Retention {
 }
 
 /// Receives the blocks of an archive file. A damaged block has no run.
-type EachBlock<'a> = &'a mut dyn FnMut(&Facts, Option<&Run>) -> io::Result<()>;
+type EachBlock<'a> = &'a mut dyn FnMut(&RunSummary, Option<&Run>) -> io::Result<()>;
 
 impl Round<'_> {
     fn bytes(&self) -> u64 {
@@ -228,10 +228,10 @@ impl Eviction<'_> {
     fn prepare(&mut self, source: Source) -> io::Result<Option<u64>> {
         let round = self.round;
         match source {
-            Source::Archive(file) => round.each_block(file, &mut |facts, run| self.sort_block(facts, run))?,
+            Source::Archive(file) => round.each_block(file, &mut |facts, run| self.classify_block(facts, run))?,
             Source::Retained(number) => {
                 for (node, sequence, message) in self.read(number)?.iter() {
-                    self.sort(node, sequence, message)?;
+                    self.classify(node, sequence, message)?;
                 }
             }
         }
@@ -266,16 +266,16 @@ impl Eviction<'_> {
         small.min_by_key(|file| file.latest.as_millis().abs_diff(time(first).as_millis())).map(|file| file.number)
     }
 
-    fn sort_block(&mut self, facts: &Facts, run: Option<&Run>) -> io::Result<()> {
+    fn classify_block(&mut self, facts: &RunSummary, run: Option<&Run>) -> io::Result<()> {
         let unreadable = if run.is_some() { 0 } else { facts.count };
         let (earliest_ms, latest_ms) = (facts.earliest.as_millis(), facts.latest.as_millis());
         let span = Evicted { first: facts.first, last: facts.last(), records: unreadable, earliest_ms, latest_ms };
         self.list.add(facts.node, span);
         let mut frames = run.into_iter().flat_map(Run::frames);
-        frames.try_for_each(|(sequence, frame)| self.sort(facts.node, sequence, message(frame)))
+        frames.try_for_each(|(sequence, frame)| self.classify(facts.node, sequence, message(frame)))
     }
 
-    fn sort(&mut self, node: NodeId, sequence: u64, message: &[u8]) -> io::Result<()> {
+    fn classify(&mut self, node: NodeId, sequence: u64, message: &[u8]) -> io::Result<()> {
         let owner = Owner::of(message);
         if !self.owners.contains(&owner) {
             return self.keep(node, sequence, message);

@@ -12,10 +12,10 @@ use key_service::{Barrier, SealedKind};
 use prost::Message;
 use types::{NodeId, Timestamp};
 
-use crate::store::keys::replace;
+use crate::store::keys::write_atomically;
 
 const MAGIC: &[u8; 8] = b"conclev1";
-const NEW_FILE: &str = "evictions.new";
+const TEMP_FILE: &str = "evictions.new";
 
 /// The part of one node's chain that evictions have affected.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -110,7 +110,9 @@ impl Evictions {
             return Ok(());
         }
         let sealed = barrier.seal(SealedKind::AuditTable, MAGIC, &list.encode_to_vec());
-        replace(&self.dir, NEW_FILE, Self::FILE, |file| file.write_all(MAGIC).and_then(|()| file.write_all(&sealed)))?;
+        write_atomically(&self.dir, TEMP_FILE, Self::FILE, |file| {
+            file.write_all(MAGIC).and_then(|()| file.write_all(&sealed))
+        })?;
         *self.lock() = list;
         Ok(())
     }

@@ -10,12 +10,12 @@ use crate::record::is_unauthenticated;
 use crate::record::schema as pb;
 
 /// Unauthenticated requests may use 1/N of a full trail.
-const UNAUTHENTICATED_PARTS: u64 = 16;
+const UNAUTHENTICATED_DIVISOR: u64 = 16;
 /// Owners within 1/N of the largest are evicted with it. Otherwise a file would be rewritten once for each of many
 /// equally large owners.
-const MARGIN_PARTS: u64 = 8;
+const MARGIN_DIVISOR: u64 = 8;
 /// The zstd level of the archive.
-const LEVEL: i32 = 1;
+const ZSTD_LEVEL: i32 = 1;
 
 /// The party whose share a record counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,7 +83,7 @@ impl Usage {
         for message in messages {
             by_owner.entry(Owner::of(message)).or_default().extend_from_slice(message);
         }
-        let mut compressor = zstd::bulk::Compressor::new(LEVEL)?;
+        let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
         for (owner, bytes) in by_owner {
             *self.0.entry(owner).or_default() += compressor.compress(&bytes)?.len() as u64;
         }
@@ -117,11 +117,11 @@ impl Usage {
         let unauthenticated = self.0.get(&Owner::Unauthenticated).copied().unwrap_or(0);
         let others = || self.0.iter().filter(|(owner, _)| **owner != Owner::Unauthenticated);
         let largest = others().map(|(_, bytes)| *bytes).max();
-        let Some(largest) = largest.filter(|_| unauthenticated <= capacity / UNAUTHENTICATED_PARTS) else {
+        let Some(largest) = largest.filter(|_| unauthenticated <= capacity / UNAUTHENTICATED_DIVISOR) else {
             return BTreeSet::from([Owner::Unauthenticated]);
         };
         let equal_share = (capacity - unauthenticated) / others().count() as u64;
-        let threshold = equal_share.max(largest - largest / MARGIN_PARTS);
+        let threshold = equal_share.max(largest - largest / MARGIN_DIVISOR);
         others().filter(|(_, bytes)| **bytes > threshold || **bytes == largest).map(|(owner, _)| *owner).collect()
     }
 }

@@ -21,7 +21,7 @@ use prost::Message;
 use types::{NodeId, Timestamp};
 
 use crate::retention::fair_share::{Owner, Usage};
-use crate::store::keys::replace;
+use crate::store::keys::write_atomically;
 use crate::store::run::{frames, message, push_frame, time};
 
 /// Uncompressed bytes at which a file is full.
@@ -30,8 +30,8 @@ pub(crate) const FILE_BYTES: usize = 4 << 20;
 const PART_BYTES_LIMIT: usize = 2 * FILE_BYTES;
 const MAGIC: &[u8; 8] = b"conclrt1";
 const EXTENSION: &str = ".retained";
-const NEW_FILE: &str = "new";
-const LEVEL: i32 = 1;
+const TEMP_FILE: &str = "new";
+const ZSTD_LEVEL: i32 = 1;
 
 /// The retained files of a trail.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ impl Records {
     }
 
     pub(crate) fn compress(&self) -> io::Result<Vec<u8>> {
-        zstd::bulk::compress(&self.0, LEVEL)
+        zstd::bulk::compress(&self.0, ZSTD_LEVEL)
     }
 
     pub(crate) fn decompress(packed: &[u8]) -> io::Result<Self> {
@@ -181,7 +181,7 @@ impl Retained {
             DirBuilder::new().mode(0o700).create(&self.dir)?;
             self.dir.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
         }
-        replace(&self.dir, NEW_FILE, &name_of(number), |file| file.write_all(&content))?;
+        write_atomically(&self.dir, TEMP_FILE, &name_of(number), |file| file.write_all(&content))?;
         self.files.insert(number, header.into_file(number, content.len() as u64));
         Ok(number)
     }

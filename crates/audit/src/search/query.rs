@@ -3,7 +3,7 @@
 use types::{AccountId, Timestamp};
 
 use crate::record::Record;
-use crate::record::error_names::{common_text, names_error};
+use crate::record::error_names::{common_substring, matches_error_name};
 
 /// A search filter: one of CloudTrail's LookupEvents attributes, or an error code.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Attribute {
 
 /// The position of a record in the cluster-wide trail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Place {
+pub struct RecordPosition {
     pub time: Timestamp,
     /// The node that wrote the record.
     pub node: u64,
@@ -50,15 +50,15 @@ pub struct Search {
     /// End of the time range, inclusive.
     pub until: Timestamp,
     /// Pagination cursor: only records before this position are returned.
-    pub before: Option<Place>,
+    pub before: Option<RecordPosition>,
     /// Maximum records per page.
     pub limit: usize,
 }
 
 /// A record with its position and event ID.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Located {
-    pub place: Place,
+pub struct LocatedRecord {
+    pub place: RecordPosition,
     /// The event ID, a UUID.
     pub event_id: String,
     pub record: Record,
@@ -68,34 +68,34 @@ pub struct Located {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Page {
     /// May be short or empty even if more records match, because a search has a time limit.
-    pub records: Vec<Located>,
+    pub records: Vec<LocatedRecord>,
     /// The cursor for the next page, or `None` on the last page.
-    pub next: Option<Place>,
+    pub next: Option<RecordPosition>,
 }
 
 impl Search {
     /// Returns whether a record matches the query.
-    pub fn matches(&self, located: &Located) -> bool {
+    pub fn matches(&self, located: &LocatedRecord) -> bool {
         let has_id = |attribute: &Attribute| match attribute {
             Attribute::EventId(id) => located.event_id == *id,
             _ => true,
         };
-        self.wants(located.place, &located.record) && self.attributes.iter().all(has_id)
+        self.matches_record(located.place, &located.record) && self.attributes.iter().all(has_id)
     }
 
     /// Like [`Self::matches`], but ignores event ID filters.
-    pub(crate) fn wants(&self, place: Place, record: &Record) -> bool {
+    pub(crate) fn matches_record(&self, place: RecordPosition, record: &Record) -> bool {
         self.account.is_none_or(|account| record.account == Some(account))
             && self.region.as_ref().is_none_or(|region| record.region == *region)
             && (self.from..=self.until).contains(&place.time)
             && self.before.is_none_or(|before| place < before)
-            && self.attributes.iter().all(|attribute| attribute.is_of(record))
+            && self.attributes.iter().all(|attribute| attribute.applies_to(record))
     }
 }
 
 impl Attribute {
     /// Returns whether a record has this attribute. Always true for an event ID, which is not stored in the record.
-    fn is_of(&self, record: &Record) -> bool {
+    fn applies_to(&self, record: &Record) -> bool {
         match self {
             Self::EventId(_) => true,
             Self::EventName(name) => record.name() == name,
@@ -110,14 +110,15 @@ impl Attribute {
                 [&record.actor.access_key, &record.actor.source_access_key].into_iter().flatten().any(|key| key == id)
             }
             Self::ErrorCode(code) => {
-                let is_named = |recorded| code.as_ref().is_none_or(|name| names_error(name, recorded, &record.action));
+                let is_named =
+                    |recorded| code.as_ref().is_none_or(|name| matches_error_name(name, recorded, &record.action));
                 record.failure.as_ref().is_some_and(|failure| is_named(&failure.code))
             }
         }
     }
 
     /// Returns a substring that the encoding of every matching record contains.
-    pub(crate) fn text(&self) -> Option<&str> {
+    pub(crate) fn required_substring(&self) -> Option<&str> {
         match self {
             Self::EventName(text)
             | Self::Username(text)
@@ -126,7 +127,7 @@ impl Attribute {
             | Self::AccessKeyId(text) => Some(text),
             Self::EventSource(source) if source == "monitoring.amazonaws.com" => Some("cloudwatch"),
             Self::EventSource(source) => source.strip_suffix(".amazonaws.com"),
-            Self::ErrorCode(name) => common_text(name.as_deref()?),
+            Self::ErrorCode(name) => common_substring(name.as_deref()?),
             Self::EventId(_) | Self::ReadOnly(_) => None,
         }
     }

@@ -7,19 +7,19 @@ use prost::Message;
 use types::{ClusterId, NodeId, Timestamp};
 
 use crate::record::Record;
-use crate::record::decode::record_of;
-use crate::record::event_id::{event_id, place_of};
+use crate::record::decode::decode_record;
+use crate::record::event_id::{decode_event_id, event_id};
 use crate::record::schema as pb;
-use crate::search::query::{Attribute, Located, Page, Place, Search};
-use crate::store::run::{Facts, Run, message};
+use crate::search::query::{Attribute, LocatedRecord, Page, RecordPosition, Search};
+use crate::store::run::{Run, RunSummary, message};
 
 /// Time after which a search returns a partial page.
-const SEARCH_TIME: Duration = Duration::from_secs(2);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum page size, regardless of the requested limit.
-const PAGE_RECORDS: usize = 1_000;
+const MAX_PAGE_RECORDS: usize = 1_000;
 
 /// A search in progress.
-pub(crate) struct Finding<'a> {
+pub(crate) struct PageScan<'a> {
     cluster: ClusterId,
     search: &'a Search,
     limit: usize,
@@ -28,26 +28,26 @@ pub(crate) struct Finding<'a> {
     /// Substrings that the encoding of every matching record contains.
     texts: Vec<&'a str>,
     /// The newest matches, up to one more than the page size.
-    found: BTreeMap<Place, Record>,
+    found: BTreeMap<RecordPosition, Record>,
     began: Instant,
 }
 
-impl<'a> Finding<'a> {
+impl<'a> PageScan<'a> {
     /// Starts a search. Returns `None` if no record can match.
     pub(crate) fn begin(cluster: ClusterId, search: &'a Search) -> Option<Self> {
         let mut only = None;
         for attribute in &search.attributes {
             if let Attribute::EventId(id) = attribute {
-                let place = place_of(cluster, id)?;
+                let place = decode_event_id(cluster, id)?;
                 if only.is_some_and(|only| only != place) {
                     return None;
                 }
                 only = Some(place);
             }
         }
-        let texts = search.attributes.iter().filter_map(Attribute::text).collect();
+        let texts = search.attributes.iter().filter_map(Attribute::required_substring).collect();
         let (found, began) = (BTreeMap::new(), Instant::now());
-        let limit = search.limit.clamp(1, PAGE_RECORDS);
+        let limit = search.limit.clamp(1, MAX_PAGE_RECORDS);
         Some(Self { cluster, search, limit, only, texts, found, began })
     }
 
@@ -62,12 +62,12 @@ impl<'a> Finding<'a> {
         latest < self.search.from || is_full && self.found.keys().next().is_some_and(|oldest| oldest.time > latest)
     }
 
-    pub(crate) fn is_late(&self) -> bool {
-        self.began.elapsed() >= SEARCH_TIME
+    pub(crate) fn is_timed_out(&self) -> bool {
+        self.began.elapsed() >= SEARCH_TIMEOUT
     }
 
     /// Returns whether a run may contain a match.
-    pub(crate) fn wants(&self, facts: &Facts) -> bool {
+    pub(crate) fn may_match(&self, facts: &RunSummary) -> bool {
         let has_it = |(node, sequence)| facts.node.0 == node && (facts.first..=facts.last()).contains(&sequence);
         self.overlaps(facts.earliest, facts.latest) && self.only.is_none_or(has_it)
     }
@@ -78,22 +78,22 @@ impl<'a> Finding<'a> {
     }
 
     /// Collects the matching records of a run.
-    pub(crate) fn look(&mut self, run: &Run) {
-        self.look_at(run.frames().map(|(sequence, frame)| (run.facts.node, sequence, message(frame))));
+    pub(crate) fn scan_run(&mut self, run: &Run) {
+        self.scan_records(run.frames().map(|(sequence, frame)| (run.facts.node, sequence, message(frame))));
     }
 
     /// Collects the matches among messages, each given with its node and sequence number.
-    pub(crate) fn look_at<'m>(&mut self, records: impl Iterator<Item = (NodeId, u64, &'m [u8])>) {
+    pub(crate) fn scan_records<'m>(&mut self, records: impl Iterator<Item = (NodeId, u64, &'m [u8])>) {
         for (NodeId(node), sequence, message) in records {
-            if self.only.is_some_and(|only| only != (node, sequence)) || !self.may_be_meant(message) {
+            if self.only.is_some_and(|only| only != (node, sequence)) || !self.passes_prefilter(message) {
                 continue;
             }
-            let Some(record) = pb::Record::decode(message).ok().and_then(|record| record_of(record).ok()) else {
+            let Some(record) = pb::Record::decode(message).ok().and_then(|record| decode_record(record).ok()) else {
                 tracing::warn!(node, sequence, "skipping an audit record that this release cannot decode");
                 continue;
             };
-            let place = Place { time: record.time, node, sequence };
-            if self.search.wants(place, &record) {
+            let place = RecordPosition { time: record.time, node, sequence };
+            if self.search.matches_record(place, &record) {
                 self.found.insert(place, record);
                 if self.found.len() > self.limit + 1 {
                     self.found.pop_first();
@@ -103,16 +103,16 @@ impl<'a> Finding<'a> {
     }
 
     /// Checks for the required substrings, which is cheaper than decoding the message.
-    fn may_be_meant(&self, message: &[u8]) -> bool {
+    fn passes_prefilter(&self, message: &[u8]) -> bool {
         self.texts.iter().all(|text| memchr::memmem::find(message, text.as_bytes()).is_some())
     }
 
     /// Returns the page. `rest` is the latest record time among the unscanned runs, or `None` if all runs were scanned.
-    pub(crate) fn end(mut self, rest: Option<Timestamp>) -> Page {
+    pub(crate) fn finish(mut self, rest: Option<Timestamp>) -> Page {
         let mut next = None;
         if let Some(time) = rest.filter(|rest| !self.is_complete_without(*rest)) {
             // Unscanned runs may contain records up to this time, so defer older matches to the next page.
-            let place = Place { time, node: u64::MAX, sequence: u64::MAX };
+            let place = RecordPosition { time, node: u64::MAX, sequence: u64::MAX };
             self.found = self.found.split_off(&place);
             next = Some(place);
         }
@@ -120,9 +120,9 @@ impl<'a> Finding<'a> {
             self.found.pop_first();
             next = self.found.keys().next().copied();
         }
-        let locate = |(place, record): (Place, Record)| {
+        let locate = |(place, record): (RecordPosition, Record)| {
             let event_id = event_id(self.cluster, place.node, place.sequence);
-            Located { place, event_id, record }
+            LocatedRecord { place, event_id, record }
         };
         Page { records: self.found.into_iter().rev().map(locate).collect(), next }
     }

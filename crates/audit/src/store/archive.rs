@@ -21,15 +21,15 @@ use crate::record::schema as pb;
 use crate::search::query::Attribute;
 use crate::store::archive_index::{self, Index};
 use crate::store::catalog::{Catalog, Index as Entry};
-use crate::store::keys::replace;
-use crate::store::run::{Damaged, Facts, Head, Run, frames, message, place};
+use crate::store::keys::write_atomically;
+use crate::store::run::{Damaged, Head, Run, RunSummary, associated_data, frames, message};
 
 const MAGIC: &[u8; 8] = b"conclad\n";
 const TRAILER_BYTES: u64 = 24;
 const EXTENSION: &str = ".trail";
-const NEW_FILE: &str = "new";
+const TEMP_FILE: &str = "new";
 /// Maximum blocks per file. The index has one bit per block.
-const BLOCKS: usize = 64;
+const MAX_BLOCKS: usize = 64;
 /// Record count and size at which a block is closed. Larger blocks compress repeated names better, but make a search
 /// read more for each match.
 const BLOCK_RECORDS: u64 = 2_048;
@@ -39,13 +39,13 @@ const BLOCK_BYTES_LIMIT: usize = 2 << 20;
 /// Maximum table size accepted on read.
 const TABLE_BYTES_LIMIT: u64 = 1 << 20;
 /// The fastest zstd level. Higher levels gain little on such similar records.
-const LEVEL: i32 = 1;
+const ZSTD_LEVEL: i32 = 1;
 
 #[derive(Debug)]
 struct ArchiveFile {
     /// Offset and length of each block.
     blocks: Vec<(u64, u64)>,
-    facts: Vec<Facts>,
+    facts: Vec<RunSummary>,
     ends: Vec<(NodeId, Head)>,
     index: Index,
     /// Index of the first log entry after those archived in this file.
@@ -76,7 +76,7 @@ impl Archive {
     pub(crate) fn open(dir: &Path, barrier: &Barrier) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         // Remove any partial file left by a crash.
-        let _none = fs::remove_file(dir.join(NEW_FILE));
+        let _none = fs::remove_file(dir.join(TEMP_FILE));
         let (mut files, mut newest, mut unreadable) = (BTreeMap::new(), 0, Vec::new());
         for entry in fs::read_dir(dir)? {
             let name = entry?.file_name();
@@ -116,7 +116,7 @@ impl Archive {
     }
 
     /// Adds all files to the catalog. Returns the index of the first log entry that is not archived.
-    pub(crate) fn catalog(&self, catalog: &Catalog) -> Entry {
+    pub(crate) fn load_catalog(&self, catalog: &Catalog) -> Entry {
         let files = self.files();
         files.iter().for_each(|(number, file)| catalog.archive(*number, &file.facts, &file.ends, 0));
         files.values().map(|file| file.end).max().unwrap_or(0)
@@ -131,7 +131,7 @@ impl Archive {
     }
 
     /// Returns the summaries of a file's blocks, in order.
-    pub(crate) fn blocks(&self, number: u32) -> Vec<Facts> {
+    pub(crate) fn blocks(&self, number: u32) -> Vec<RunSummary> {
         self.file(number).map(|file| file.facts.clone()).unwrap_or_default()
     }
 
@@ -145,7 +145,7 @@ impl Archive {
     pub(crate) fn delete(&self, number: u32, catalog: &Catalog) -> io::Result<()> {
         fs::remove_file(self.path(number))?;
         self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&number);
-        catalog.forget_file(number);
+        catalog.remove_file(number);
         File::open(&self.dir)?.sync_all()
     }
 
@@ -183,7 +183,7 @@ impl Archive {
         let mut runs = std::iter::once(first).chain(std::iter::from_fn(next));
         let number = self.newest.load(Ordering::Relaxed) + 1;
         let mut written = None;
-        replace(&self.dir, NEW_FILE, &name_of(number), |file| {
+        write_atomically(&self.dir, TEMP_FILE, &name_of(number), |file| {
             let mut writer = Writer::begin(barrier, number, file)?;
             while !writer.is_full()
                 && let Some((run, end)) = runs.next()
@@ -212,8 +212,8 @@ fn read_at(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn open_block(barrier: &Barrier, facts: &Facts, sealed: &[u8]) -> Result<Run, Damaged> {
-    let packed = barrier.open(SealedKind::AuditBlock, &place(facts.node, facts.first), sealed)?;
+fn open_block(barrier: &Barrier, facts: &RunSummary, sealed: &[u8]) -> Result<Run, Damaged> {
+    let packed = barrier.open(SealedKind::AuditBlock, &associated_data(facts.node, facts.first), sealed)?;
     let bytes = zstd::bulk::decompress(&packed, BLOCK_BYTES_LIMIT).map_err(|_| Damaged::Packed)?;
     let run = Run::parse(facts.node, facts.first, bytes)?;
     if run.facts == *facts { Ok(run) } else { Err(Damaged::Malformed) }
@@ -240,11 +240,11 @@ impl ArchiveFile {
         let table =
             barrier.open(SealedKind::AuditTable, &number.to_le_bytes(), &sealed).map_err(|why| damaged(why.into()))?;
         let table = pb::Table::decode(table.as_slice()).map_err(|_| damaged(Damaged::Malformed))?;
-        Self::of(table, bytes).ok_or_else(|| damaged(Damaged::Malformed))
+        Self::from_table(table, bytes).ok_or_else(|| damaged(Damaged::Malformed))
     }
 
-    fn of(table: pb::Table, bytes: u64) -> Option<Self> {
-        let facts = |block: &pb::Block| Facts {
+    fn from_table(table: pb::Table, bytes: u64) -> Option<Self> {
+        let facts = |block: &pb::Block| RunSummary {
             node: NodeId(block.node),
             first: block.first,
             count: block.count,
@@ -275,13 +275,13 @@ struct Writer<'a> {
     table: pb::Table,
     index: archive_index::Builder,
     /// The block being filled for each node.
-    open: BTreeMap<NodeId, Collected>,
+    open: BTreeMap<NodeId, OpenBlock>,
     /// The last block written for each node.
     last: BTreeMap<NodeId, Run>,
 }
 
 /// Consecutive records of one node that have not been written yet.
-struct Collected {
+struct OpenBlock {
     /// Sequence number of the first record.
     first: u64,
     count: u64,
@@ -312,7 +312,7 @@ impl<'a> Writer<'a> {
 
     /// Returns whether the next run might exceed the block limit.
     fn is_full(&self) -> bool {
-        self.table.blocks.len() + self.open.len() + 1 >= BLOCKS
+        self.table.blocks.len() + self.open.len() + 1 >= MAX_BLOCKS
     }
 
     /// Adds a run. `end` is the index of the log entry after it.
@@ -325,7 +325,7 @@ impl<'a> Writer<'a> {
         let open = self.open.entry(node).or_insert_with(|| {
             let mut bytes = Vec::with_capacity(BLOCK_BYTES_LIMIT);
             bytes.extend_from_slice(&before.hash);
-            Collected { first: run.facts.first, count: 0, bytes }
+            OpenBlock { first: run.facts.first, count: 0, bytes }
         });
         open.count += run.facts.count;
         open.bytes.extend_from_slice(run.frame_bytes());
@@ -341,9 +341,9 @@ impl<'a> Writer<'a> {
         let Some(open) = self.open.remove(&node) else { return Ok(()) };
         let run = Run::parse(node, open.first, open.bytes).map_err(io::Error::other)?;
         self.index.add(self.table.blocks.len(), frames(run.frame_bytes()).map(message));
-        let packed = zstd::bulk::compress(run.bytes(), LEVEL)?;
-        let Facts { first, count, earliest, latest, .. } = run.facts;
-        let sealed = self.barrier.seal(SealedKind::AuditBlock, &place(node, first), &packed);
+        let packed = zstd::bulk::compress(run.bytes(), ZSTD_LEVEL)?;
+        let RunSummary { first, count, earliest, latest, .. } = run.facts;
+        let sealed = self.barrier.seal(SealedKind::AuditBlock, &associated_data(node, first), &packed);
         self.table.blocks.push(pb::Block {
             node: node.0,
             first,
@@ -377,6 +377,6 @@ impl<'a> Writer<'a> {
         self.write(&(sealed.len() as u64).to_le_bytes())?;
         self.write(MAGIC)?;
         self.file.flush()?;
-        ArchiveFile::of(table, self.offset).ok_or_else(|| io::ErrorKind::InvalidData.into())
+        ArchiveFile::from_table(table, self.offset).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 }

@@ -115,7 +115,7 @@ fn indexed(attribute: &Attribute) -> Option<(Kind, &str)> {
         Attribute::Username(name) => (Kind::Username, name),
         Attribute::ResourceType(kind) => (Kind::ResourceType, kind),
         Attribute::ResourceName(name) => (Kind::ResourceName, name),
-        Attribute::EventSource(_) => (Kind::Service, attribute.text()?),
+        Attribute::EventSource(_) => (Kind::Service, attribute.required_substring()?),
         Attribute::AccessKeyId(id) => (Kind::AccessKeyId, id),
         Attribute::EventId(_) | Attribute::ReadOnly(_) | Attribute::ErrorCode(_) => return None,
     })

@@ -6,10 +6,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use types::{NodeId, Timestamp};
 
-use crate::store::run::{Facts, Head};
+use crate::store::run::{Head, RunSummary};
 
 /// Number of runs that a search fetches from the catalog at a time.
-const TAKEN_AT_ONCE: usize = 64;
+const SCAN_BATCH_RUNS: usize = 64;
 
 /// Index of an entry in the log.
 pub(crate) type Index = u64;
@@ -38,7 +38,7 @@ pub(crate) struct Catalog {
 
 #[derive(Debug, Default)]
 struct Content {
-    runs: BTreeMap<Slot, Facts>,
+    runs: BTreeMap<Slot, RunSummary>,
     /// Index by the time of each run's latest record.
     by_time: BTreeSet<(Timestamp, Slot)>,
     /// Index by node and first sequence number.
@@ -48,7 +48,7 @@ struct Content {
 }
 
 impl Content {
-    fn insert(&mut self, slot: Slot, facts: Facts) {
+    fn insert(&mut self, slot: Slot, facts: RunSummary) {
         self.runs.insert(slot, facts);
         self.by_time.insert((facts.latest, slot));
         self.by_place.insert((facts.node, facts.first), slot);
@@ -56,7 +56,7 @@ impl Content {
 
     /// Removes the runs in the slots `from..end`.
     fn remove(&mut self, from: Slot, end: Slot) {
-        let gone: Vec<(Slot, Facts)> = self.runs.range(from..end).map(|(slot, facts)| (*slot, *facts)).collect();
+        let gone: Vec<(Slot, RunSummary)> = self.runs.range(from..end).map(|(slot, facts)| (*slot, *facts)).collect();
         for (slot, facts) in gone {
             self.runs.remove(&slot);
             self.by_time.remove(&(facts.latest, slot));
@@ -75,7 +75,7 @@ impl Catalog {
     }
 
     /// Adds a durable run. `after` is the chain head that follows it.
-    pub(crate) fn add(&self, slot: Slot, facts: Facts, after: Head) {
+    pub(crate) fn add(&self, slot: Slot, facts: RunSummary, after: Head) {
         let mut content = self.lock();
         content.insert(slot, facts);
         content.heads.insert(facts.node, after);
@@ -83,7 +83,7 @@ impl Catalog {
 
     /// Replaces the log entries before `end` with the blocks of the archive file that now holds them. `ends` are the
     /// chain heads in that file; newer known heads are kept.
-    pub(crate) fn archive(&self, file: u32, blocks: &[Facts], ends: &[(NodeId, Head)], end: Index) {
+    pub(crate) fn archive(&self, file: u32, blocks: &[RunSummary], ends: &[(NodeId, Head)], end: Index) {
         let mut content = self.lock();
         content.remove(Slot::Entry(0), Slot::Entry(end));
         for (block, facts) in (0..).zip(blocks) {
@@ -98,14 +98,14 @@ impl Catalog {
     }
 
     /// Removes a log entry and returns its record count.
-    pub(crate) fn forget_entry(&self, index: Index) -> u64 {
+    pub(crate) fn remove_entry(&self, index: Index) -> u64 {
         let mut content = self.lock();
         let records = content.runs.get(&Slot::Entry(index)).map_or(0, |facts| facts.count);
         content.remove(Slot::Entry(index), Slot::Entry(index + 1));
         records
     }
 
-    pub(crate) fn forget_file(&self, file: u32) {
+    pub(crate) fn remove_file(&self, file: u32) {
         self.lock().remove(Slot::Block { file, block: 0 }, Slot::Block { file: file + 1, block: 0 });
     }
 
@@ -133,9 +133,9 @@ impl Catalog {
     }
 
     /// Returns the next batch of runs that precede `place` in time order, newest first.
-    pub(crate) fn before(&self, place: (Timestamp, Slot)) -> Vec<(Slot, Facts)> {
+    pub(crate) fn before(&self, place: (Timestamp, Slot)) -> Vec<(Slot, RunSummary)> {
         let content = self.lock();
-        let older = content.by_time.range(..place).rev().take(TAKEN_AT_ONCE);
+        let older = content.by_time.range(..place).rev().take(SCAN_BATCH_RUNS);
         older.filter_map(|(_, slot)| Some((*slot, *content.runs.get(slot)?))).collect()
     }
 
@@ -150,7 +150,7 @@ impl Catalog {
     }
 
     /// Returns a node's first run that has a record after `sequence`.
-    pub(crate) fn after(&self, node: NodeId, sequence: u64) -> Option<(Slot, Facts)> {
+    pub(crate) fn after(&self, node: NodeId, sequence: u64) -> Option<(Slot, RunSummary)> {
         let content = self.lock();
         let with_facts = |slot: &Slot| Some((*slot, *content.runs.get(slot)?));
         let before = content.by_place.range((node, 0)..=(node, sequence)).next_back();

@@ -24,10 +24,10 @@ use crate::retention::eviction_log::Evictions;
 use crate::retention::retained::Retained;
 use crate::store::archive::{Archive, ArchiveError};
 use crate::store::catalog::{Catalog, Index, Slot};
-use crate::store::keys::{OwnTerms, TermsError};
-use crate::store::run::{Damaged, Facts, Run};
-use crate::store::salvage::put_into_place;
-use crate::write::intents::{self, Unfinished};
+use crate::store::keys::{TrailKeys, TrailKeysError};
+use crate::store::run::{Damaged, Run, RunSummary};
+use crate::store::salvage::install_rescued_log;
+use crate::write::intents::{self, PendingIntents};
 
 pub(crate) const LOG: &str = "log";
 pub(crate) const ARCHIVE: &str = "archive";
@@ -35,9 +35,9 @@ pub(crate) const RETAINED: &str = "retained";
 /// File extension of a log segment.
 const SEGMENT: &str = "log";
 /// Number of log entries read at a time.
-const ENTRIES_AT_ONCE: Index = 64;
+const READ_BATCH_ENTRIES: Index = 64;
 /// Maximum attempts to read a run that is being moved concurrently.
-const TRIES: usize = 100;
+const READ_ATTEMPTS: usize = 100;
 /// Size of the in-memory log cache for searches and replication.
 const CACHE_BYTES: usize = 4 << 20;
 /// Size of the log segment that is created when a trail is opened only for reading.
@@ -47,7 +47,7 @@ const IDLE_SEGMENT_BYTES: u64 = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) log: SegmentLog,
-    pub(crate) terms: Arc<OwnTerms>,
+    pub(crate) terms: Arc<TrailKeys>,
     pub(crate) archive: Archive,
     pub(crate) retained: RwLock<Retained>,
     pub(crate) evictions: Evictions,
@@ -55,7 +55,7 @@ pub(crate) struct Store {
     /// True if the log ended before the archive does, which means that any records newer than the archive were lost.
     pub(crate) has_lost_log: bool,
     /// This node's intents that had no final record when the store was opened.
-    pub(crate) unfinished: Unfinished,
+    pub(crate) unfinished: PendingIntents,
     dir: PathBuf,
     /// Held while entries are moved from the log to the archive.
     archiving: Mutex<()>,
@@ -84,7 +84,7 @@ pub(crate) enum OpenError {
     #[error("audit log entry {0} is damaged")]
     Damaged(Index, #[source] Damaged),
     #[error("cannot load the audit trail keys")]
-    Terms(#[from] TermsError),
+    Terms(#[from] TrailKeysError),
     #[error("cannot access {}", .0.display())]
     Io(PathBuf, #[source] io::Error),
     #[error("the disk has {free} bytes free, but the audit trail needs {needed}")]
@@ -93,7 +93,7 @@ pub(crate) enum OpenError {
 
 /// The extent of permanent damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum DamageScope {
     /// Part of the log is damaged.
     Log,
     /// All files are unreadable because their keys are lost.
@@ -102,20 +102,24 @@ pub(crate) enum Fault {
 
 impl OpenError {
     /// Returns the extent of the damage, or `None` if the error is not caused by damaged files.
-    pub(crate) fn fault(&self) -> Option<Fault> {
+    pub(crate) fn damage_scope(&self) -> Option<DamageScope> {
         match self {
-            Self::Log(LogError::Corrupt { .. } | LogError::Foreign { .. }) | Self::Damaged(..) => Some(Fault::Log),
-            Self::Read(error) if error.kind() == io::ErrorKind::InvalidData => Some(Fault::Log),
-            Self::Terms(TermsError::Open(..) | TermsError::Foreign(_)) => Some(Fault::All),
-            Self::Terms(TermsError::Io(_, error)) if error.kind() == io::ErrorKind::InvalidData => Some(Fault::All),
+            Self::Log(LogError::Corrupt { .. } | LogError::WrongOwner { .. }) | Self::Damaged(..) => {
+                Some(DamageScope::Log)
+            }
+            Self::Read(error) if error.kind() == io::ErrorKind::InvalidData => Some(DamageScope::Log),
+            Self::Terms(TrailKeysError::Open(..) | TrailKeysError::Foreign(_)) => Some(DamageScope::All),
+            Self::Terms(TrailKeysError::Io(_, error)) if error.kind() == io::ErrorKind::InvalidData => {
+                Some(DamageScope::All)
+            }
             _ => None,
         }
     }
 
     /// Returns the missing barrier term, if that is why the files cannot be opened.
-    pub(crate) fn awaited_term(&self) -> Option<u32> {
+    pub(crate) fn missing_term(&self) -> Option<u32> {
         match self {
-            Self::Terms(TermsError::Awaited(_, term)) => Some(*term),
+            Self::Terms(TrailKeysError::MissingTerm(_, term)) => Some(*term),
             _ => None,
         }
     }
@@ -126,7 +130,7 @@ impl From<OpenError> for io::Error {
         let kind = match &error {
             OpenError::Space { .. } => io::ErrorKind::StorageFull,
             OpenError::Log(LogError::Io { source, .. }) => source.kind(),
-            OpenError::Read(error) | OpenError::Io(_, error) | OpenError::Terms(TermsError::Io(_, error)) => {
+            OpenError::Read(error) | OpenError::Io(_, error) | OpenError::Terms(TrailKeysError::Io(_, error)) => {
                 error.kind()
             }
             _ => io::ErrorKind::InvalidData,
@@ -147,17 +151,17 @@ impl Store {
         let failed = |error| OpenError::Io(dir.to_owned(), error);
         DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed)?;
         let cluster_id = cluster.cluster();
-        let terms = Arc::new(OwnTerms::open(dir, node, cluster)?);
+        let terms = Arc::new(TrailKeys::open(dir, node, cluster)?);
         let sizes = LogOptions { segment_bytes, cache_bytes: CACHE_BYTES, ..LogOptions::default() };
-        put_into_place(dir).map_err(failed)?;
+        install_rescued_log(dir).map_err(failed)?;
         let log = SegmentLog::open_with(&dir.join(LOG), cluster_id, node, sizes)?;
         let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed)?;
         let retained = RwLock::new(Retained::open(&dir.join(RETAINED), &terms.barrier).map_err(failed)?);
         let evictions = Evictions::open(dir, &terms.barrier).map_err(failed)?;
         catalog.clear();
-        let archived = archive.catalog(catalog);
+        let archived = archive.load_catalog(catalog);
         let has_lost_log = log.state().last.map_or(0, |last| last.index + 1) < archived;
-        let (dir, aside, unfinished) = (dir.to_owned(), Mutex::default(), Unfinished::default());
+        let (dir, aside, unfinished) = (dir.to_owned(), Mutex::default(), PendingIntents::default());
         let (archiving, retention) = (Mutex::default(), Mutex::default());
         let mut store = Self {
             log,
@@ -187,7 +191,7 @@ impl Store {
         cluster: Arc<Barrier>,
         catalog: &Catalog,
     ) -> Result<(NodeId, Self), OpenError> {
-        let node = OwnTerms::node(dir)?;
+        let node = TrailKeys::node(dir)?;
         Ok((node, Self::open(dir, node, cluster, IDLE_SEGMENT_BYTES, catalog)?.0))
     }
 
@@ -215,9 +219,9 @@ impl Store {
     }
 
     /// Loads the log into the catalog. Returns the intents that have no final record from `this` node.
-    fn catalog_log(&self, this: NodeId, catalog: &Catalog) -> Result<Unfinished, OpenError> {
+    fn catalog_log(&self, this: NodeId, catalog: &Catalog) -> Result<PendingIntents, OpenError> {
         let (mut next, end) = (self.first(), self.next());
-        let mut unfinished = Unfinished::default();
+        let mut unfinished = PendingIntents::default();
         while next < end {
             let entries = self.log.read(next..end, limits::LOG_READ_BYTES).map_err(OpenError::Read)?;
             let Some(last) = entries.last() else { break };
@@ -225,8 +229,8 @@ impl Store {
             for entry in &entries {
                 let index = entry.id.index;
                 let damaged = |why| OpenError::Damaged(index, why);
-                if intents::are_in(&entry.id) {
-                    unfinished.begin(&self.terms.barrier, entry).map_err(damaged)?;
+                if intents::is_intent_entry(&entry.id) {
+                    unfinished.read_entry(&self.terms.barrier, entry).map_err(damaged)?;
                     continue;
                 }
                 let run = self.run(entry).map_err(damaged)?;
@@ -237,7 +241,7 @@ impl Store {
                 }
                 catalog.add(Slot::Entry(index), run.facts, run.after());
                 if node == this {
-                    unfinished.end(&run);
+                    unfinished.resolve_run(&run);
                 }
             }
         }
@@ -280,8 +284,8 @@ impl Store {
         match failed {
             None => Ok(Archived::Nothing),
             Some(error) if error.is_damage() => {
-                let aside = self.keep_segments()?;
-                let records = catalog.forget_entry(index);
+                let aside = self.quarantine_segments()?;
+                let records = catalog.remove_entry(index);
                 tracing::error!(
                     error = &error as &dyn std::error::Error,
                     index,
@@ -297,11 +301,11 @@ impl Store {
     }
 
     /// Hard-links the log segments into a quarantine directory, where they are never deleted. Returns that directory.
-    fn keep_segments(&self) -> io::Result<PathBuf> {
+    fn quarantine_segments(&self) -> io::Result<PathBuf> {
         let mut aside = self.aside.lock().unwrap_or_else(PoisonError::into_inner);
         let kept = match aside.take() {
             Some(kept) => kept,
-            None => new_aside(&self.dir)?,
+            None => create_quarantine_dir(&self.dir)?,
         };
         *aside = Some(kept.clone());
         let folder = kept.join(LOG);
@@ -334,10 +338,10 @@ pub(crate) fn append_durably(log: &SegmentLog, entries: Vec<LogEntry>) -> io::Re
 }
 
 /// Moves all of the trail's files to a new quarantine directory, and returns it.
-pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
-    let aside = new_aside(dir)?;
+pub(crate) fn quarantine_all(dir: &Path) -> Result<PathBuf, OpenError> {
+    let aside = create_quarantine_dir(dir)?;
     let failed = |error| OpenError::Io(aside.clone(), error);
-    for name in [LOG, ARCHIVE, RETAINED, Evictions::FILE, OwnTerms::FILE] {
+    for name in [LOG, ARCHIVE, RETAINED, Evictions::FILE, TrailKeys::FILE] {
         match fs::rename(dir.join(name), aside.join(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}
@@ -347,7 +351,7 @@ pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
 }
 
 /// Creates a quarantine directory for damaged files.
-pub(crate) fn new_aside(dir: &Path) -> Result<PathBuf, OpenError> {
+pub(crate) fn create_quarantine_dir(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}"))).find(|path| !path.exists());
     let aside = aside.unwrap_or_else(|| dir.join("damaged"));
     match DirBuilder::new().mode(0o700).create(&aside) {
@@ -366,7 +370,7 @@ pub(crate) enum ReadError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     #[error("the stored audit records do not match the catalog")]
-    Other,
+    Mismatch,
 }
 
 impl ReadError {
@@ -376,7 +380,7 @@ impl ReadError {
             Self::Log(error) | Self::Archive(ArchiveError::Io(_, error)) => {
                 [io::ErrorKind::InvalidData, io::ErrorKind::UnexpectedEof].contains(&error.kind())
             }
-            Self::Damaged(_) | Self::Archive(ArchiveError::Damaged(..)) | Self::Other => true,
+            Self::Damaged(_) | Self::Archive(ArchiveError::Damaged(..)) | Self::Mismatch => true,
         }
     }
 }
@@ -393,7 +397,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a run. Returns `None` if it was concurrently deleted or moved.
-    pub(crate) fn read(&mut self, slot: Slot, facts: &Facts) -> Result<Option<Run>, ReadError> {
+    pub(crate) fn read(&mut self, slot: Slot, facts: &RunSummary) -> Result<Option<Run>, ReadError> {
         let run = match slot {
             Slot::Block { file, block } => self.store.archive.read(&self.store.terms.barrier, file, block)?,
             Slot::Entry(index) => match self.run(index) {
@@ -403,21 +407,21 @@ impl<'a> Reader<'a> {
             },
         };
         match run {
-            Some(run) if run.facts != *facts => Err(ReadError::Other),
+            Some(run) if run.facts != *facts => Err(ReadError::Mismatch),
             run => Ok(run),
         }
     }
 
     /// Reads a node's first run that has a record after `sequence`, if there is one.
     pub(crate) fn after(&mut self, catalog: &Catalog, node: NodeId, sequence: u64) -> Result<Option<Run>, ReadError> {
-        for _ in 0..TRIES {
+        for _ in 0..READ_ATTEMPTS {
             let Some((slot, facts)) = catalog.after(node, sequence) else { return Ok(None) };
             if let Some(run) = self.read(slot, &facts)? {
                 return Ok(Some(run));
             }
             // The run was just archived or deleted, so look it up again.
         }
-        Err(ReadError::Other)
+        Err(ReadError::Mismatch)
     }
 
     /// Like [`Self::after`], but skips damaged runs and reports each to `pass`.
@@ -426,7 +430,7 @@ impl<'a> Reader<'a> {
         catalog: &Catalog,
         node: NodeId,
         mut sequence: u64,
-        mut pass: impl FnMut(&Facts, &ReadError),
+        mut pass: impl FnMut(&RunSummary, &ReadError),
     ) -> Result<Option<Run>, ReadError> {
         loop {
             let Some((_, facts)) = catalog.after(node, sequence) else { return Ok(None) };
@@ -442,15 +446,15 @@ impl<'a> Reader<'a> {
     fn run(&mut self, index: Index) -> Result<Option<Run>, ReadError> {
         let store = self.store;
         let entry = self.entry(index)?;
-        Ok(if intents::are_in(&entry.id) { None } else { Some(store.run(entry)?) })
+        Ok(if intents::is_intent_entry(&entry.id) { None } else { Some(store.run(entry)?) })
     }
 
     /// Reads an entry and buffers its neighbours.
     fn entry(&mut self, index: Index) -> io::Result<&LogEntry> {
         let at = |entries: &[LogEntry]| entries.binary_search_by_key(&index, |entry| entry.id.index).ok();
         if at(&self.entries).is_none() {
-            let from = index - index % ENTRIES_AT_ONCE;
-            let together = self.store.log.read(from..from + ENTRIES_AT_ONCE, limits::LOG_READ_BYTES);
+            let from = index - index % READ_BATCH_ENTRIES;
+            let together = self.store.log.read(from..from + READ_BATCH_ENTRIES, limits::LOG_READ_BYTES);
             // Ignore errors here, so that one damaged entry does not hide the others.
             self.entries = together.unwrap_or_default();
         }

@@ -13,26 +13,26 @@ use std::sync::{Arc, Mutex, PoisonError};
 use key_service::{Barrier, OpenError, record_term};
 use types::NodeId;
 
-const NEW_FILE: &str = "terms.new";
+const TEMP_FILE: &str = "terms.new";
 /// Maximum file size accepted on read: a few thousand terms.
-const FILE_BYTES: u64 = 256 << 10;
+const MAX_KEY_FILE_BYTES: u64 = 256 << 10;
 
 /// An error in loading or storing the trail's keys.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TermsError {
+pub(crate) enum TrailKeysError {
     #[error("cannot access {}", .0.display())]
     Io(PathBuf, #[source] io::Error),
     #[error("cannot decrypt {} with this node's keyring", .0.display())]
     Open(PathBuf, #[source] OpenError),
     #[error("{} is encrypted under barrier term {}, which is missing from this node's keyring", .0.display(), .1)]
-    Awaited(PathBuf, u32),
+    MissingTerm(PathBuf, u32),
     #[error("{} is damaged or belongs to another node", .0.display())]
     Foreign(PathBuf),
 }
 
 /// The encryption keys of a node's trail.
 #[derive(Debug)]
-pub(crate) struct OwnTerms {
+pub(crate) struct TrailKeys {
     dir: PathBuf,
     node: NodeId,
     cluster: Arc<Barrier>,
@@ -41,35 +41,35 @@ pub(crate) struct OwnTerms {
     sealed_under: Mutex<u32>,
 }
 
-impl OwnTerms {
+impl TrailKeys {
     pub(crate) const FILE: &str = "terms";
 
     /// Returns the node that owns the key file in `dir`.
-    pub(crate) fn node(dir: &Path) -> Result<NodeId, TermsError> {
+    pub(crate) fn node(dir: &Path) -> Result<NodeId, TrailKeysError> {
         let path = dir.join(Self::FILE);
-        let found = read(&path).map_err(|error| TermsError::Io(path.clone(), error))?;
-        found.map(|(node, _)| node).ok_or_else(|| TermsError::Io(path, io::ErrorKind::NotFound.into()))
+        let found = read(&path).map_err(|error| TrailKeysError::Io(path.clone(), error))?;
+        found.map(|(node, _)| node).ok_or_else(|| TrailKeysError::Io(path, io::ErrorKind::NotFound.into()))
     }
 
     /// Opens the key file, or creates it with an initial term.
-    pub(crate) fn open(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> Result<Self, TermsError> {
+    pub(crate) fn open(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> Result<Self, TrailKeysError> {
         let path = dir.join(Self::FILE);
-        let failed = |error| TermsError::Io(path.clone(), error);
+        let failed = |error| TrailKeysError::Io(path.clone(), error);
         let (barrier, sealed) = match read(&path).map_err(failed)? {
-            Some((found, _)) if found != node => return Err(TermsError::Foreign(path)),
+            Some((found, _)) if found != node => return Err(TrailKeysError::Foreign(path)),
             Some((_, sealed)) => {
-                let barrier = cluster.open_own(&name(node), &sealed).map_err(|why| match why {
+                let barrier = cluster.open_local(&name(node), &sealed).map_err(|why| match why {
                     // An older keyring was restored, and the cluster has not yet sent this node the later terms.
                     OpenError::UnknownTerm(term) if term > cluster.active_term() => {
-                        TermsError::Awaited(path.clone(), term)
+                        TrailKeysError::MissingTerm(path.clone(), term)
                     }
-                    why => TermsError::Open(path.clone(), why),
+                    why => TrailKeysError::Open(path.clone(), why),
                 })?;
                 (barrier, sealed)
             }
             None => {
-                let barrier = cluster.begin_own();
-                let sealed = cluster.seal_own(&name(node), &barrier);
+                let barrier = cluster.create_local();
+                let sealed = cluster.seal_local(&name(node), &barrier);
                 write(dir, node, &sealed).map_err(failed)?;
                 (barrier, sealed)
             }
@@ -80,12 +80,12 @@ impl OwnTerms {
 
     /// Rewraps the key file under the cluster's active barrier term and adds a new trail key, unless the file is up to
     /// date. Returns the barrier term that wraps the file.
-    pub(crate) fn renew(&self) -> Result<u32, TermsError> {
+    pub(crate) fn renew(&self) -> Result<u32, TrailKeysError> {
         let mut sealed_under = self.sealed_under.lock().unwrap_or_else(PoisonError::into_inner);
         if *sealed_under < self.cluster.active_term() {
             let next = self.barrier.with_new_term();
-            let sealed = self.cluster.seal_own(&name(self.node), &next);
-            let failed = |error| TermsError::Io(self.dir.join(Self::FILE), error);
+            let sealed = self.cluster.seal_local(&name(self.node), &next);
+            let failed = |error| TrailKeysError::Io(self.dir.join(Self::FILE), error);
             write(&self.dir, self.node, &sealed).map_err(failed)?;
             // Adopt the new key only after it is durable: nothing may be encrypted under a key that could be lost.
             self.barrier.adopt(&next);
@@ -102,7 +102,7 @@ fn name(node: NodeId) -> [u8; 8] {
 
 fn read(path: &Path) -> io::Result<Option<(NodeId, Vec<u8>)>> {
     let bytes = match fs::metadata(path) {
-        Ok(metadata) if metadata.len() > FILE_BYTES => return Err(io::Error::other("the file is too large")),
+        Ok(metadata) if metadata.len() > MAX_KEY_FILE_BYTES => return Err(io::Error::other("the file is too large")),
         Ok(_) => fs::read(path)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
@@ -113,14 +113,14 @@ fn read(path: &Path) -> io::Result<Option<(NodeId, Vec<u8>)>> {
 
 /// Durably replaces the key file.
 fn write(dir: &Path, node: NodeId, sealed: &[u8]) -> io::Result<()> {
-    replace(dir, NEW_FILE, OwnTerms::FILE, |file| {
+    write_atomically(dir, TEMP_FILE, TrailKeys::FILE, |file| {
         file.write_all(&name(node))?;
         file.write_all(sealed)
     })
 }
 
 /// Writes and syncs the temporary file `new`, then atomically renames it to `name`.
-pub(crate) fn replace(
+pub(crate) fn write_atomically(
     dir: &Path,
     new: &str,
     name: &str,

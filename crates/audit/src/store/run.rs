@@ -17,15 +17,15 @@ use crate::replication::compressed_run::Packed;
 /// Size at which a run is full.
 pub(crate) const RUN_BYTES: usize = 64 << 10;
 /// Maximum encoded size of a record. Larger records are truncated by dropping response and request fields.
-pub(crate) const RECORD_BYTES: usize = 64 << 10;
+pub(crate) const MAX_RECORD_BYTES: usize = 64 << 10;
 /// Number of resources kept in a truncated record.
-const OBJECTS_KEPT: usize = 8;
+const MAX_TRUNCATED_RESOURCES: usize = 8;
 const LENGTH_BYTES: usize = 4;
 pub(crate) const HASH_BYTES: usize = 32;
 /// Protobuf tag of a record's first field, the timestamp.
 const TIME_TAG: u8 = 0x08;
 /// A new chain starts at the Unix time in seconds multiplied by this factor.
-const NUMBERS_PER_SECOND: u64 = 1 << 20;
+const SEQUENCES_PER_SECOND: u64 = 1 << 20;
 
 /// The head of a node's hash chain.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,8 +51,8 @@ impl Head {
     /// Returns the head of a new chain. Its sequence numbers exceed any that were used before `now` or that followed
     /// `known`.
     pub(crate) fn new_chain(now: Timestamp, known: Option<Self>) -> Self {
-        let known = known.map_or(0, |head| head.sequence + NUMBERS_PER_SECOND);
-        Self::before_first((now.as_millis() / 1_000).saturating_mul(NUMBERS_PER_SECOND).max(known))
+        let known = known.map_or(0, |head| head.sequence + SEQUENCES_PER_SECOND);
+        Self::before_first((now.as_millis() / 1_000).saturating_mul(SEQUENCES_PER_SECOND).max(known))
     }
 
     /// Returns whether the next record starts a chain.
@@ -70,13 +70,13 @@ impl Head {
 /// Appends a record as a frame. An oversized record is truncated and marked as `omitted`.
 pub(crate) fn push_record(frames: &mut Vec<u8>, record: &Record) {
     let start = frames.len();
-    if push_frame(frames, |bytes| encode::record(bytes, record)) <= RECORD_BYTES {
+    if push_frame(frames, |bytes| encode::record(bytes, record)) <= MAX_RECORD_BYTES {
         return;
     }
     // The parameters say what was changed, so they are dropped last.
-    let mut short = shortened(record);
+    let mut short = truncate_record(record);
     frames.truncate(start);
-    if push_frame(frames, |bytes| encode::record(bytes, &short)) > RECORD_BYTES {
+    if push_frame(frames, |bytes| encode::record(bytes, &short)) > MAX_RECORD_BYTES {
         frames.truncate(start);
         // The remaining strings have their own size limits.
         short.parameters.clear();
@@ -94,10 +94,10 @@ pub(crate) fn push_frame(frames: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>))
     length
 }
 
-fn shortened(record: &Record) -> Record {
-    let details = vec![("omitted".to_owned(), Value::Flag(true))];
+fn truncate_record(record: &Record) -> Record {
+    let details = vec![("omitted".to_owned(), Value::Bool(true))];
     let mut short = Record { response: Vec::new(), details, ..record.clone() };
-    short.resources.truncate(OBJECTS_KEPT);
+    short.resources.truncate(MAX_TRUNCATED_RESOURCES);
     short
 }
 
@@ -113,7 +113,7 @@ pub(crate) fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Splits frames into chunks. Each chunk ends with the frame that brings it to [`RUN_BYTES`].
-pub(crate) fn pieces(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn chunk_frames(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let mut end = 0;
         for frame in frames(rest) {
@@ -143,7 +143,7 @@ pub(crate) fn time(message: &[u8]) -> Timestamp {
 
 /// The metadata of a run, available without decrypting it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct RunSummary {
     pub(crate) node: NodeId,
     /// Sequence number of the first record.
     pub(crate) first: u64,
@@ -152,9 +152,9 @@ pub(crate) struct Facts {
     pub(crate) latest: Timestamp,
 }
 
-impl Facts {
+impl RunSummary {
     /// Returns the combined summary of this run and the one that follows it.
-    pub(crate) fn with(self, next: &Self) -> Self {
+    pub(crate) fn merged_with(self, next: &Self) -> Self {
         Self {
             count: self.count + next.count,
             earliest: self.earliest.min(next.earliest),
@@ -171,7 +171,7 @@ impl Facts {
 
 /// A plaintext run.
 pub(crate) struct Run {
-    pub(crate) facts: Facts,
+    pub(crate) facts: RunSummary,
     /// The hash before the first frame, followed by the frames. Not zeroized, because records contain no secrets.
     bytes: Vec<u8>,
 }
@@ -190,13 +190,13 @@ impl Run {
         if count == 0 || length != frames_bytes.len() || first == 0 || first.checked_add(count).is_none() {
             return Err(Damaged::Malformed);
         }
-        Ok(Self { facts: Facts { node, first, count, earliest, latest }, bytes })
+        Ok(Self { facts: RunSummary { node, first, count, earliest, latest }, bytes })
     }
 
     /// Splits frames into runs that continue the chain at `head`. Returns each run with the head after it.
-    pub(crate) fn cut(node: NodeId, mut head: Head, all: &[u8]) -> Vec<(Self, Head)> {
+    pub(crate) fn from_frames(node: NodeId, mut head: Head, all: &[u8]) -> Vec<(Self, Head)> {
         let mut runs = Vec::with_capacity(all.len() / RUN_BYTES + 1);
-        for piece in pieces(all) {
+        for piece in chunk_frames(all) {
             let Ok(run) = Self::parse(node, head.sequence + 1, Self::bytes_of(head, piece)) else { break };
             head = frames(piece).fold(head, Head::after);
             runs.push((run, head));
@@ -240,7 +240,11 @@ impl Run {
     /// Decrypts a run, and decompresses it if it is packed.
     pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<Self, Damaged> {
         let bytes = open(barrier, node, first, sealed)?;
-        if Packed::is_in(&bytes) { Packed::read(node, first, bytes)?.unpack() } else { Self::parse(node, first, bytes) }
+        if Packed::is_packed(&bytes) {
+            Packed::read(node, first, bytes)?.unpack()
+        } else {
+            Self::parse(node, first, bytes)
+        }
     }
 
     /// Encrypts the run as a log entry.
@@ -252,7 +256,7 @@ impl Run {
 
     /// Encrypts the run, bound to its position in the chain.
     pub(crate) fn seal(&self, barrier: &Barrier) -> Bytes {
-        barrier.seal(SealedKind::AuditRun, &place(self.facts.node, self.facts.first), &self.bytes).into()
+        barrier.seal(SealedKind::AuditRun, &associated_data(self.facts.node, self.facts.first), &self.bytes).into()
     }
 }
 
@@ -275,11 +279,11 @@ pub(crate) enum Damaged {
 
 /// Decrypts the bytes of a plain or packed run.
 pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<Vec<u8>, Damaged> {
-    Ok(std::mem::take(&mut *barrier.open(SealedKind::AuditRun, &place(node, first), sealed)?))
+    Ok(std::mem::take(&mut *barrier.open(SealedKind::AuditRun, &associated_data(node, first), sealed)?))
 }
 
 /// Returns the associated data that binds a ciphertext to its position in a node's chain.
-pub(crate) fn place(node: NodeId, first: u64) -> [u8; 16] {
+pub(crate) fn associated_data(node: NodeId, first: u64) -> [u8; 16] {
     let mut place = [0; 16];
     place[..8].copy_from_slice(&node.0.to_le_bytes());
     place[8..].copy_from_slice(&first.to_le_bytes());

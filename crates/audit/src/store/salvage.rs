@@ -18,15 +18,15 @@ use types::NodeId;
 use crate::record::Record;
 use crate::store::archive::Archive;
 use crate::store::catalog::{Catalog, Index, Slot};
-use crate::store::files::{ARCHIVE, LOG, OpenError, new_aside, sync};
-use crate::store::keys::OwnTerms;
+use crate::store::files::{ARCHIVE, LOG, OpenError, create_quarantine_dir, sync};
+use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, Run, push_record};
-use crate::write::intents::{self, Unfinished};
+use crate::write::intents::{self, PendingIntents};
 
 /// Directory of the new log until it is complete.
 const RESCUED: &str = "rescued";
 /// Maximum gap between two entry indexes. A larger gap indicates a corrupt index.
-const MOST_MISSING: Index = 1 << 20;
+const MAX_INDEX_GAP: Index = 1 << 20;
 
 /// Replaces the log in `dir`, which must not be open, with its readable entries. `end` maps the number of missing
 /// records to the head of the new chain and its gap record. Returns the directory where the damaged log is quarantined.
@@ -41,10 +41,10 @@ pub(crate) fn rescue(
     let (damaged, rescued) = (dir.join(LOG), dir.join(RESCUED));
     remove(&rescued).map_err(failed(&rescued))?;
     let cluster_id = cluster.cluster();
-    let terms = OwnTerms::open(dir, node, cluster)?;
+    let terms = TrailKeys::open(dir, node, cluster)?;
     let archive = Archive::open(&dir.join(ARCHIVE), &terms.barrier).map_err(failed(dir))?;
     catalog.clear();
-    let next = archive.catalog(catalog);
+    let next = archive.load_catalog(catalog);
     let copied = || -> Result<(), OpenError> {
         let options = LogOptions { segment_bytes, ..LogOptions::default() };
         let log = SegmentLog::open_with(&rescued, cluster_id, node, options)?;
@@ -52,7 +52,7 @@ pub(crate) fn rescue(
             log.purge(LogId { term: 0, leader: node, index }).map_err(OpenError::Read)?;
         }
         let mut new = NewLog { log, barrier: &terms.barrier, catalog, node, next, missing: 0 };
-        salvage(&damaged, cluster_id, node, &mut |entry| new.take(entry))?;
+        salvage(&damaged, cluster_id, node, &mut |entry| new.copy_entry(entry))?;
         new.finish(end).map_err(OpenError::Read)
     };
     if let Err(error) = copied() {
@@ -60,15 +60,15 @@ pub(crate) fn rescue(
         let _gone = remove(&rescued);
         return Err(error);
     }
-    let aside = new_aside(dir)?;
+    let aside = create_quarantine_dir(dir)?;
     fs::rename(&damaged, aside.join(LOG)).map_err(failed(&damaged))?;
-    put_into_place(dir).map_err(failed(dir))?;
+    install_rescued_log(dir).map_err(failed(dir))?;
     Ok(aside)
 }
 
 /// Renames a recovered log into place, also after a crash. The log is known to be complete once the damaged one is
 /// gone.
-pub(crate) fn put_into_place(dir: &Path) -> io::Result<()> {
+pub(crate) fn install_rescued_log(dir: &Path) -> io::Result<()> {
     let (log, rescued) = (dir.join(LOG), dir.join(RESCUED));
     if log.exists() || !rescued.exists() {
         return Ok(());
@@ -103,9 +103,9 @@ struct NewLog<'a> {
 
 impl NewLog<'_> {
     /// Copies an entry, unless it is already archived or is damaged.
-    fn take(&mut self, entry: LogEntry) {
+    fn copy_entry(&mut self, entry: LogEntry) {
         let index = entry.id.index;
-        if !(self.next..self.next.saturating_add(MOST_MISSING)).contains(&index) || !self.is_good(&entry) {
+        if !(self.next..self.next.saturating_add(MAX_INDEX_GAP)).contains(&index) || !self.validate_entry(&entry) {
             return;
         }
         while self.next < index {
@@ -114,9 +114,9 @@ impl NewLog<'_> {
         self.push(entry);
     }
 
-    fn is_good(&mut self, entry: &LogEntry) -> bool {
-        if intents::are_in(&entry.id) {
-            return Unfinished::default().begin(self.barrier, entry).is_ok();
+    fn validate_entry(&mut self, entry: &LogEntry) -> bool {
+        if intents::is_intent_entry(&entry.id) {
+            return PendingIntents::default().read_entry(self.barrier, entry).is_ok();
         }
         let Ok(run) = Run::open(self.barrier, entry.id.leader, entry.id.term, entry.payload.bytes()) else {
             return false;
@@ -138,7 +138,7 @@ impl NewLog<'_> {
     fn finish(mut self, end: impl FnOnce(u64) -> (Head, Record)) -> io::Result<()> {
         let ((head, gap), mut frames) = (end(self.missing), Vec::new());
         push_record(&mut frames, &gap);
-        for (run, _) in Run::cut(self.node, head, &frames) {
+        for (run, _) in Run::from_frames(self.node, head, &frames) {
             self.push(run.entry(self.barrier, self.next));
         }
         sync(&self.log)

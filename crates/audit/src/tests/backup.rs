@@ -9,7 +9,7 @@ use crate::{Failure, KNOWN_GAP, Kind, MissingRange};
 const RESTORED: NodeId = NodeId(101);
 
 /// Copies a trail, and returns the chunks that a restore reads.
-pub(super) async fn back_up(home: &Home, trail: &NodeTrail) -> Vec<Chunk> {
+pub(super) async fn back_up(home: &TrailFixture, trail: &NodeTrail) -> Vec<Chunk> {
     let mut export = Export::new(trail.export().await.unwrap(), Series::new(&home.cluster));
     let mut files = Vec::new();
     while let Some(file) = export.next_segment().unwrap() {
@@ -27,8 +27,8 @@ pub(super) async fn back_up(home: &Home, trail: &NodeTrail) -> Vec<Chunk> {
 }
 
 /// Restores a cluster whose only member was the node of `lost`.
-pub(super) fn restore(lost: &Home, chunks: &[Chunk], anchors: &[Anchor]) -> Home {
-    let home = Home { node: RESTORED, ..lost.of_peer() };
+pub(super) fn restore(lost: &TrailFixture, chunks: &[Chunk], anchors: &[Anchor]) -> TrailFixture {
+    let home = TrailFixture { node: RESTORED, ..lost.of_peer() };
     let mut inventory = Inventory::default();
     let mut trail = RestoredTrail::create(&home.audit(), home.node, Arc::clone(&home.cluster)).unwrap();
     for chunk in chunks {
@@ -55,7 +55,7 @@ fn reads() -> Search {
 
 #[tokio::test]
 async fn restore_reports_exactly_the_gap_on_every_node() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     // The archive block is larger than a parcel may be.
     let large = |time| Record { user_agent: Some("x".repeat(2_000)), ..read(time) };
@@ -67,9 +67,9 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
     add(&trail, [read(710)]).await;
     let anchors = [backed_up, anchor(&trail)];
 
-    let (restored, joining) = (restore(&home, &chunks, &anchors), Home { node: NodeId(102), ..home.of_peer() });
+    let (restored, joining) = (restore(&home, &chunks, &anchors), TrailFixture { node: NodeId(102), ..home.of_peer() });
     let (restored, joining) = (restored.open(), joining.open());
-    joining.write_beginnings(|| true);
+    joining.enable_intents(|| true);
     assert_eq!(faults(&joining, &anchors), [(home.node, 1, false)], "anchors without records");
     copy(&restored, &joining).await;
     for node in [&restored, &joining] {
@@ -81,15 +81,15 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
 
     // The lost node's disk is recovered.
     drop(trail);
-    let parcels = joining.open_former(&home.audit()).unwrap().parcels_after(&joining.ends(), true).unwrap();
-    joining.take(&parcels).unwrap().durable().await.unwrap();
+    let parcels = joining.open_former(&home.audit()).unwrap().parcels_after(&joining.last_sequences(), true).unwrap();
+    joining.import_parcels(&parcels).unwrap().durable().await.unwrap();
     assert_eq!(found(&joining, &reads()).await[0], read(710));
     assert_eq!(faults(&joining, &anchors), [(home.node, backed_up.head.sequence + 2, true)]);
 }
 
 #[tokio::test]
 async fn restore_without_audit_data_records_total_loss() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(0)]).await;
     let anchors = [anchor(&trail)];
@@ -98,7 +98,7 @@ async fn restore_without_audit_data_records_total_loss() {
 
 #[tokio::test]
 async fn lost_oldest_archive_file_fails_verification() {
-    let mut home = Home::new();
+    let mut home = TrailFixture::new();
     let trail = home.open();
     add(&trail, (0..10).map(read)).await;
     let anchors = [anchor(&trail)];
@@ -116,7 +116,7 @@ async fn lost_oldest_archive_file_fails_verification() {
 
 #[tokio::test]
 async fn archive_search_accepts_client_error_names() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     let failed = |time, action: &str, code: &str| {
         let failure = Some(Failure { code: code.to_owned(), message: String::new() });

@@ -17,16 +17,16 @@ use types::{ClusterId, NodeId, Timestamp, TrailChain};
 
 use crate::fixtures::read;
 use crate::{
-    Anchor, Attribute, Head, MemoryTrail, NodeTrail, Page, Place, Record, Search, Ticket, Trail, TrailOptions,
+    Anchor, Attribute, Head, MemoryTrail, NodeTrail, Page, Record, RecordPosition, Search, Ticket, Trail, TrailOptions,
     Unavailable,
 };
 
 const SEGMENT_BYTES: u64 = 256 << 10;
 /// Timeout for background maintenance.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A node's temporary directory, in memory where possible, and its cluster's barrier.
-struct Home {
+struct TrailFixture {
     dir: TempDir,
     cluster: Arc<Barrier>,
     node: NodeId,
@@ -35,7 +35,7 @@ struct Home {
     now: fn() -> Timestamp,
 }
 
-impl Home {
+impl TrailFixture {
     fn new() -> Self {
         let memory = Path::new("/dev/shm");
         let dir = if memory.is_dir() { TempDir::new_in(memory) } else { TempDir::new() }.unwrap();
@@ -100,24 +100,24 @@ async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
         if let Some(seen) = look().await {
             return seen;
         }
-        assert!(began.elapsed() < PATIENCE, "{what}");
+        assert!(began.elapsed() < WAIT_TIMEOUT, "{what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 #[tokio::test]
 async fn searches_do_not_starve_other_accounts() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     let greedy = types::AccountId::from_number(7);
     let _slots: Vec<_> = std::iter::from_fn(|| trail.search_slots().try_acquire(greedy, 1).ok()).collect();
     let search = Search { account: Some(crate::fixtures::account()), ..all() };
-    tokio::time::timeout(PATIENCE, trail.find(&search)).await.unwrap().unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, trail.find(&search)).await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn records_and_chain_survive_restart() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let mut expected = Vec::new();
     for start in 0..4 {
         let trail = home.open();
@@ -134,10 +134,10 @@ async fn records_and_chain_survive_restart() {
 async fn concurrent_records_share_syncs() {
     const CLIENTS: u64 = 24;
     const READS: u64 = 100;
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = Arc::new(home.open());
     let under_way = Arc::new(AtomicUsize::new(0));
-    trail.heed(Arc::clone(&under_way));
+    trail.set_load_gauge(Arc::clone(&under_way));
     let clients = (0..CLIENTS).map(|client| {
         let (trail, under_way) = (Arc::clone(&trail), Arc::clone(&under_way));
         tokio::spawn(async move {
@@ -173,7 +173,7 @@ async fn concurrent_records_share_syncs() {
 
 #[tokio::test]
 async fn flush_covers_dropped_tickets() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(0)]).await;
     let first = trail.head().unwrap().sequence;
@@ -187,7 +187,7 @@ async fn flush_covers_dropped_tickets() {
 
 #[tokio::test]
 async fn metrics_count_only_own_records() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let peer = home.of_peer();
     let (trail, other) = (home.open(), peer.open());
     for some in 1..=3 {
@@ -198,14 +198,14 @@ async fn metrics_count_only_own_records() {
     let last = trail.head().unwrap().sequence;
     assert_eq!([60, 59, 25, 1, 0].map(|count| trail.own_count_after(last - count)), [60, 59, 25, 1, 0]);
     assert_eq!(trail.own_count_after(0), 60);
-    let figures = until("records wait", async || Some(trail.figures()).filter(|figures| figures.waiting == 0)).await;
+    let figures = until("records wait", async || Some(trail.metrics()).filter(|figures| figures.waiting == 0)).await;
     assert_eq!(figures.written, 60);
     assert!(figures.disk_bytes >= SEGMENT_BYTES, "{figures:?}");
 }
 
 #[tokio::test]
 async fn search_matches_full_scan() {
-    let (home, model) = (Home::new(), MemoryTrail::default());
+    let (home, model) = (TrailFixture::new(), MemoryTrail::default());
     let trail = home.open();
     // Timestamps repeat and sometimes go backwards.
     for number in 0..300_u64 {
@@ -258,26 +258,26 @@ async fn search_matches_full_scan() {
 
 #[tokio::test]
 async fn event_is_found_by_id() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, (0..200).map(read)).await;
     let page = trail.find(&Search { limit: 60, ..all() }).await.unwrap();
     let wanted = &page.records[50];
     let located = trail.find(&with(Attribute::EventId(wanted.event_id.clone()))).await.unwrap();
     assert_eq!(located, Page { records: vec![wanted.clone()], next: None });
-    let Place { node, sequence, .. } = wanted.place;
+    let RecordPosition { node, sequence, .. } = wanted.place;
     assert_eq!((node, sequence), (3, trail.head().unwrap().sequence - 50));
     assert!(found(&trail, &with(Attribute::EventId("1".to_owned()))).await.is_empty());
 }
 
 #[tokio::test]
 async fn records_outlive_their_barrier_term() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(1)]).await;
-    assert_eq!(trail.renew_terms().unwrap(), 1);
+    assert_eq!(trail.rewrap_keys().unwrap(), 1);
     home.cluster.adopt(&home.cluster.with_new_term());
-    assert_eq!(trail.renew_terms().unwrap(), 2);
+    assert_eq!(trail.rewrap_keys().unwrap(), 2);
     add(&trail, [read(2)]).await;
     drop(trail);
     home.cluster.retire_before(2);
@@ -286,7 +286,7 @@ async fn records_outlive_their_barrier_term() {
 
 #[tokio::test]
 async fn trail_waits_for_missing_barrier_term() {
-    let mut home = Home::new();
+    let mut home = TrailFixture::new();
     let older = Arc::clone(&home.cluster);
     let newer = Arc::new(older.with_new_term());
     home.cluster = Arc::clone(&newer);
@@ -304,7 +304,7 @@ async fn trail_waits_for_missing_barrier_term() {
 
 #[tokio::test]
 async fn trail_recovers_after_disk_loss() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(1)]).await;
     // Make creation of the next segment fail.
@@ -338,7 +338,7 @@ fn requests(times: std::ops::Range<u64>) -> Vec<Record> {
 
 #[tokio::test]
 async fn archived_records_are_compressed_and_searchable() {
-    let home = Home { log_bytes: 1 << 20, ..Home::new() };
+    let home = TrailFixture { log_bytes: 1 << 20, ..TrailFixture::new() };
     let trail = home.open();
     let mut records = requests(0..4_000);
     records[77].actor.name = Some("eve".to_owned());
@@ -384,7 +384,7 @@ async fn add_long(trail: &NodeTrail, times: std::ops::Range<u64>) {
 }
 
 /// Corrupts one of the first 50 large records on disk.
-fn damage_log(home: &Home) {
+fn damage_log(home: &TrailFixture) {
     let segment = home.audit().join("log").join("0000000001.log");
     let file = fs::File::options().read(true).write(true).open(segment).unwrap();
     // Flip a byte mid-sector. Reads do not check the sector's own checksum.
@@ -395,7 +395,7 @@ fn damage_log(home: &Home) {
 
 #[tokio::test]
 async fn archiving_quarantines_damaged_entry() {
-    let home = Home { log_bytes: 7 << 20, ..Home::new() };
+    let home = TrailFixture { log_bytes: 7 << 20, ..TrailFixture::new() };
     let trail = home.open();
     // Enough to overflow the cache, but not to trigger archiving.
     add_long(&trail, 0..1_500).await;
@@ -415,7 +415,7 @@ async fn archiving_quarantines_damaged_entry() {
 
 #[tokio::test]
 async fn restart_drops_only_damaged_entry() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add_long(&trail, 0..500).await;
     let last = trail.head().unwrap().sequence;
@@ -444,18 +444,18 @@ async fn begin(trail: &NodeTrail, requests: impl IntoIterator<Item = Record>) {
 
 /// Adds the final record of a request whose intent was in an earlier batch.
 fn end(trail: &NodeTrail, record: &Record) -> Ticket {
-    trail.end(record, &Ticket::ended(Ok(())))
+    trail.end(record, &Ticket::completed(Ok(())))
 }
 
 #[tokio::test]
 async fn intent_resolved_in_same_batch_is_omitted() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
-    trail.write_beginnings(|| true);
+    trail.enable_intents(|| true);
     let beginning = trail.begin(&read(1)).unwrap();
     drop(trail.end(&read(1), &beginning));
     beginning.durable().await.unwrap();
-    assert!(!trail.logs_beginnings());
+    assert!(!trail.log_has_intents());
 
     let beginnings = [2, 3, 4].map(|time| trail.begin(&read(time)).unwrap());
     drop(trail.end(&read(3), &beginnings[1]));
@@ -467,10 +467,10 @@ async fn intent_resolved_in_same_batch_is_omitted() {
 
 #[tokio::test]
 async fn unresolved_intents_are_reported_after_restart() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     assert!(trail.begin(&read(0)).is_none(), "nobody has allowed it");
-    trail.write_beginnings(|| true);
+    trail.enable_intents(|| true);
     begin(&trail, (1..=4).map(read)).await;
     drop(end(&trail, &read(2)));
     trail.withdraw(&read(3).request_id);
@@ -492,9 +492,9 @@ async fn unresolved_intents_are_reported_after_restart() {
 
 #[tokio::test]
 async fn oversized_intent_batch_is_written() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
-    trail.write_beginnings(|| true);
+    trail.enable_intents(|| true);
     // These share one batch, which exceeds the size of a log entry and of a segment.
     begin(&trail, (0..200).map(long)).await;
     for time in 0..199 {
@@ -506,7 +506,7 @@ async fn oversized_intent_batch_is_written() {
 
 #[tokio::test]
 async fn disk_recovery_spares_in_flight_intents() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let (disk, nothing) = (home.dir.path().join("disk"), home.dir.path().join("nothing"));
     fs::create_dir(&disk).unwrap();
     fs::write(&nothing, "").unwrap();
@@ -517,7 +517,7 @@ async fn disk_recovery_spares_in_flight_intents() {
     };
     mount(&disk);
     let trail = home.open();
-    trail.write_beginnings(|| true);
+    trail.enable_intents(|| true);
     begin(&trail, (1..=2).map(read)).await;
     mount(&nothing);
     until("the log goes on without its directory", async || trail.add(long(3)).durable().await.err()).await;
@@ -531,9 +531,9 @@ async fn disk_recovery_spares_in_flight_intents() {
 
 #[tokio::test]
 async fn archiving_and_verification_skip_intents() {
-    let home = Home { log_bytes: SEGMENT_BYTES, ..Home::new() };
+    let home = TrailFixture { log_bytes: SEGMENT_BYTES, ..TrailFixture::new() };
     let trail = home.open();
-    trail.write_beginnings(|| true);
+    trail.enable_intents(|| true);
     let mut records = requests(0..3_000);
     for some in records.chunks(100) {
         begin(&trail, some.to_vec()).await;
@@ -551,26 +551,26 @@ async fn archiving_and_verification_skip_intents() {
 
 #[tokio::test]
 async fn downgrade_purges_intents() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     let is_allowed = Arc::new(AtomicBool::new(true));
     let allowed = Arc::clone(&is_allowed);
-    trail.write_beginnings(move || allowed.load(Ordering::Relaxed));
+    trail.enable_intents(move || allowed.load(Ordering::Relaxed));
     begin(&trail, [read(1)]).await;
-    assert!(trail.logs_beginnings());
+    assert!(trail.log_has_intents());
     is_allowed.store(false, Ordering::Relaxed);
     assert!(trail.begin(&read(2)).is_none());
     // Archiving waits for the last intent to be resolved.
-    let (forgotten, ()) = tokio::join!(trail.forget_beginnings(), async { drop(end(&trail, &read(1))) });
+    let (forgotten, ()) = tokio::join!(trail.purge_intents(), async { drop(end(&trail, &read(1))) });
     forgotten.unwrap();
     add(&trail, [read(2)]).await;
-    assert!(!trail.logs_beginnings());
+    assert!(!trail.log_has_intents());
     assert_eq!(found(&trail, &all()).await, [read(2), read(1)]);
 }
 
 #[tokio::test]
 async fn sinks_skip_only_damaged_records() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add_long(&trail, 0..1_500).await;
     damage_log(&home);
@@ -590,22 +590,22 @@ async fn sinks_skip_only_damaged_records() {
 /// Replicates the missing records from `from` to `to`, as peers do.
 async fn copy(from: &NodeTrail, to: &NodeTrail) {
     loop {
-        let parcels = from.parcels_after(&to.ends(), to.keeps_packed()).unwrap();
+        let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
         if parcels.iter().all(|parcel| parcel.node == to.node()) {
             return;
         }
-        to.take(&parcels).unwrap().durable().await.unwrap();
+        to.import_parcels(&parcels).unwrap().durable().await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn records_replicate_to_every_node() {
-    let home = Home { log_bytes: 1 << 20, ..Home::new() };
+    let home = TrailFixture { log_bytes: 1 << 20, ..TrailFixture::new() };
     let peer = home.of_peer();
     let (one, other) = (home.open(), peer.open());
     // This also lets copies be stored compressed.
-    one.write_beginnings(|| true);
-    other.write_beginnings(|| true);
+    one.enable_intents(|| true);
+    other.enable_intents(|| true);
     for round in 0..8 {
         // Some of these are replicated from the archive.
         for some in requests(round * 1_000..round * 1_000 + 500).chunks(50) {
@@ -621,13 +621,13 @@ async fn records_replicate_to_every_node() {
     copy(&other, &one).await;
     let expected = found(&one, &all()).await;
     assert_eq!(found(&other, &all()).await, expected);
-    assert_eq!(one.ends(), other.ends());
+    assert_eq!(one.last_sequences(), other.last_sequences());
     let ids = async |trail: &NodeTrail| trail.find(&all()).await.unwrap().records[9].event_id.clone();
     assert_eq!(ids(&one).await, ids(&other).await);
 
     // A joining node receives the records of a departed one.
     drop(one);
-    let third = Home { node: NodeId(5), ..home.of_peer() };
+    let third = TrailFixture { node: NodeId(5), ..home.of_peer() };
     let third = third.open();
     copy(&other, &third).await;
     assert_eq!(found(&third, &all()).await, expected);
@@ -636,10 +636,10 @@ async fn records_replicate_to_every_node() {
 
 #[tokio::test]
 async fn parcels_are_cached_per_barrier_term() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, [read(0)]).await;
-    let known = trail.ends();
+    let known = trail.last_sequences();
     add(&trail, (1..10).map(read)).await;
     let parcels = || trail.parcels_after(&known, false).unwrap();
     let first = parcels();
@@ -654,16 +654,16 @@ async fn parcels_are_cached_per_barrier_term() {
 #[tokio::test]
 async fn expired_records_are_not_replicated() {
     let now = || Timestamp::from_millis(1_000_000).plus_days(91);
-    let home = Home { now, ..Home::new() };
+    let home = TrailFixture { now, ..TrailFixture::new() };
     let peer = home.of_peer();
     let (one, other) = (home.open(), peer.open());
     add(&one, [read(1)]).await;
-    assert!(one.parcels_after(&other.ends(), false).unwrap().is_empty());
+    assert!(one.parcels_after(&other.last_sequences(), false).unwrap().is_empty());
     let kept = read(now().as_millis());
     add(&one, [kept.clone()]).await;
     copy(&one, &other).await;
     assert_eq!(found(&other, &all()).await, [kept]);
-    assert_eq!(one.ends(), other.ends());
+    assert_eq!(one.last_sequences(), other.last_sequences());
 }
 
 /// Returns the anchor that the cluster would currently hold for a trail.
@@ -673,8 +673,8 @@ fn anchor(trail: &NodeTrail) -> Anchor {
 
 #[tokio::test]
 async fn tampering_contradicts_anchors_and_copies() {
-    let (home, forged) = (Home::new(), Home::new());
-    let forged = Home { cluster: Arc::clone(&home.cluster), ..forged };
+    let (home, forged) = (TrailFixture::new(), TrailFixture::new());
+    let forged = TrailFixture { cluster: Arc::clone(&home.cluster), ..forged };
     let peer = home.of_peer();
     let (trail, other) = (home.open(), peer.open());
     add(&trail, (0..10).map(read)).await;
@@ -697,7 +697,7 @@ async fn tampering_contradicts_anchors_and_copies() {
 
     // A copy taken before the last records were written.
     drop(trail);
-    let older = Home { cluster: Arc::clone(&home.cluster), ..Home::new() };
+    let older = TrailFixture { cluster: Arc::clone(&home.cluster), ..TrailFixture::new() };
     let trail = older.open();
     add(&trail, (0..10).map(read)).await;
     drop(trail);
@@ -708,22 +708,22 @@ async fn tampering_contradicts_anchors_and_copies() {
     assert_eq!((fault.sequence, fault.what.as_str()), (first + 10, "records are missing at the end"));
 
     // The peer has a prefix of the genuine trail.
-    let early = Home { cluster: Arc::clone(&home.cluster), ..Home::new() };
+    let early = TrailFixture { cluster: Arc::clone(&home.cluster), ..TrailFixture::new() };
     let early = early.open();
     add(&early, (1..21).map(read)).await;
-    let parcels = early.parcels_after(&other.ends(), false).unwrap();
-    let refused = other.take(&parcels).unwrap_err();
-    assert_eq!((refused.node, refused.first, refused.is_proved()), (NodeId(3), first + 10, true));
+    let parcels = early.parcels_after(&other.last_sequences(), false).unwrap();
+    let refused = other.import_parcels(&parcels).unwrap_err();
+    assert_eq!((refused.node, refused.first, refused.is_tampering()), (NodeId(3), first + 10, true));
 }
 
 #[tokio::test]
 async fn unknown_barrier_term_defers_replication() {
-    let behind = Home::new();
-    let ahead = Home { cluster: Arc::new(behind.cluster.with_new_term()), ..behind.of_peer() };
+    let behind = TrailFixture::new();
+    let ahead = TrailFixture { cluster: Arc::new(behind.cluster.with_new_term()), ..behind.of_peer() };
     let (from, to) = (ahead.open(), behind.open());
     add(&from, [read(1)]).await;
-    let parcels = from.parcels_after(&to.ends(), to.keeps_packed()).unwrap();
-    assert!(!to.take(&parcels).unwrap_err().is_proved(), "nobody has changed them");
+    let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
+    assert!(!to.import_parcels(&parcels).unwrap_err().is_tampering(), "nobody has changed them");
     behind.cluster.adopt(&ahead.cluster);
     copy(&from, &to).await;
     assert_eq!(found(&to, &all()).await, [read(1)]);
@@ -731,7 +731,7 @@ async fn unknown_barrier_term_defers_replication() {
 
 #[tokio::test]
 async fn lost_sequence_numbers_are_not_reused() {
-    let home = Home { log_bytes: SEGMENT_BYTES, ..Home::new() };
+    let home = TrailFixture { log_bytes: SEGMENT_BYTES, ..TrailFixture::new() };
     let trail = home.open();
     for some in requests(0..2_000).chunks(100) {
         add(&trail, some.to_vec()).await;
@@ -747,7 +747,7 @@ async fn lost_sequence_numbers_are_not_reused() {
 
 #[tokio::test]
 async fn bit_flips_never_alter_records_or_crash() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let trail = home.open();
     add(&trail, (0..20).map(read)).await;
     let expected = found(&trail, &all()).await;
@@ -785,10 +785,10 @@ async fn bit_flips_never_alter_records_or_crash() {
 
 #[tokio::test]
 async fn each_after_visits_every_record_once() {
-    let home = Home::new();
+    let home = TrailFixture::new();
     let of_peer = home.of_peer();
     let (trail, peer) = (home.open(), of_peer.open());
-    peer.write_beginnings(|| true);
+    peer.enable_intents(|| true);
     for times in [1..=3, 4..=6] {
         add(&trail, times.map(read)).await;
         copy(&trail, &peer).await;

@@ -11,8 +11,8 @@ const ROUNDS: u64 = 8;
 /// Flood records per round. All rounds together take three times the capacity.
 const FLOOD: u64 = 100;
 
-fn home() -> Home {
-    Home { archive_bytes: CAPACITY, ..Home::new() }
+fn home() -> TrailFixture {
+    TrailFixture { archive_bytes: CAPACITY, ..TrailFixture::new() }
 }
 
 fn tenant() -> Option<AccountId> {
@@ -128,16 +128,16 @@ async fn eviction_is_reported_until_expiry() {
     // An intact file before the flood, so that the eviction leaves a gap in the chain.
     add(&trail, [read(0)]).await;
     trail.settle().await;
-    assert_eq!((trail.figures().evicted, only_chain(&trail, &[]).fault), (0, None));
+    assert_eq!((trail.metrics().evicted, only_chain(&trail, &[]).fault), (0, None));
     flood(&trail, read, by_tenant).await;
-    let (evicted, head) = (trail.figures().evicted, trail.head().unwrap());
+    let (evicted, head) = (trail.metrics().evicted, trail.head().unwrap());
     assert!(evicted >= FLOOD);
     let events = found(&trail, &with(Attribute::EventName("AuditEviction".to_owned()))).await;
     assert!(!events.is_empty() && events.iter().all(|event| event.account == tenant()), "{events:?}");
     drop(trail);
 
     let trail = home.open();
-    assert_eq!((trail.figures().evicted, trail.head()), (evicted, Some(head)));
+    assert_eq!((trail.metrics().evicted, trail.head()), (evicted, Some(head)));
     let chain = only_chain(&trail, &[]);
     assert_eq!(chain.last, head.sequence);
     assert!(chain.fault.unwrap().what.contains(&format!("{evicted} records")));
@@ -150,7 +150,7 @@ async fn eviction_is_reported_until_expiry() {
     let trail = home.open();
     trail.settle().await;
     trail.settle().await;
-    assert_eq!((trail.figures().evicted, only_chain(&trail, &[]).fault), (0, None));
+    assert_eq!((trail.metrics().evicted, only_chain(&trail, &[]).fault), (0, None));
     assert!(found(&trail, &all()).await.is_empty());
 }
 
@@ -168,12 +168,12 @@ async fn retained_data_outlives_its_barrier_term() {
     let home = home();
     let trail = home.open();
     let kept = flood(&trail, read, by_tenant).await;
-    let evicted = trail.figures().evicted;
+    let evicted = trail.metrics().evicted;
     home.cluster.adopt(&home.cluster.with_new_term());
-    home.cluster.retire_before(trail.renew_terms().unwrap());
+    home.cluster.retire_before(trail.rewrap_keys().unwrap());
     drop(trail);
     let trail = home.open();
-    assert_eq!((found(&trail, &of_victim()).await, trail.figures().evicted), (kept, evicted));
+    assert_eq!((found(&trail, &of_victim()).await, trail.metrics().evicted), (kept, evicted));
 }
 
 #[tokio::test]

@@ -3,25 +3,25 @@
 use std::task::{Context, Waker};
 
 use super::*;
-use crate::write::group_commit::REQUEST_TIME;
+use crate::write::group_commit::MAX_REQUEST_TIME;
 
 /// Long enough for a note to become stale, but not for its requests to time out.
 const SOON: Duration = Duration::from_secs(2);
 
 /// A node and its witness.
 struct Pair {
-    homes: [Home; 2],
+    homes: [TrailFixture; 2],
     node: NodeTrail,
     witness: NodeTrail,
 }
 
 impl Pair {
     fn new() -> Self {
-        let home = Home::new();
+        let home = TrailFixture::new();
         let peer = home.of_peer();
         let (node, witness) = (home.open(), peer.open());
-        node.write_beginnings(|| true);
-        witness.write_beginnings(|| true);
+        node.enable_intents(|| true);
+        witness.enable_intents(|| true);
         Self { homes: [home, peer], node, witness }
     }
 
@@ -39,7 +39,7 @@ impl Pair {
 
     /// Returns the requests that the witness would eventually record.
     fn witnessed(&self) -> Vec<Record> {
-        self.witness.look_at_notes_after(REQUEST_TIME);
+        self.witness.process_notes_after(MAX_REQUEST_TIME);
         self.witness.take_unfinished()
     }
 }
@@ -76,9 +76,9 @@ async fn stopping_witness_rejects_and_persists_notes() {
     let pair = Pair::new();
     pair.begin(1..=1);
     let note = pair.send_note();
-    assert!(pair.witness.refuse_notes());
+    assert!(pair.witness.stop_witnessing());
     assert!(!pair.witness.witness(pair.node.node(), &note));
-    pair.witness.write_notes();
+    pair.witness.persist_notes();
     drop(pair.witness);
     assert_eq!(pair.homes[1].open().take_unfinished(), [read(1)]);
 }
@@ -90,7 +90,7 @@ async fn witness_records_requests_of_stopped_node() {
     pair.send_note();
     pair.begin(3..=3);
     pair.send_note();
-    pair.witness.look_at_notes_after(SOON);
+    pair.witness.process_notes_after(SOON);
     assert_eq!(pair.witness.take_unfinished(), [], "they may still end");
     assert_eq!(pair.witnessed(), [read(1), read(2), read(3)]);
     assert_eq!(pair.witnessed(), []);
@@ -102,9 +102,9 @@ async fn witness_discards_only_durable_notes() {
     pair.begin(1..=1);
     pair.send_note();
     // Restart the node without any state from its first run.
-    let home = Home { cluster: Arc::clone(&pair.homes[0].cluster), ..Home::new() };
+    let home = TrailFixture { cluster: Arc::clone(&pair.homes[0].cluster), ..TrailFixture::new() };
     pair.node = home.open();
-    pair.node.write_beginnings(|| true);
+    pair.node.enable_intents(|| true);
     pair.begin(2..=2);
     pair.send_note();
     // The second batch is submitted only after the first has completed.
@@ -123,7 +123,7 @@ async fn witness_persists_only_unresolved_intents() {
     for time in 1..=2 {
         end(&pair.node, &read(time)).durable().await.unwrap();
         copy(&pair.node, &pair.witness).await;
-        pair.witness.look_at_notes_after(SOON);
+        pair.witness.process_notes_after(SOON);
     }
     drop(pair.witness);
     assert_eq!(pair.homes[1].open().take_unfinished(), [read(3)]);
@@ -136,7 +136,7 @@ async fn witness_rejects_notes_it_cannot_hold() {
     let (note, _) = pair.node.note().unwrap();
     let node = pair.node.node();
     assert!(!pair.witness.witness(node, &note[..23]), "this is no note");
-    assert!(!Home::new().open().witness(node, &note), "the cluster has no beginnings yet");
+    assert!(!TrailFixture::new().open().witness(node, &note), "the cluster has no beginnings yet");
     let mut of_later_term = note.to_vec();
     of_later_term[25] += 1;
     assert!(!pair.witness.witness(node, &of_later_term), "the witness could not open it");

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use key_service::Barrier;
 use types::{NodeId, Timestamp};
 
-use crate::replication::copies::{Parcel, RecentParcels, Source};
+use crate::replication::copies::{Parcel, ParcelSource, RecentParcels};
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
@@ -44,7 +44,7 @@ impl FormerTrail {
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<Parcel>> {
         let (made, recent) = (RecentParcels::default(), RecentRuns::default());
         let (store, catalog) = (&self.store, &self.catalog);
-        let source = Source { store, catalog, cluster: &self.cluster, made: &made, own: (self.node, &recent) };
+        let source = ParcelSource { store, catalog, cluster: &self.cluster, made: &made, own: (self.node, &recent) };
         let parcels = source.parcels_after(known, packed, |time| time < self.cutoff);
         let is_left = |(node, head): (NodeId, crate::Head)| {
             let last_run = catalog.after(node, head.sequence.saturating_sub(1));

@@ -6,21 +6,21 @@ use std::sync::{Mutex, PoisonError};
 use types::NodeId;
 
 use crate::record::Record;
-use crate::search::query::{Located, Page, Place, Search};
+use crate::search::query::{LocatedRecord, Page, RecordPosition, Search};
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
 
 /// Maximum number of records. The oldest are dropped first.
-const KEPT: usize = 4_096;
+const MAX_RECORDS: usize = 4_096;
 
 /// A trail that is not persisted.
 #[derive(Debug, Default)]
 pub struct MemoryTrail {
-    records: Mutex<VecDeque<Located>>,
+    records: Mutex<VecDeque<LocatedRecord>>,
 }
 
 impl MemoryTrail {
     /// Returns all records, oldest first.
-    pub fn records(&self) -> Vec<Located> {
+    pub fn records(&self) -> Vec<LocatedRecord> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 }
@@ -30,18 +30,27 @@ impl Trail for MemoryTrail {
         let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
         let sequence = records.back().map_or(0, |last| last.place.sequence) + 1;
         let event_id = format!("00000000-0000-4000-8000-{sequence:012x}");
-        if records.len() == KEPT {
+        if records.len() == MAX_RECORDS {
             records.pop_front();
         }
-        records.push_back(Located { place: Place { time: record.time, node: 1, sequence }, event_id, record });
-        Ticket::ended(Ok(()))
+        records.push_back(LocatedRecord {
+            place: RecordPosition { time: record.time, node: 1, sequence },
+            event_id,
+            record,
+        });
+        Ticket::completed(Ok(()))
     }
 
-    fn ends(&self) -> BTreeMap<NodeId, u64> {
+    fn last_sequences(&self) -> BTreeMap<NodeId, u64> {
         self.records().last().map(|last| (NodeId(last.place.node), last.place.sequence)).into_iter().collect()
     }
 
-    fn each_after(&self, _: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+    fn each_after(
+        &self,
+        _: NodeId,
+        after: u64,
+        to: &mut dyn FnMut(&LocatedRecord) -> bool,
+    ) -> Result<u64, Unavailable> {
         let mut last = after;
         self.records().iter().filter(|located| located.place.sequence > after).all(|located| {
             last = located.place.sequence;

@@ -15,12 +15,12 @@ use types::NodeId;
 
 use crate::backup::ExportSource;
 use crate::record::Record;
-use crate::search::query::{Located, Page, Search};
-use crate::write::completion::{Fate, Promise};
+use crate::search::query::{LocatedRecord, Page, Search};
+use crate::write::completion::{Completer, Completion};
 use crate::write::group_commit::Committer;
 
 /// Minimum time for which an intent stays in the log. A response that takes longer must wait for its final record.
-pub const BEGINNING_TIME: Duration = Duration::from_millis(500);
+pub const MIN_INTENT_LIFETIME: Duration = Duration::from_millis(500);
 
 /// The reason why a node cannot write audit records. The node then rejects requests whose records must be durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub trait Trail: Send + Sync {
     fn add(&self, record: Record) -> Ticket;
 
     /// Returns whether an intent is logged when a request starts.
-    fn has_beginnings(&self) -> bool {
+    fn intents_enabled(&self) -> bool {
         false
     }
 
@@ -68,7 +68,7 @@ pub trait Trail: Send + Sync {
     fn withdraw(&self, _request_id: &str) {}
 
     /// Writes pending intents without waiting for more.
-    fn hasten(&self) {}
+    fn flush_soon(&self) {}
 
     /// Takes the intents whose final records were never written, because a process or disk failed first.
     fn take_unfinished(&self) -> Vec<Record> {
@@ -76,11 +76,16 @@ pub trait Trail: Send + Sync {
     }
 
     /// Returns the last sequence number stored locally for each node.
-    fn ends(&self) -> BTreeMap<NodeId, u64>;
+    fn last_sequences(&self) -> BTreeMap<NodeId, u64>;
 
     /// Calls `to` with each record of `node` after sequence number `after`, in order, until it returns false. Returns
     /// the last sequence number visited. Event IDs are left empty. Blocks on disk I/O.
-    fn each_after(&self, node: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable>;
+    fn each_after(
+        &self,
+        node: NodeId,
+        after: u64,
+        to: &mut dyn FnMut(&LocatedRecord) -> bool,
+    ) -> Result<u64, Unavailable>;
 
     /// Searches the records of all nodes, newest first.
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page>;
@@ -100,9 +105,9 @@ pub struct Ticket(State);
 
 #[derive(Debug)]
 enum State {
-    Ended(Result<(), Unavailable>),
+    Completed(Result<(), Unavailable>),
     Waiting {
-        fate: Arc<Fate>,
+        fate: Arc<Completion>,
         committer: Arc<Committer>,
         /// The end offset of the intent within its batch. `None` for a final record, which is never sent to a witness.
         beginning_end: Option<usize>,
@@ -111,17 +116,17 @@ enum State {
 
 impl Ticket {
     /// Returns a ticket that has already completed.
-    pub const fn ended(result: Result<(), Unavailable>) -> Self {
-        Self(State::Ended(result))
+    pub const fn completed(result: Result<(), Unavailable>) -> Self {
+        Self(State::Completed(result))
     }
 
     /// Returns a ticket for a record that is not yet durable.
-    pub(crate) const fn waiting(fate: Arc<Fate>, committer: Arc<Committer>) -> Self {
+    pub(crate) const fn waiting(fate: Arc<Completion>, committer: Arc<Committer>) -> Self {
         Self(State::Waiting { fate, committer, beginning_end: None })
     }
 
     /// Returns a ticket for the intent that ends at offset `end` of its batch.
-    pub(crate) const fn of_beginning(fate: Arc<Fate>, committer: Arc<Committer>, end: usize) -> Self {
+    pub(crate) const fn for_intent(fate: Arc<Completion>, committer: Arc<Committer>, end: usize) -> Self {
         Self(State::Waiting { fate, committer, beginning_end: Some(end) })
     }
 
@@ -135,9 +140,9 @@ impl Ticket {
     }
 
     /// Returns the end offset of the intent if it belongs to `batch`.
-    pub(crate) fn end_in(&self, batch: &Promise) -> Option<usize> {
+    pub(crate) fn intent_end_in(&self, batch: &Completer) -> Option<usize> {
         match &self.0 {
-            State::Waiting { fate, beginning_end, .. } if batch.is_of(fate) => *beginning_end,
+            State::Waiting { fate, beginning_end, .. } if batch.completes(fate) => *beginning_end,
             _ => None,
         }
     }
@@ -145,13 +150,13 @@ impl Ticket {
     /// Waits until the record is durable. Returns immediately for an intent that a witness holds.
     pub async fn durable(self) -> Result<(), Unavailable> {
         match self.0 {
-            State::Ended(result) => result,
+            State::Completed(result) => result,
             State::Waiting { fate, committer, beginning_end } => match fate.result() {
                 Some(result) => result,
                 None if beginning_end.is_some_and(|end| end <= fate.witnessed()) => Ok(()),
                 None => {
-                    committer.hasten_for(&fate);
-                    fate.come().await
+                    committer.flush_soon_for(&fate);
+                    fate.wait().await
                 }
             },
         }

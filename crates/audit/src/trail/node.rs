@@ -26,39 +26,39 @@ use tokio::sync::watch;
 use types::{AccountId, NodeId, Timestamp, TrailChain};
 
 use crate::backup::ExportSource;
-use crate::record::decode::record_of;
+use crate::record::decode::decode_record;
 use crate::record::event_id::event_id;
 use crate::record::schema as pb;
 use crate::record::{Kind, Record, Value};
-use crate::replication::copies::{Contradiction, Parcel, RecentParcels, Source, opened};
+use crate::replication::copies::{Parcel, ParcelError, ParcelSource, RecentParcels, open_parcels};
 use crate::retention::enforce::{Report, Round};
 use crate::retention::fair_share::Owner;
 use crate::retention::retained::is_damage;
-use crate::search::query::{Located, Page, Place, Search};
-use crate::search::scan::Finding;
+use crate::search::query::{LocatedRecord, Page, RecordPosition, Search};
+use crate::search::scan::PageScan;
 use crate::store::catalog::{Catalog, Index, Slot};
-use crate::store::files::{Archived, Fault, OpenError, ReadError, Reader, Store, set_aside, sync};
-use crate::store::run::{Facts, Head, message};
+use crate::store::files::{Archived, DamageScope, OpenError, ReadError, Reader, Store, quarantine_all, sync};
+use crate::store::run::{Head, RunSummary, message};
 use crate::store::salvage::rescue;
 use crate::trail::before_rejoin::FormerTrail;
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
 use crate::verify::chain::{Anchor, Expected, cutoff, verify};
 use crate::verify::gaps::GAP_ACTION;
-use crate::write::group_commit::{Committer, REQUEST_TIME, reason};
-use crate::write::witness::{LEFT_OVER, Receipt, Witness};
+use crate::write::group_commit::{Committer, MAX_REQUEST_TIME, unavailable_reason};
+use crate::write::witness::{NOTE_STALE_AFTER, Receipt, Witness};
 
 /// Nice value increment for the maintenance thread.
 const NICE: i32 = 10;
 /// Interval between maintenance passes.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// When the log is archived, the newest 1/N of its entries stay in it.
-const KEPT_SHARE: u64 = 4;
+const LOG_KEEP_DIVISOR: u64 = 4;
 /// Polling interval while waiting for in-flight requests to complete.
-const END_PAUSE: Duration = Duration::from_millis(10);
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Concurrent searches, shared by account. Each keeps a CPU busy until it ends.
 const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
 /// How long a search waits for earlier records to become durable.
-const FLUSH_TIME: Duration = Duration::from_secs(1);
+const SEARCH_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a backup waits for the newest records of the other members.
 const COPY_ROUND_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -79,7 +79,7 @@ pub struct TrailOptions {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TrailFigures {
+pub struct TrailMetrics {
     /// This node's records written since startup.
     pub written: u64,
     /// This node's records that are not yet durable.
@@ -93,12 +93,12 @@ pub struct TrailFigures {
 /// The audit trail of a node. Dropping it flushes pending records.
 #[derive(Debug)]
 pub struct NodeTrail {
-    inner: Arc<Inner>,
+    inner: Arc<TrailCore>,
     keeper: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct TrailCore {
     dir: PathBuf,
     node: NodeId,
     cluster: Arc<Barrier>,
@@ -130,22 +130,22 @@ impl NodeTrail {
     /// # Errors
     /// Fails only if the maintenance thread cannot be spawned.
     pub fn open(dir: PathBuf, node: NodeId, cluster: Arc<Barrier>, options: TrailOptions) -> io::Result<Self> {
-        let inner = Arc::new(Inner::new(dir, node, cluster, options));
+        let inner = Arc::new(TrailCore::new(dir, node, cluster, options));
         inner.try_open();
         let keeping = Arc::clone(&inner);
-        let keeper = thread::Builder::new().name("audit-keeper".to_owned()).spawn(move || keeping.keep())?;
+        let keeper = thread::Builder::new().name("audit-keeper".to_owned()).spawn(move || keeping.run_maintenance())?;
         Ok(Self { inner, keeper: Some(keeper) })
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
-    pub fn heed(&self, under_way: Arc<AtomicUsize>) {
-        self.inner.committer.heed(under_way);
+    pub fn set_load_gauge(&self, under_way: Arc<AtomicUsize>) {
+        self.inner.committer.set_load_gauge(under_way);
     }
 
     /// Lets responses wait for their intent instead of their final record, whenever `may_begin` returns true. Binaries
     /// at cluster version (level) 1 cannot open a log that contains intents.
-    pub fn write_beginnings(&self, may_begin: impl Fn() -> bool + Send + Sync + 'static) {
-        self.inner.committer.write_beginnings(Box::new(may_begin));
+    pub fn enable_intents(&self, may_begin: impl Fn() -> bool + Send + Sync + 'static) {
+        self.inner.committer.enable_intents(Box::new(may_begin));
     }
 
     /// Returns a witness note with this node's recent intents. Once the receipt is confirmed, their requests need not
@@ -166,22 +166,22 @@ impl NodeTrail {
     }
 
     /// Stops accepting notes, for shutdown. Returns whether any are still held.
-    pub fn refuse_notes(&self) -> bool {
+    pub fn stop_witnessing(&self) -> bool {
         self.inner.witness.close();
         self.inner.witness.has_notes()
     }
 
     /// Writes the intents of all held notes to the log, so that the next start records them. Blocks on disk I/O.
-    pub fn write_notes(&self) {
+    pub fn persist_notes(&self) {
         if let Some(store) = self.inner.store() {
-            self.inner.look_at_notes(&store, Instant::now() + LEFT_OVER);
+            self.inner.process_notes(&store, Instant::now() + NOTE_STALE_AFTER);
         }
     }
 
     /// Processes the held notes as the maintenance thread would after `time` has passed.
     #[cfg(test)]
-    pub(crate) fn look_at_notes_after(&self, time: Duration) {
-        self.inner.look_at_notes(&self.inner.store().unwrap(), Instant::now() + time);
+    pub(crate) fn process_notes_after(&self, time: Duration) {
+        self.inner.process_notes(&self.inner.store().unwrap(), Instant::now() + time);
     }
 
     /// Archives the whole log and runs retention until the trail is within its capacity.
@@ -204,13 +204,13 @@ impl NodeTrail {
     ///
     /// # Errors
     /// Fails if the trail is not open or cannot be written.
-    pub async fn forget_beginnings(&self) -> io::Result<()> {
+    pub async fn purge_intents(&self) -> io::Result<()> {
         let (inner, committer) = (&self.inner, &self.inner.committer);
         // Allow one maintenance pass to detect an unfinished request, and another for the service to record it.
-        let until = Instant::now() + REQUEST_TIME + 2 * LOOK_EVERY;
-        let is_busy = || committer.has_begun() || inner.witness.has_notes() || inner.needs_beginnings();
+        let until = Instant::now() + MAX_REQUEST_TIME + 2 * MAINTENANCE_INTERVAL;
+        let is_busy = || committer.has_open_intents() || inner.witness.has_notes() || inner.needs_intents();
         while is_busy() && Instant::now() < until {
-            tokio::time::sleep(END_PAUSE).await;
+            tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
         }
         committer.flush().durable().await.map_err(io::Error::other)?;
         let inner = Arc::clone(&self.inner);
@@ -228,8 +228,8 @@ impl NodeTrail {
     ///
     /// # Errors
     /// Fails if the trail is not open or its key file cannot be written.
-    pub fn renew_terms(&self) -> io::Result<u32> {
-        self.inner.store_or_why().map_err(io::Error::other)?.terms.renew().map_err(io::Error::other)
+    pub fn rewrap_keys(&self) -> io::Result<u32> {
+        self.inner.require_store().map_err(io::Error::other)?.terms.renew().map_err(io::Error::other)
     }
 
     pub fn dir(&self) -> &Path {
@@ -246,19 +246,19 @@ impl NodeTrail {
     }
 
     /// Returns the next records of all nodes after the `known` ones, up to a size limit, for replication to a peer.
-    /// `packed` compresses them; see [`Self::keeps_packed`]. Blocks on disk I/O.
+    /// `packed` compresses them; see [`Self::accepts_packed`]. Blocks on disk I/O.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> Result<Vec<Parcel>, Unavailable> {
-        let (inner, store) = (&self.inner, self.inner.store_or_why()?);
+        let (inner, store) = (&self.inner, self.inner.require_store()?);
         let own = (inner.node, inner.committer.recent());
         let source =
-            Source { store: &store, catalog: &inner.catalog, cluster: &inner.cluster, made: &inner.parcels, own };
+            ParcelSource { store: &store, catalog: &inner.catalog, cluster: &inner.cluster, made: &inner.parcels, own };
         Ok(source.parcels_after(known, packed, inner.expiry()))
     }
 
     /// Returns whether copies of other nodes' records may be stored compressed. As with intents, binaries at cluster
     /// version (level) 1 cannot read them.
-    pub fn keeps_packed(&self) -> bool {
-        self.inner.committer.has_beginnings()
+    pub fn accepts_packed(&self) -> bool {
+        self.inner.committer.intents_enabled()
     }
 
     /// Signals that the previous replication round is over and that a new one starts with these members.
@@ -277,23 +277,23 @@ impl NodeTrail {
     ///
     /// # Errors
     /// Fails if the records contradict earlier copies or cannot be decrypted yet.
-    pub fn take(&self, parcels: &[Parcel]) -> Result<Ticket, Contradiction> {
+    pub fn import_parcels(&self, parcels: &[Parcel]) -> Result<Ticket, ParcelError> {
         let inner = &self.inner;
-        let runs = opened(&inner.cluster, inner.node, inner.catalog.heads(), parcels)?;
-        Ok(if runs.is_empty() { Ticket::ended(Ok(())) } else { inner.committer.add_copies(runs) })
+        let runs = open_parcels(&inner.cluster, inner.node, inner.catalog.heads(), parcels)?;
+        Ok(if runs.is_empty() { Ticket::completed(Ok(())) } else { inner.committer.add_copies(runs) })
     }
 
     /// Returns this node's records after `sequence` from the next undamaged run, oldest first. Blocks on disk I/O.
-    pub fn own_after(&self, sequence: u64) -> Result<Vec<Located>, Unavailable> {
+    pub fn own_after(&self, sequence: u64) -> Result<Vec<LocatedRecord>, Unavailable> {
         self.inner.own_after(sequence)
     }
 
     /// Returns the current metrics. This reads the metadata of every file.
-    pub fn figures(&self) -> TrailFigures {
+    pub fn metrics(&self) -> TrailMetrics {
         let committer = &self.inner.committer;
         let disk_bytes = bytes_in(&self.inner.dir);
         let evicted = self.inner.store().map_or(0, |store| store.evictions.records());
-        TrailFigures { written: committer.written(), waiting: committer.waiting(), disk_bytes, evicted }
+        TrailMetrics { written: committer.written(), waiting: committer.waiting(), disk_bytes, evicted }
     }
 
     /// Counts this node's records after `sequence`.
@@ -303,7 +303,7 @@ impl NodeTrail {
 
     /// Verifies the hash chains of all nodes against `anchors`. Blocks, for minutes if the trail is long.
     pub fn verify(&self, anchors: &[Anchor]) -> Result<Vec<TrailChain>, Unavailable> {
-        let (inner, store) = (&self.inner, self.inner.store_or_why()?);
+        let (inner, store) = (&self.inner, self.inner.require_store()?);
         let members = inner.members.borrow().clone();
         // A current member is responsible for verifying the end of its own chain.
         let may_lag = |anchor: &Anchor| members.as_ref().is_none_or(|members| members.contains(&anchor.node));
@@ -353,10 +353,10 @@ impl NodeTrail {
 
     /// Returns whether the log contains intent entries.
     #[cfg(test)]
-    pub(crate) fn logs_beginnings(&self) -> bool {
+    pub(crate) fn log_has_intents(&self) -> bool {
         let store = self.inner.store().unwrap();
         let entries = store.log.read(store.first()..store.next(), usize::MAX).unwrap();
-        entries.iter().any(|entry| crate::write::intents::are_in(&entry.id))
+        entries.iter().any(|entry| crate::write::intents::is_intent_entry(&entry.id))
     }
 
     pub fn archive_bytes(&self) -> u64 {
@@ -380,8 +380,8 @@ impl Trail for NodeTrail {
         self.inner.committer.add(&record)
     }
 
-    fn has_beginnings(&self) -> bool {
-        self.inner.committer.has_beginnings()
+    fn intents_enabled(&self) -> bool {
+        self.inner.committer.intents_enabled()
     }
 
     fn begin(&self, beginning: &Record) -> Option<Ticket> {
@@ -396,19 +396,24 @@ impl Trail for NodeTrail {
         self.inner.committer.withdraw(request_id);
     }
 
-    fn hasten(&self) {
-        self.inner.committer.hasten();
+    fn flush_soon(&self) {
+        self.inner.committer.flush_soon();
     }
 
     fn take_unfinished(&self) -> Vec<Record> {
         self.inner.committer.take_unfinished()
     }
 
-    fn ends(&self) -> BTreeMap<NodeId, u64> {
+    fn last_sequences(&self) -> BTreeMap<NodeId, u64> {
         self.inner.catalog.heads().into_iter().map(|(node, head)| (node, head.sequence)).collect()
     }
 
-    fn each_after(&self, node: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+    fn each_after(
+        &self,
+        node: NodeId,
+        after: u64,
+        to: &mut dyn FnMut(&LocatedRecord) -> bool,
+    ) -> Result<u64, Unavailable> {
         self.inner.each_after(node, after, to)
     }
 
@@ -416,7 +421,7 @@ impl Trail for NodeTrail {
         let (inner, search) = (Arc::clone(&self.inner), search.clone());
         Box::pin(async move {
             // Flush so that a client finds its own requests. If that fails, search without the newest records.
-            let _newest = tokio::time::timeout(FLUSH_TIME, inner.committer.flush().durable()).await;
+            let _newest = tokio::time::timeout(SEARCH_FLUSH_TIMEOUT, inner.committer.flush().durable()).await;
             let turn = inner.searches.acquire(search.account).await;
             let turn = turn.map_err(|_| Unavailable("too many searches are waiting".to_owned()))?;
             let find = move || {
@@ -441,7 +446,7 @@ impl Trail for NodeTrail {
             }
             inner.committer.flush().durable().await?;
             Ok(ExportSource {
-                store: Arc::downgrade(&inner.store_or_why()?),
+                store: Arc::downgrade(&inner.require_store()?),
                 catalog: Arc::clone(&inner.catalog),
                 heads: inner.catalog.heads(),
                 cluster_term: inner.cluster.active_term(),
@@ -466,7 +471,7 @@ impl Drop for NodeTrail {
     }
 }
 
-impl Inner {
+impl TrailCore {
     fn new(dir: PathBuf, node: NodeId, cluster: Arc<Barrier>, options: TrailOptions) -> Self {
         let catalog = Arc::<Catalog>::default();
         let closed = Unavailable("its audit trail is not open yet".to_owned());
@@ -495,37 +500,38 @@ impl Inner {
         self.store.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn store_or_why(&self) -> Result<Arc<Store>, Unavailable> {
+    fn require_store(&self) -> Result<Arc<Store>, Unavailable> {
         let why =
             || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node is shutting down".to_owned()));
         self.store().ok_or_else(why)
     }
 
     /// Runs maintenance passes until the trail is closed.
-    fn keep(&self) {
+    fn run_maintenance(&self) {
         // Serving requests takes priority over archiving.
         if let Err(error) = rustix::process::nice(NICE) {
             tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
         }
         let mut is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
         while !*is_closing {
-            (is_closing, _) = self.closing.wait_timeout(is_closing, LOOK_EVERY).unwrap_or_else(PoisonError::into_inner);
+            (is_closing, _) =
+                self.closing.wait_timeout(is_closing, MAINTENANCE_INTERVAL).unwrap_or_else(PoisonError::into_inner);
             if !*is_closing {
                 drop(is_closing);
-                self.look();
+                self.maintain();
                 is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
             }
         }
     }
 
-    fn look(&self) {
+    fn maintain(&self) {
         if self.committer.unavailable().is_some() {
             self.try_open();
             return;
         }
-        let refused = self.committer.take_refused();
+        let refused = self.committer.take_rejected();
         if refused > 0 {
-            self.tell_of_gap(refused);
+            self.record_gap(refused);
         }
         let Some(store) = self.store() else { return };
         if let Err(error) = store.terms.renew() {
@@ -534,7 +540,7 @@ impl Inner {
                 "cannot rewrap the audit trail keys under the active barrier term"
             );
         }
-        self.look_at_notes(&store, Instant::now());
+        self.process_notes(&store, Instant::now());
         if let Err(error) = self.archive(&store) {
             tracing::warn!(error = error_line(&error), "cannot archive audit records; they remain in the log");
         }
@@ -547,9 +553,9 @@ impl Inner {
     /// because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.seen.swap(store.next(), Ordering::Relaxed);
-        while store.log.state().bytes > self.options.log_bytes && !self.needs_beginnings() {
+        while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
             let (first, end) = (store.first(), store.next());
-            if !self.archive_some(store, seen.min(end - (end - first) / KEPT_SHARE))? {
+            if !self.archive_some(store, seen.min(end - (end - first) / LOG_KEEP_DIVISOR))? {
                 break;
             }
         }
@@ -557,18 +563,18 @@ impl Inner {
     }
 
     /// Returns whether intents in the log may still have to be turned into records.
-    fn needs_beginnings(&self) -> bool {
+    fn needs_intents(&self) -> bool {
         // Check in this order, because an intent moves from the witness to the committer.
-        self.witness.misses_ends() || self.committer.has_unfinished()
+        self.witness.has_unresolved() || self.committer.has_unfinished()
     }
 
-    fn look_at_notes(&self, store: &Store, now: Instant) {
-        self.witness.look(now, &self.cluster, store, &self.catalog, &self.committer);
+    fn process_notes(&self, store: &Store, now: Instant) {
+        self.witness.process_stale_notes(now, &self.cluster, store, &self.catalog, &self.committer);
     }
 
     /// Archives everything currently in the log.
     fn archive_all(&self) -> io::Result<()> {
-        let store = self.store_or_why().map_err(io::Error::other)?;
+        let store = self.require_store().map_err(io::Error::other)?;
         let end = store.next();
         while self.archive_some(&store, end)? {}
         sync(&store.log)
@@ -579,7 +585,7 @@ impl Inner {
         match store.archive(self.node, &self.catalog, end)? {
             Archived::Nothing => return Ok(false),
             Archived::Entries => {}
-            Archived::Damaged(records) => self.tell_of_gap(records),
+            Archived::Damaged(records) => self.record_gap(records),
         }
         Ok(true)
     }
@@ -619,7 +625,7 @@ impl Inner {
             }
         };
         record.details = vec![
-            ("evictedRecords".to_owned(), Value::Whole(i64::try_from(records).unwrap_or(i64::MAX))),
+            ("evictedRecords".to_owned(), Value::Integer(i64::try_from(records).unwrap_or(i64::MAX))),
             ("recordsOf".to_owned(), Value::Text(caused_by)),
         ];
         record
@@ -635,12 +641,12 @@ impl Inner {
     fn try_open(&self) {
         let mut is_new = false;
         let result = self.open_store().or_else(|error| {
-            let aside = match error.fault() {
+            let aside = match error.damage_scope() {
                 None => return Err(error),
-                Some(Fault::Log) => self.rescue()?,
-                Some(Fault::All) => {
+                Some(DamageScope::Log) => self.rescue()?,
+                Some(DamageScope::All) => {
                     is_new = true;
-                    set_aside(&self.dir)?
+                    quarantine_all(&self.dir)?
                 }
             };
             let (error, aside) = (error_line(&error), aside.display());
@@ -648,22 +654,22 @@ impl Inner {
             self.open_store()
         });
         match result {
-            Ok((refused, has_lost_log)) if refused > 0 || is_new || has_lost_log => self.tell_of_gap(refused),
+            Ok((refused, has_lost_log)) if refused > 0 || is_new || has_lost_log => self.record_gap(refused),
             Ok(_) => {}
             Err(error) => {
-                let (line, term) = (error_line(&error), error.awaited_term());
+                let (line, term) = (error_line(&error), error.missing_term());
                 let why = match term {
                     Some(term) => Unavailable(format!(
                         "its audit trail is waiting for barrier term {term}, which is missing from its keyring"
                     )),
-                    None => reason(&error.into()),
+                    None => unavailable_reason(&error.into()),
                 };
                 // Files that only lack a barrier term are intact and need no extra space.
                 self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
                 if self.committer.unavailable().as_ref() != Some(&why) {
                     tracing::error!(error = line, "cannot open the audit trail");
                 }
-                self.committer.stay_unavailable(why);
+                self.committer.set_unavailable_reason(why);
             }
         }
     }
@@ -676,7 +682,7 @@ impl Inner {
     }
 
     /// Adds an `AuditGap` record for `missing` lost records.
-    fn tell_of_gap(&self, missing: u64) {
+    fn record_gap(&self, missing: u64) {
         tracing::warn!(missing, "the audit trail has a gap");
         // Nothing waits for this record.
         drop(self.committer.add(&self.gap(missing)));
@@ -692,7 +698,7 @@ impl Inner {
         let segment_bytes = self.options.segment_bytes;
         // A normal start continues in the existing segment and needs no free space.
         if self.needs_space.load(Ordering::Relaxed) {
-            must_have_space(&self.dir, 2 * segment_bytes)?;
+            ensure_free_space(&self.dir, 2 * segment_bytes)?;
         }
         let cluster = Arc::clone(&self.cluster);
         let (mut store, next) = Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog)?;
@@ -722,12 +728,12 @@ impl Inner {
         &self,
         node: NodeId,
         mut last: u64,
-        to: &mut dyn FnMut(&Located) -> bool,
+        to: &mut dyn FnMut(&LocatedRecord) -> bool,
     ) -> Result<u64, Unavailable> {
-        let store = self.store_or_why()?;
+        let store = self.require_store()?;
         let mut reader = Reader::new(&store);
         loop {
-            let pass = |facts: &Facts, error: &ReadError| self.pass(facts, error);
+            let pass = |facts: &RunSummary, error: &ReadError| self.log_damaged_run(facts, error);
             let run = match self.parcels.run_after(&self.cluster, node, last) {
                 None => reader.readable_after(&self.catalog, node, last, pass).map_err(|error| unreadable(&error))?,
                 run => run,
@@ -735,12 +741,13 @@ impl Inner {
             let Some(run) = run else { return Ok(last) };
             for (sequence, frame) in run.frames().filter(|(sequence, _)| *sequence > last) {
                 // Skip records that this release cannot decode.
-                let Some(record) = pb::Record::decode(message(frame)).ok().and_then(|record| record_of(record).ok())
+                let Some(record) =
+                    pb::Record::decode(message(frame)).ok().and_then(|record| decode_record(record).ok())
                 else {
                     continue;
                 };
-                let place = Place { time: record.time, node: node.0, sequence };
-                if !to(&Located { place, event_id: String::new(), record }) {
+                let place = RecordPosition { time: record.time, node: node.0, sequence };
+                if !to(&LocatedRecord { place, event_id: String::new(), record }) {
                     return Ok(sequence);
                 }
             }
@@ -748,19 +755,19 @@ impl Inner {
         }
     }
 
-    fn own_after(&self, mut sequence: u64) -> Result<Vec<Located>, Unavailable> {
-        let store = self.store_or_why()?;
+    fn own_after(&self, mut sequence: u64) -> Result<Vec<LocatedRecord>, Unavailable> {
+        let store = self.require_store()?;
         let mut reader = Reader::new(&store);
         loop {
-            let pass = |facts: &Facts, error: &ReadError| self.pass(facts, error);
+            let pass = |facts: &RunSummary, error: &ReadError| self.log_damaged_run(facts, error);
             let run = reader.readable_after(&self.catalog, self.node, sequence, pass);
             let Some(run) = run.map_err(|error| unreadable(&error))? else { return Ok(Vec::new()) };
             let locate = |(number, frame): (u64, &[u8])| {
-                let record = record_of(pb::Record::decode(message(frame)).ok()?).ok()?;
-                let place = Place { time: record.time, node: self.node.0, sequence: number };
-                Some(Located { place, event_id: event_id(self.cluster.cluster(), self.node.0, number), record })
+                let record = decode_record(pb::Record::decode(message(frame)).ok()?).ok()?;
+                let place = RecordPosition { time: record.time, node: self.node.0, sequence: number };
+                Some(LocatedRecord { place, event_id: event_id(self.cluster.cluster(), self.node.0, number), record })
             };
-            let records: Vec<Located> =
+            let records: Vec<LocatedRecord> =
                 run.frames().filter(|(number, _)| *number > sequence).filter_map(locate).collect();
             if !records.is_empty() {
                 return Ok(records);
@@ -771,7 +778,7 @@ impl Inner {
     }
 
     /// Logs a damaged run only once. Every sink encounters it, and does so repeatedly until later records exist.
-    fn pass(&self, facts: &Facts, error: &ReadError) {
+    fn log_damaged_run(&self, facts: &RunSummary, error: &ReadError) {
         let (first, last) = (facts.first, facts.last());
         if self.passed.lock().unwrap_or_else(PoisonError::into_inner).insert(first) {
             tracing::error!(
@@ -784,8 +791,8 @@ impl Inner {
     }
 
     fn find(&self, search: &Search) -> Result<Page, Unavailable> {
-        let store = self.store_or_why()?;
-        let Some(mut finding) = Finding::begin(self.cluster.cluster(), search) else { return Ok(Page::default()) };
+        let store = self.require_store()?;
+        let Some(mut finding) = PageScan::begin(self.cluster.cluster(), search) else { return Ok(Page::default()) };
         let (mut reader, mut blocks) = (Reader::new(&store), HashMap::new());
         let retained = store.retained();
         let mut files: Vec<_> = retained.files().collect();
@@ -798,15 +805,15 @@ impl Inner {
             }
             // Merge runs and retained files, newest first.
             let (of_run, of_file) = (runs.front().map(|(_, facts)| facts.latest), files.last().map(|file| file.latest));
-            let Some(latest) = of_run.max(of_file) else { return Ok(finding.end(None)) };
-            if finding.is_complete_without(latest) || has_looked && finding.is_late() {
-                return Ok(finding.end(Some(latest)));
+            let Some(latest) = of_run.max(of_file) else { return Ok(finding.finish(None)) };
+            if finding.is_complete_without(latest) || has_looked && finding.is_timed_out() {
+                return Ok(finding.finish(Some(latest)));
             }
             if let Some(file) = files.pop_if(|file| file.latest == latest) {
                 if finding.overlaps(file.earliest, file.latest) {
                     has_looked = true;
                     match retained.read(&store.terms.barrier, file.number) {
-                        Ok(records) => finding.look_at(records.iter()),
+                        Ok(records) => finding.scan_records(records.iter()),
                         Err(error) if is_damage(&error) => tracing::error!(%error, "a retained audit file is damaged"),
                         Err(error) => return Err(unreadable(&error)),
                     }
@@ -815,7 +822,7 @@ impl Inner {
             }
             let Some((slot, facts)) = runs.pop_front() else { continue };
             cursor = (facts.latest, slot);
-            let mut may_have = finding.wants(&facts);
+            let mut may_have = finding.may_match(&facts);
             if let Some((file, block)) = slot.block().filter(|_| may_have) {
                 let with = blocks.entry(file).or_insert_with(|| store.archive.blocks_with(file, &search.attributes));
                 may_have = *with & 1 << (block % 64) != 0;
@@ -830,7 +837,7 @@ impl Inner {
                 run => run,
             };
             match run {
-                Ok(Some(run)) => finding.look(&run),
+                Ok(Some(run)) => finding.scan_run(&run),
                 Ok(None) => {}
                 // Damaged records are lost, and `audit verify` reports them. Any other error may be transient.
                 Err(error) if error.is_damage() => {
@@ -843,7 +850,7 @@ impl Inner {
 }
 
 /// Fails if the file system of `dir` has fewer than `needed` bytes free.
-fn must_have_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
+fn ensure_free_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
     let exists = |path: &&Path| path.exists();
     let Some(there) = dir.ancestors().find(exists) else { return Ok(()) };
     let space = rustix::fs::statvfs(there).map_err(|error| OpenError::Io(there.to_owned(), error.into()))?;

@@ -65,7 +65,7 @@ pub(crate) fn verify(
     // Highest ID first, because a restored node records the gaps of the nodes before it.
     while let Some(node) = nodes.pop_last() {
         let mut chain = Chain::new(node, expected, gaps.of(node), store.evictions.of(node));
-        let result = chain.follow(store, catalog, &mut |run| {
+        let result = chain.verify_chain(store, catalog, &mut |run| {
             gaps.read(run);
             extract(run)
         })?;
@@ -122,7 +122,12 @@ impl<'a> Chain<'a> {
         TrailFault { sequence, after: self.latest, what: what.into() }
     }
 
-    fn follow(&mut self, store: &Store, catalog: &Catalog, extract: Extract<'_>) -> io::Result<Result<(), TrailFault>> {
+    fn verify_chain(
+        &mut self,
+        store: &Store,
+        catalog: &Catalog,
+        extract: Extract<'_>,
+    ) -> io::Result<Result<(), TrailFault>> {
         let mut reader = Reader::new(store);
         loop {
             let last = self.last();
@@ -135,14 +140,14 @@ impl<'a> Chain<'a> {
                 }
             };
             extract(&run)?;
-            if let Err(fault) = self.take(&run) {
+            if let Err(fault) = self.verify_run(&run) {
                 return Ok(Err(fault));
             }
         }
     }
 
     /// Verifies the next run.
-    fn take(&mut self, run: &Run) -> Result<(), TrailFault> {
+    fn verify_run(&mut self, run: &Run) -> Result<(), TrailFault> {
         // Archiving can merge runs during verification, so this one may start with records that were already checked.
         let (mut before, mut frames) = (run.before(), frames(run.frame_bytes()));
         while before.sequence < self.last()
@@ -161,7 +166,7 @@ impl<'a> Chain<'a> {
             Some(head) => {
                 let gap = self.gap_over(head.sequence + 1, Some(before.sequence));
                 let gap = gap.ok_or_else(|| self.fault(head.sequence + 1, "records are missing"))?;
-                self.end_part(self.known(gap, &format!("records up to {} are lost", before.sequence)));
+                self.end_part(self.known_gap_fault(gap, &format!("records up to {} are lost", before.sequence)));
                 self.first = run.facts.first;
             }
         }
@@ -179,7 +184,7 @@ impl<'a> Chain<'a> {
         let anchored = self.required().find(|anchor| anchor.head.sequence < first).map(|anchor| anchor.head.sequence);
         let fault = match (self.gap_over(anchored.unwrap_or(1), Some(first - 1)), anchored) {
             (Some(gap), _) if gap.range.last.is_some() || anchored.is_some() => {
-                self.known(gap, &format!("records before {first} are lost"))
+                self.known_gap_fault(gap, &format!("records before {first} are lost"))
             }
             (_, Some(anchored)) => Some(self.fault(anchored, "anchored records are missing at the start")),
             (_, None) => None,
@@ -193,7 +198,7 @@ impl<'a> Chain<'a> {
         let last = self.last();
         if let Some(gap) = self.gap_over(last + 1, None) {
             let lost = if last == 0 { "all records are lost" } else { "any later records are lost" };
-            return self.known(gap, lost).map_or(Ok(()), Err);
+            return self.known_gap_fault(gap, lost).map_or(Ok(()), Err);
         }
         let is_missing = if self.node == self.expected.this {
             self.anchors.keys().next_back().is_some_and(|anchored| *anchored > last)
@@ -230,7 +235,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Describes a known gap, unless its records would have expired by now.
-    fn known(&self, gap: KnownGap, lost: &str) -> Option<TrailFault> {
+    fn known_gap_fault(&self, gap: KnownGap, lost: &str) -> Option<TrailFault> {
         let restored =
             jiff::Timestamp::from_second((gap.recorded.as_millis() / 1_000).cast_signed()).unwrap_or_default();
         let what = format!("{KNOWN_GAP}{lost}, as recorded by the restore of {restored}");
@@ -300,8 +305,8 @@ mod tests {
         let expected = Expected { this: NodeId(1), anchors: &[], cutoff: Timestamp::ZERO, may_lag: &|_| false };
         for (merged, is_intact) in [(["a", "b", "c"], true), (["a", "x", "c"], false)] {
             let mut chain = Chain::new(NodeId(1), &expected, Vec::new(), None);
-            chain.take(&run(&["a", "b"])).unwrap();
-            assert_eq!(chain.take(&run(&merged)).is_ok(), is_intact);
+            chain.verify_run(&run(&["a", "b"])).unwrap();
+            assert_eq!(chain.verify_run(&run(&merged)).is_ok(), is_intact);
             assert_eq!(chain.last(), if is_intact { 3 } else { 2 });
         }
     }

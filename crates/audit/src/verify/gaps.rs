@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 use types::{NodeId, Timestamp};
 
-use crate::record::decode::record_of;
+use crate::record::decode::decode_record;
 use crate::record::schema as pb;
 use crate::record::{Kind, Record, Value};
 use crate::store::run::{Run, message};
@@ -44,14 +44,15 @@ impl MissingRange {
 
     fn value(&self) -> Value {
         let fields = [("node", Some(self.node.0)), ("first", Some(self.first)), ("last", self.last)];
-        let field = |(name, number): (&str, Option<u64>)| Some((name.to_owned(), Value::Whole(number?.cast_signed())));
+        let field =
+            |(name, number): (&str, Option<u64>)| Some((name.to_owned(), Value::Integer(number?.cast_signed())));
         Value::Map(fields.into_iter().filter_map(field).collect())
     }
 
     fn of_value(value: &Value) -> Option<Self> {
         let Value::Map(fields) = value else { return None };
         let number = |wanted: &str| match fields.iter().find(|(name, _)| name == wanted)? {
-            (_, Value::Whole(number)) => Some(number.cast_unsigned()),
+            (_, Value::Integer(number)) => Some(number.cast_unsigned()),
             _ => None,
         };
         Some(Self { node: NodeId(number("node")?), first: number("first")?, last: number("last") })
@@ -74,7 +75,7 @@ impl KnownGaps {
     pub(crate) fn read(&mut self, run: &Run) {
         let finder = memchr::memmem::Finder::new(GAP_ACTION);
         let candidates = run.frames().map(|(_, frame)| message(frame)).filter(|message| finder.find(message).is_some());
-        let records = candidates.filter_map(|message| record_of(pb::Record::decode(message).ok()?).ok());
+        let records = candidates.filter_map(|message| decode_record(pb::Record::decode(message).ok()?).ok());
         for record in records.filter(|record| record.kind == Kind::Service && record.action == GAP_ACTION) {
             let Some((_, Value::List(ranges))) = record.details.iter().find(|(name, _)| name == RANGES) else {
                 continue;

@@ -9,14 +9,14 @@ use crate::trail::Unavailable;
 
 /// The outcome of a batch, as seen by its waiters.
 #[derive(Debug, Default)]
-pub(crate) struct Fate {
+pub(crate) struct Completion {
     result: OnceLock<Result<(), Unavailable>>,
     known: Notify,
     /// Length in bytes of the prefix of the batch's intents that a witness holds.
     witnessed: AtomicUsize,
 }
 
-impl Fate {
+impl Completion {
     pub(crate) fn result(&self) -> Option<Result<(), Unavailable>> {
         self.result.get().cloned()
     }
@@ -26,12 +26,12 @@ impl Fate {
     }
 
     /// Records that witnesses hold the intents up to offset `end`.
-    pub(crate) fn witness(&self, end: usize) {
+    pub(crate) fn mark_witnessed(&self, end: usize) {
         self.witnessed.fetch_max(end, Ordering::AcqRel);
     }
 
     /// Waits until the batch is durable or has failed.
-    pub(crate) async fn come(&self) -> Result<(), Unavailable> {
+    pub(crate) async fn wait(&self) -> Result<(), Unavailable> {
         // Register before checking the result, so that a completion in between is not missed.
         let known = self.known.notified();
         if let Some(result) = self.result() {
@@ -39,10 +39,10 @@ impl Fate {
         }
         known.await;
         self.known.notify_waiters();
-        self.result().unwrap_or_else(|| Err(ended()))
+        self.result().unwrap_or_else(|| Err(closed_error()))
     }
 
-    fn end(&self, result: Result<(), Unavailable>) {
+    fn set_result(&self, result: Result<(), Unavailable>) {
         if self.result.set(result).is_ok() {
             // Each cross-thread wakeup costs a system call, so wake one task and let it wake the others. If that task
             // is dropped first, `Notify` wakes the next one.
@@ -53,30 +53,30 @@ impl Fate {
 
 /// Completes a batch. Dropping it fails every waiter with `Unavailable`.
 #[derive(Debug, Default)]
-pub(crate) struct Promise(Arc<Fate>);
+pub(crate) struct Completer(Arc<Completion>);
 
-impl Promise {
-    pub(crate) fn fate(&self) -> Arc<Fate> {
+impl Completer {
+    pub(crate) fn completion(&self) -> Arc<Completion> {
         Arc::clone(&self.0)
     }
 
-    pub(crate) fn is_of(&self, fate: &Arc<Fate>) -> bool {
+    pub(crate) fn completes(&self, fate: &Arc<Completion>) -> bool {
         Arc::ptr_eq(&self.0, fate)
     }
 
     /// Sets the result and wakes all waiters.
-    pub(crate) fn keep(self, result: Result<(), Unavailable>) {
-        self.0.end(result);
+    pub(crate) fn complete(self, result: Result<(), Unavailable>) {
+        self.0.set_result(result);
     }
 }
 
-impl Drop for Promise {
+impl Drop for Completer {
     fn drop(&mut self) {
-        self.0.end(Err(ended()));
+        self.0.set_result(Err(closed_error()));
     }
 }
 
-fn ended() -> Unavailable {
+fn closed_error() -> Unavailable {
     Unavailable("the audit trail is closed".to_owned())
 }
 
@@ -88,12 +88,12 @@ mod tests {
 
     #[test]
     fn all_waiters_wake_if_first_is_dropped() {
-        let promise = Promise::default();
-        let fate = promise.fate();
+        let promise = Completer::default();
+        let fate = promise.completion();
         let mut context = Context::from_waker(Waker::noop());
-        let mut waiting: Vec<_> = (0..4).map(|_| Box::pin(fate.come())).collect();
+        let mut waiting: Vec<_> = (0..4).map(|_| Box::pin(fate.wait())).collect();
         assert!(waiting.iter_mut().all(|request| request.as_mut().poll(&mut context).is_pending()));
-        promise.keep(Ok(()));
+        promise.complete(Ok(()));
         drop(waiting.remove(0));
         for mut request in waiting {
             assert_eq!(request.as_mut().poll(&mut context), Poll::Ready(Ok(())));

@@ -13,7 +13,7 @@
 //!
 //! # Batching under load
 //! A sync costs about half the CPU time of a read. A batch is therefore submitted immediately only if few requests are
-//! in flight or most of them are waiting for it. Otherwise it collects more records, until at most [`GAP`] after the
+//! in flight or most of them are waiting for it. Otherwise it collects more records, until at most [`MAX_BATCH_INTERVAL`] after the
 //! start of the previous batch. A batch without waiters is held for up to [`LINGER`], and is usually written together
 //! with the intents of the next requests.
 
@@ -29,27 +29,27 @@ use types::{NodeId, limits};
 
 use crate::record::Record;
 use crate::record::encode;
-use crate::replication::copies::Copied;
+use crate::replication::copies::CopiedRun;
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::{Catalog, Index, Slot};
-use crate::store::keys::OwnTerms;
-use crate::store::run::{Facts, Head, RUN_BYTES, Run, pieces, push_frame, push_record};
+use crate::store::keys::TrailKeys;
+use crate::store::run::{Head, RUN_BYTES, Run, RunSummary, chunk_frames, push_frame, push_record};
 use crate::trail::{Ticket, Unavailable};
-use crate::write::completion::{Fate, Promise};
-use crate::write::intents::{self, Unfinished};
-use crate::write::witness::{Mark, NOTE_BYTES, Receipt};
+use crate::write::completion::{Completer, Completion};
+use crate::write::intents::{self, PendingIntents};
+use crate::write::witness::{BatchMark, MAX_NOTE_BYTES, Receipt};
 
 /// Maximum interval between the starts of two batches while a request is waiting.
-const GAP: Duration = Duration::from_millis(3);
+const MAX_BATCH_INTERVAL: Duration = Duration::from_millis(3);
 /// Maximum interval between batches without waiters. A crash can lose this window of records, but the intent of every
 /// request that received a response is on disk or held by a witness.
 const LINGER: Duration = Duration::from_millis(40);
 /// Number of in-flight requests at which a batch starts to wait for more of them.
-const CROWD: usize = 8;
+const HIGH_LOAD_REQUESTS: usize = 8;
 /// Maximum duration of a request, plus a margin for writing its final record.
-pub(crate) const REQUEST_TIME: Duration = limits::REQUEST_DEADLINE.saturating_add(Duration::from_secs(2));
+pub(crate) const MAX_REQUEST_TIME: Duration = limits::REQUEST_DEADLINE.saturating_add(Duration::from_secs(2));
 /// Maximum bytes waiting for the disk. Beyond this, the disk is considered too slow and records are rejected.
-const OPEN_BYTES: usize = 8 << 20;
+const MAX_PENDING_BYTES: usize = 8 << 20;
 
 /// Records waiting to be written together.
 #[derive(Default)]
@@ -63,10 +63,10 @@ struct Batch {
     /// Intent frames of other nodes. They are never included in witness notes.
     witnessed: Vec<u8>,
     /// Runs copied from other nodes.
-    copies: Vec<Copied>,
+    copies: Vec<CopiedRun>,
     /// Number of requests that are waiting for this batch or soon will be.
     awaited: usize,
-    promise: Promise,
+    promise: Completer,
 }
 
 impl Batch {
@@ -84,7 +84,7 @@ impl Batch {
 /// The append position of the log, and the handles needed to write there.
 struct Tail {
     appender: Appender,
-    terms: Arc<OwnTerms>,
+    terms: Arc<TrailKeys>,
     /// This node's chain head and the next log index. Both advance when a batch completes.
     head: Head,
     next: Index,
@@ -93,11 +93,11 @@ struct Tail {
 struct State {
     open: Batch,
     /// Position of the open batch, for witnesses.
-    mark: Mark,
+    mark: BatchMark,
     /// The log, or the reason why it is unavailable.
     log: Result<Tail, Unavailable>,
     /// Completion of the in-flight batch. It stays set while the log thread collects the next batch.
-    on_way: Option<Arc<Fate>>,
+    on_way: Option<Arc<Completion>>,
     /// Number of this node's records in the in-flight batch.
     on_way_count: u64,
     /// The log thread's current timeout, if it is waiting for more records.
@@ -111,17 +111,17 @@ struct State {
     /// Number of rejected records not yet reported in a gap record.
     refused: u64,
     /// Intents found when the log was opened, or witnessed for a peer, that have no audit record yet.
-    unfinished: Unfinished,
+    unfinished: PendingIntents,
     /// Time of the last log failure.
     failed: Option<Instant>,
 }
 
 impl State {
     /// Returns the reason why records are currently rejected, if any.
-    fn refusal(&self) -> Option<Unavailable> {
+    fn rejection(&self) -> Option<Unavailable> {
         match &self.log {
             Err(why) => Some(why.clone()),
-            Ok(_) if self.open.frames.len() + self.open.beginnings.len() >= OPEN_BYTES => {
+            Ok(_) if self.open.frames.len() + self.open.beginnings.len() >= MAX_PENDING_BYTES => {
                 Some(Unavailable("its disk is too slow".to_owned()))
             }
             Ok(_) => None,
@@ -146,22 +146,22 @@ pub(crate) struct Committer {
 }
 
 /// A batch that has been submitted to the log.
-struct Written {
+struct InFlightBatch {
     began: Instant,
-    runs: Vec<(Index, Facts, Head)>,
+    runs: Vec<(Index, RunSummary, Head)>,
     /// The runs that belong to this node.
     own: Vec<(Run, Head)>,
     /// The values for [`Tail`] after this batch.
     head: Head,
     next: Index,
-    promise: Promise,
+    promise: Completer,
 }
 
 impl Committer {
     pub(crate) fn new(node: NodeId, catalog: Arc<Catalog>, why: Unavailable) -> Self {
         let state = State {
             open: Batch::default(),
-            mark: Mark::new(),
+            mark: BatchMark::new(),
             log: Err(why),
             on_way: None,
             on_way_count: 0,
@@ -170,7 +170,7 @@ impl Committer {
             is_closing: false,
             begun: 0,
             refused: 0,
-            unfinished: Unfinished::default(),
+            unfinished: PendingIntents::default(),
             failed: None,
         };
         let (state, enough) = (Mutex::new(state), Condvar::new());
@@ -180,23 +180,23 @@ impl Committer {
     }
 
     /// Sets the gauge of in-flight requests that drives batching.
-    pub(crate) fn heed(&self, under_way: Arc<AtomicUsize>) {
+    pub(crate) fn set_load_gauge(&self, under_way: Arc<AtomicUsize>) {
         // A node has only one service, so this is set once.
         let _first = self.under_way.set(under_way);
     }
 
     /// Enables intents whenever `may_begin` returns true.
-    pub(crate) fn write_beginnings(&self, may_begin: Box<dyn Fn() -> bool + Send + Sync>) {
+    pub(crate) fn enable_intents(&self, may_begin: Box<dyn Fn() -> bool + Send + Sync>) {
         // A node has only one state machine, so this is set once.
         let _first = self.may_begin.set(may_begin);
     }
 
-    pub(crate) fn has_beginnings(&self) -> bool {
+    pub(crate) fn intents_enabled(&self) -> bool {
         self.may_begin.get().is_some_and(|may_begin| may_begin())
     }
 
     /// Returns whether any request has an intent but no final record.
-    pub(crate) fn has_begun(&self) -> bool {
+    pub(crate) fn has_open_intents(&self) -> bool {
         self.lock().begun > 0
     }
 
@@ -208,10 +208,10 @@ impl Committer {
     pub(crate) fn resume(
         &self,
         appender: Appender,
-        terms: Arc<OwnTerms>,
+        terms: Arc<TrailKeys>,
         head: Head,
         next: Index,
-        unfinished: Unfinished,
+        unfinished: PendingIntents,
     ) -> u64 {
         let mut state = self.lock();
         state.log = Ok(Tail { appender, terms, head, next });
@@ -221,21 +221,21 @@ impl Committer {
 
     /// Checks that records are currently accepted.
     pub(crate) fn ready(&self) -> Result<(), Unavailable> {
-        self.lock().refusal().map_or(Ok(()), Err)
+        self.lock().rejection().map_or(Ok(()), Err)
     }
 
     /// Takes the count of records rejected because of a slow disk. Returns 0 until a gap record can be written.
-    pub(crate) fn take_refused(&self) -> u64 {
+    pub(crate) fn take_rejected(&self) -> u64 {
         let mut state = self.lock();
-        if state.refusal().is_some() { 0 } else { std::mem::take(&mut state.refused) }
+        if state.rejection().is_some() { 0 } else { std::mem::take(&mut state.refused) }
     }
 
     /// Takes the intents that never got a final record, once none of their requests can still complete.
     pub(crate) fn take_unfinished(&self) -> Vec<Record> {
         let mut state = self.lock();
         // A reopened log may contain the intents of requests that are still in flight on this node.
-        let may_end = state.failed.is_some_and(|at| at.elapsed() < REQUEST_TIME);
-        if may_end || state.refusal().is_some() {
+        let may_end = state.failed.is_some_and(|at| at.elapsed() < MAX_REQUEST_TIME);
+        if may_end || state.rejection().is_some() {
             return Vec::new();
         }
         let unfinished = std::mem::take(&mut state.unfinished);
@@ -269,7 +269,7 @@ impl Committer {
     }
 
     /// Records why the log could not be reopened.
-    pub(crate) fn stay_unavailable(&self, why: Unavailable) {
+    pub(crate) fn set_unavailable_reason(&self, why: Unavailable) {
         let mut state = self.lock();
         if state.log.is_err() {
             state.log = Err(why);
@@ -292,28 +292,28 @@ impl Committer {
     pub(crate) fn begin(self: &Arc<Self>, beginning: &Record) -> Option<Ticket> {
         let mut state = self.lock();
         // Check under the lock, so that a flush after intents are disabled covers the last of them.
-        if !self.has_beginnings() {
+        if !self.intents_enabled() {
             return None;
         }
         state.begun += 1;
-        if let Some(why) = state.refusal() {
-            return Some(Ticket::ended(Err(why)));
+        if let Some(why) = state.rejection() {
+            return Some(Ticket::completed(Err(why)));
         }
         push_record(&mut state.open.beginnings, beginning);
         state.open.awaited += 1;
-        Some(Ticket::of_beginning(state.open.promise.fate(), Arc::clone(self), state.open.beginnings.len()))
+        Some(Ticket::for_intent(state.open.promise.completion(), Arc::clone(self), state.open.beginnings.len()))
     }
 
     /// Returns the position of the open batch.
-    pub(crate) fn mark(&self) -> Mark {
+    pub(crate) fn mark(&self) -> BatchMark {
         self.lock().mark
     }
 
     /// Builds a witness note from the intents in the open batch that no witness holds yet.
     pub(crate) fn note(&self, cluster: &Barrier) -> Option<(Bytes, Receipt)> {
         let state = self.lock();
-        let (fate, beginnings) = (state.open.promise.fate(), &state.open.beginnings);
-        let frames = beginnings.get(fate.witnessed()..).filter(|frames| frames.len() <= NOTE_BYTES)?;
+        let (fate, beginnings) = (state.open.promise.completion(), &state.open.beginnings);
+        let frames = beginnings.get(fate.witnessed()..).filter(|frames| frames.len() <= MAX_NOTE_BYTES)?;
         let (mark, frames, end) = (state.mark, frames.to_vec(), beginnings.len());
         drop(state);
         Some((mark.note(cluster, self.node, &frames), Receipt { fate, end }))
@@ -322,7 +322,7 @@ impl Committer {
     /// Adds frames with witnessed intents or their withdrawals. Returns whether they were accepted.
     pub(crate) fn add_witnessed(self: &Arc<Self>, frames: &[u8]) -> bool {
         let state = self.lock();
-        let is_taken = !frames.is_empty() && self.has_beginnings() && state.refusal().is_none();
+        let is_taken = !frames.is_empty() && self.intents_enabled() && state.rejection().is_none();
         if is_taken {
             drop(self.submit(state, 0, |open| open.witnessed.extend_from_slice(frames)));
         }
@@ -330,7 +330,7 @@ impl Committer {
     }
 
     /// Adds witnessed intents whose final records will never arrive.
-    pub(crate) fn add_unfinished(&self, requests: Unfinished) {
+    pub(crate) fn add_unfinished(&self, requests: PendingIntents) {
         self.lock().unfinished.extend(requests);
     }
 
@@ -338,8 +338,8 @@ impl Committer {
     pub(crate) fn withdraw(&self, request_id: &str) {
         let mut state = self.lock();
         state.begun = state.begun.saturating_sub(1);
-        if state.refusal().is_none() {
-            state.unfinished.end_of(request_id);
+        if state.rejection().is_none() {
+            state.unfinished.resolve(request_id);
             push_frame(&mut state.open.beginnings, |bytes| encode::withdrawal(bytes, request_id));
         }
     }
@@ -353,9 +353,9 @@ impl Committer {
         let mut state = self.lock();
         // Decrement even if the record is rejected.
         state.begun = state.begun.saturating_sub(1);
-        if state.refusal().is_none() {
-            state.unfinished.end_of(&record.request_id);
-            let end = beginning.end_in(&state.open.promise);
+        if state.rejection().is_none() {
+            state.unfinished.resolve(&record.request_id);
+            let end = beginning.intent_end_in(&state.open.promise);
             state.open.ended.extend(end);
         }
         self.add_own(state, record)
@@ -369,7 +369,7 @@ impl Committer {
     }
 
     /// Adds runs that continue other nodes' chains.
-    pub(crate) fn add_copies(self: &Arc<Self>, copies: Vec<Copied>) -> Ticket {
+    pub(crate) fn add_copies(self: &Arc<Self>, copies: Vec<CopiedRun>) -> Ticket {
         self.submit(self.lock(), 0, |open| open.copies.extend(copies))
     }
 
@@ -379,33 +379,33 @@ impl Committer {
         match &state.on_way {
             _ if !state.open.is_empty() => self.ticket(&state.open.promise),
             Some(on_way) => Ticket::waiting(Arc::clone(on_way), Arc::clone(self)),
-            None => Ticket::ended(state.log.as_ref().map(|_| ()).map_err(Clone::clone)),
+            None => Ticket::completed(state.log.as_ref().map(|_| ()).map_err(Clone::clone)),
         }
     }
 
     /// Submits pending intents as soon as the previous batch is durable.
-    pub(crate) fn hasten(self: &Arc<Self>) {
+    pub(crate) fn flush_soon(self: &Arc<Self>) {
         let state = self.lock();
         if state.open.awaited > 0 {
-            self.urge(state);
+            self.expedite(state);
         }
     }
 
-    /// Like [`Self::hasten`], for a batch that has just gained a waiter. Does nothing if the batch was already
+    /// Like [`Self::flush_soon`], for a batch that has just gained a waiter. Does nothing if the batch was already
     /// submitted.
-    pub(crate) fn hasten_for(self: &Arc<Self>, fate: &Arc<Fate>) {
+    pub(crate) fn flush_soon_for(self: &Arc<Self>, fate: &Arc<Completion>) {
         let mut state = self.lock();
-        if state.open.promise.is_of(fate) {
+        if state.open.promise.completes(fate) {
             state.open.awaited += 1;
-            self.urge(state);
+            self.expedite(state);
         }
     }
 
-    fn urge(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+    fn expedite(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         state.is_urgent = true;
         if state.on_way.is_none() {
             self.send(state);
-        } else if state.gathers_for.is_some_and(|time| time > GAP || self.has_enough(&state)) {
+        } else if state.gathers_for.is_some_and(|time| time > MAX_BATCH_INTERVAL || self.is_batch_ready(&state)) {
             // Wake the log thread only once.
             state.gathers_for = None;
             drop(state);
@@ -413,8 +413,8 @@ impl Committer {
         }
     }
 
-    fn ticket(self: &Arc<Self>, promise: &Promise) -> Ticket {
-        Ticket::waiting(promise.fate(), Arc::clone(self))
+    fn ticket(self: &Arc<Self>, promise: &Completer) -> Ticket {
+        Ticket::waiting(promise.completion(), Arc::clone(self))
     }
 
     fn submit(
@@ -423,9 +423,9 @@ impl Committer {
         records: u64,
         change: impl FnOnce(&mut Batch),
     ) -> Ticket {
-        if let Some(why) = state.refusal() {
+        if let Some(why) = state.rejection() {
             state.refused += records;
-            return Ticket::ended(Err(why));
+            return Ticket::completed(Err(why));
         }
         change(&mut state.open);
         let ticket = self.ticket(&state.open.promise);
@@ -436,12 +436,12 @@ impl Committer {
     }
 
     /// Returns whether the open batch should be submitted without waiting for more records.
-    fn has_enough(&self, state: &State) -> bool {
+    fn is_batch_ready(&self, state: &State) -> bool {
         let under_way = self.under_way.get().map_or(0, |count| count.load(Ordering::Relaxed));
         let (begun, awaited) = (state.begun, state.open.awaited);
         // Requests without an intent join a batch only when they complete.
         let to_come = under_way.saturating_sub(begun);
-        to_come <= awaited && (begun < CROWD || 2 * awaited >= begun)
+        to_come <= awaited && (begun < HIGH_LOAD_REQUESTS || 2 * awaited >= begun)
     }
 
     /// Submits the open batch to the log.
@@ -457,15 +457,15 @@ impl Committer {
         state.mark.open += 1;
         state.is_urgent = false;
         state.on_way_count = count as u64;
-        state.on_way = Some(promise.fate());
+        state.on_way = Some(promise.completion());
         // Safe to unlock: nothing else extends the chain while a batch is in flight.
         drop(state);
-        let own = Run::cut(self.node, head, &frames);
+        let own = Run::from_frames(self.node, head, &frames);
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
         let mut runs = Vec::with_capacity(entries.capacity());
         // Intents go first, because on replay a final record resolves the intent before it.
-        for piece in pieces(&intents::without(beginnings, ended)).chain(pieces(&witnessed)) {
+        for piece in chunk_frames(&intents::without_resolved(beginnings, ended)).chain(chunk_frames(&witnessed)) {
             entries.push(intents::entry(&terms.barrier, self.node, next, piece));
             next += 1;
         }
@@ -479,13 +479,13 @@ impl Committer {
             runs.push((next, copied.facts(), copied.after()));
             next += 1;
         }
-        let written = Written { began, runs, own, head, next, promise };
+        let written = InFlightBatch { began, runs, own, head, next, promise };
         let committer = Arc::clone(self);
-        appender.append(entries, Box::new(move |result| committer.ended(result, written)));
+        appender.append(entries, Box::new(move |result| committer.on_batch_written(result, written)));
     }
 
     /// Handles the completion of a batch. Runs on the log thread.
-    fn ended(self: Arc<Self>, result: io::Result<()>, batch: Written) {
+    fn on_batch_written(self: Arc<Self>, result: io::Result<()>, batch: InFlightBatch) {
         if let Err(error) = result {
             self.fail(&error, batch.promise);
             return;
@@ -496,7 +496,7 @@ impl Committer {
                 self.written.fetch_add(facts.count, Ordering::Relaxed);
             }
         }
-        batch.promise.keep(Ok(()));
+        batch.promise.complete(Ok(()));
         self.recent.add(batch.own);
         let mut state = self.lock();
         state.on_way_count = 0;
@@ -504,7 +504,7 @@ impl Committer {
         if let Ok(tail) = &mut state.log {
             (tail.head, tail.next) = (batch.head, batch.next);
         }
-        state = self.gather(state, batch.began);
+        state = self.wait_for_batch(state, batch.began);
         if state.open.is_empty() {
             state.on_way = None;
         } else {
@@ -513,11 +513,11 @@ impl Committer {
     }
 
     /// Waits until the open batch is ready or the interval since the previous batch has elapsed.
-    fn gather<'a>(&self, mut state: MutexGuard<'a, State>, began: Instant) -> MutexGuard<'a, State> {
-        while !(state.is_closing || state.is_urgent && self.has_enough(&state)) {
+    fn wait_for_batch<'a>(&self, mut state: MutexGuard<'a, State>, began: Instant) -> MutexGuard<'a, State> {
+        while !(state.is_closing || state.is_urgent && self.is_batch_ready(&state)) {
             // Always start with the shorter timeout, so that the first waiter does not have to wake this thread.
             let passed = began.elapsed();
-            let time = if state.is_urgent || passed < GAP { GAP } else { LINGER };
+            let time = if state.is_urgent || passed < MAX_BATCH_INTERVAL { MAX_BATCH_INTERVAL } else { LINGER };
             if passed >= time {
                 break;
             }
@@ -529,20 +529,20 @@ impl Committer {
     }
 
     /// Fails all waiters and rejects records until the log is reopened.
-    fn fail(&self, error: &io::Error, promise: Promise) {
+    fn fail(&self, error: &io::Error, promise: Completer) {
         tracing::error!(error = error as &dyn std::error::Error, "cannot write the audit trail");
-        let why = reason(error);
+        let why = unavailable_reason(error);
         let mut state = self.lock();
         let open = std::mem::take(&mut state.open);
         state.log = Err(why.clone());
-        state.mark = Mark::new();
+        state.mark = BatchMark::new();
         state.failed = Some(Instant::now());
         state.on_way = None;
         state.is_urgent = false;
         state.refused += std::mem::take(&mut state.on_way_count) + open.count as u64;
         drop(state);
-        promise.keep(Err(why.clone()));
-        open.promise.keep(Err(why));
+        promise.complete(Err(why.clone()));
+        open.promise.complete(Err(why));
     }
 }
 
@@ -554,7 +554,7 @@ impl Tail {
 }
 
 /// Converts an I/O error to a reason that is safe to show clients: it contains no local paths.
-pub(crate) fn reason(error: &io::Error) -> Unavailable {
+pub(crate) fn unavailable_reason(error: &io::Error) -> Unavailable {
     let why = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "its audit trail disk is full",
         _ => "its audit trail cannot be written",

@@ -16,32 +16,32 @@ use storage::log::{LogEntry, LogId, Payload};
 use types::{NodeId, Timestamp};
 
 use crate::record::Record;
-use crate::record::decode::{record_of, unpacked};
+use crate::record::decode::{decode_id, decode_record};
 use crate::record::schema as pb;
 use crate::store::catalog::Index;
-use crate::store::run::{Damaged, Run, frames, message, place, push_frame, time};
+use crate::store::run::{Damaged, Run, associated_data, frames, message, push_frame, time};
 
 /// Marks an intent entry. A run stores its first sequence number in this field, and that is never zero.
-const TERM: u64 = 0;
+const INTENT_TERM: u64 = 0;
 
 /// Returns whether a log entry contains intents.
-pub(crate) const fn are_in(id: &LogId) -> bool {
-    id.term == TERM
+pub(crate) const fn is_intent_entry(id: &LogId) -> bool {
+    id.term == INTENT_TERM
 }
 
 /// Encrypts intent frames as a log entry.
 pub(crate) fn entry(barrier: &Barrier, node: NodeId, index: Index, frames: &[u8]) -> LogEntry {
-    let sealed = barrier.seal(SealedKind::AuditBeginnings, &place(node, index), frames);
-    LogEntry { id: LogId { term: TERM, leader: node, index }, payload: Payload::Command(sealed.into()) }
+    let sealed = barrier.seal(SealedKind::AuditIntents, &associated_data(node, index), frames);
+    LogEntry { id: LogId { term: INTENT_TERM, leader: node, index }, payload: Payload::Command(sealed.into()) }
 }
 
 /// Returns an empty placeholder for a lost entry.
 pub(crate) const fn blank(node: NodeId, index: Index) -> LogEntry {
-    LogEntry { id: LogId { term: TERM, leader: node, index }, payload: Payload::Blank }
+    LogEntry { id: LogId { term: INTENT_TERM, leader: node, index }, payload: Payload::Blank }
 }
 
 /// Removes the intent frames that end at the offsets in `ends`.
-pub(crate) fn without(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
+pub(crate) fn without_resolved(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
     if ends.is_empty() {
         return beginnings;
     }
@@ -58,24 +58,24 @@ pub(crate) fn without(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
 
 /// Intents without a final record, by request ID. Built by replaying the log from its oldest entry.
 #[derive(Default)]
-pub(crate) struct Unfinished(HashMap<String, Vec<u8>>);
+pub(crate) struct PendingIntents(HashMap<String, Vec<u8>>);
 
-impl Unfinished {
+impl PendingIntents {
     /// Decrypts and applies an intent entry.
-    pub(crate) fn begin(&mut self, barrier: &Barrier, entry: &LogEntry) -> Result<(), Damaged> {
+    pub(crate) fn read_entry(&mut self, barrier: &Barrier, entry: &LogEntry) -> Result<(), Damaged> {
         if entry.payload == Payload::Blank {
             return Ok(());
         }
-        let place = place(entry.id.leader, entry.id.index);
-        self.read(&barrier.open(SealedKind::AuditBeginnings, &place, entry.payload.bytes())?)
+        let place = associated_data(entry.id.leader, entry.id.index);
+        self.read_frames(&barrier.open(SealedKind::AuditIntents, &place, entry.payload.bytes())?)
     }
 
     /// Applies intent frames, including withdrawals.
-    pub(crate) fn read(&mut self, beginnings: &[u8]) -> Result<(), Damaged> {
+    pub(crate) fn read_frames(&mut self, beginnings: &[u8]) -> Result<(), Damaged> {
         for message in frames(beginnings).map(message) {
             let request = pb::RequestOfRecord::decode(message).map_err(|_| Damaged::Malformed)?;
             let is_withdrawn = request.kind() == pb::Kind::Unspecified;
-            let id = unpacked(&request.request_uuid, request.request_id);
+            let id = decode_id(&request.request_uuid, request.request_id);
             if is_withdrawn {
                 self.0.remove(&id);
             } else {
@@ -87,20 +87,20 @@ impl Unfinished {
 
     /// Removes the intents whose final records are in `run`, which must be from the same node. Returns their request
     /// IDs.
-    pub(crate) fn end(&mut self, run: &Run) -> Vec<String> {
+    pub(crate) fn resolve_run(&mut self, run: &Run) -> Vec<String> {
         let mut ended = Vec::new();
         for (_, frame) in run.frames() {
             if self.0.is_empty() {
                 break;
             }
             if let Ok(pb::RequestOfRecord { request_uuid, request_id, .. }) = Message::decode(message(frame)) {
-                ended.extend(self.0.remove_entry(&unpacked(&request_uuid, request_id)).map(|(id, _)| id));
+                ended.extend(self.0.remove_entry(&decode_id(&request_uuid, request_id)).map(|(id, _)| id));
             }
         }
         ended
     }
 
-    pub(crate) fn end_of(&mut self, request_id: &str) {
+    pub(crate) fn resolve(&mut self, request_id: &str) {
         self.0.remove(request_id);
     }
 
@@ -127,14 +127,14 @@ impl Unfinished {
 
     /// Decodes the pending intents, oldest first.
     pub(crate) fn into_records(self) -> Vec<Record> {
-        let record = |message: Vec<u8>| record_of(pb::Record::decode(&*message).ok()?).ok();
+        let record = |message: Vec<u8>| decode_record(pb::Record::decode(&*message).ok()?).ok();
         let mut records: Vec<Record> = self.0.into_values().filter_map(record).collect();
         records.sort_by_key(|record| record.time);
         records
     }
 }
 
-impl std::fmt::Debug for Unfinished {
+impl std::fmt::Debug for PendingIntents {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "PendingIntents({} requests)", self.0.len())
     }

@@ -10,7 +10,7 @@
 //! sender. It writes the remaining intents to its own log. If no final record arrives within the maximum request time,
 //! the witness treats them as its own unfinished requests.
 //!
-//! A note consists of three little-endian `u64` fields (see [`Mark`]), followed by frames encrypted with the cluster's
+//! A note consists of three little-endian `u64` fields (see [`BatchMark`]), followed by frames encrypted with the cluster's
 //! barrier key.
 
 use std::collections::VecDeque;
@@ -25,22 +25,22 @@ use types::{NodeId, Timestamp};
 use crate::record::encode;
 use crate::store::catalog::{Catalog, Index, Slot};
 use crate::store::files::{Reader, Store};
-use crate::store::run::{Damaged, place, push_frame};
-use crate::write::completion::Fate;
-use crate::write::group_commit::{Committer, REQUEST_TIME};
-use crate::write::intents::Unfinished;
+use crate::store::run::{Damaged, associated_data, push_frame};
+use crate::write::completion::Completion;
+use crate::write::group_commit::{Committer, MAX_REQUEST_TIME};
+use crate::write::intents::PendingIntents;
 
 /// Maximum size of a note's frames. If the pending intents are larger, their reads wait for the disk.
-pub(crate) const NOTE_BYTES: usize = 256 << 10;
+pub(crate) const MAX_NOTE_BYTES: usize = 256 << 10;
 /// Maximum total size of the notes that a witness holds.
-const HELD_BYTES: usize = 16 << 20;
+const MAX_HELD_BYTES: usize = 16 << 20;
 /// Age at which a note is stale. If the sender is running, the final records have been replicated by then.
-pub(crate) const LEFT_OVER: Duration = Duration::from_secs(1);
+pub(crate) const NOTE_STALE_AFTER: Duration = Duration::from_secs(1);
 const MARK_BYTES: usize = 24;
 
 /// The position of a node's open batch in its sequence of batches.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark {
+pub(crate) struct BatchMark {
     /// A random ID, regenerated whenever batches may have been lost.
     series: u64,
     /// Number of the open batch.
@@ -49,7 +49,7 @@ pub(crate) struct Mark {
     pub(crate) durable_before: u64,
 }
 
-impl Mark {
+impl BatchMark {
     /// Returns the position of the first batch in a new series.
     pub(crate) fn new() -> Self {
         Self { series: u64::from_le_bytes(key_service::random()), open: 0, durable_before: 0 }
@@ -61,7 +61,12 @@ impl Mark {
         match frames {
             [] => Bytes::copy_from_slice(mark.as_flattened()),
             _ => cluster
-                .seal_behind(mark.as_flattened(), SealedKind::AuditBeginnings, &place(node, self.open), frames)
+                .seal_with_prefix(
+                    mark.as_flattened(),
+                    SealedKind::AuditIntents,
+                    &associated_data(node, self.open),
+                    frames,
+                )
                 .into(),
         }
     }
@@ -78,7 +83,7 @@ impl Mark {
 /// A handle for the requests that are waiting for a witness to confirm a note.
 #[derive(Debug)]
 pub struct Receipt {
-    pub(crate) fate: Arc<Fate>,
+    pub(crate) fate: Arc<Completion>,
     /// The offset in the batch's intents at which the note ends.
     pub(crate) end: usize,
 }
@@ -86,7 +91,7 @@ pub struct Receipt {
 impl Receipt {
     /// Records that a witness holds the note, so that its requests can respond without waiting for the disk.
     pub fn confirm(self) {
-        self.fate.witness(self.end);
+        self.fate.mark_witnessed(self.end);
     }
 }
 
@@ -97,22 +102,22 @@ pub(crate) struct Witness {
     notes: Mutex<VecDeque<Note>>,
     /// True once the node is shutting down.
     is_closed: AtomicBool,
-    missing: Mutex<Vec<Missing>>,
+    missing: Mutex<Vec<UnresolvedIntents>>,
 }
 
 #[derive(Debug)]
 struct Note {
     node: NodeId,
-    mark: Mark,
+    mark: BatchMark,
     sealed: Vec<u8>,
     came: Instant,
 }
 
 /// Intents of another member whose final records have not been replicated here.
 #[derive(Debug)]
-struct Missing {
+struct UnresolvedIntents {
     node: NodeId,
-    requests: Unfinished,
+    requests: PendingIntents,
     /// Time of the earliest intent, by the sender's clock.
     earliest: Timestamp,
     came: Instant,
@@ -125,7 +130,7 @@ impl Witness {
         self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn missing(&self) -> MutexGuard<'_, Vec<Missing>> {
+    fn missing(&self) -> MutexGuard<'_, Vec<UnresolvedIntents>> {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -134,7 +139,7 @@ impl Witness {
     }
 
     /// Returns whether any witnessed intent is still waiting for its final record.
-    pub(crate) fn misses_ends(&self) -> bool {
+    pub(crate) fn has_unresolved(&self) -> bool {
         !self.missing().is_empty()
     }
 
@@ -146,14 +151,14 @@ impl Witness {
     /// Discards a member's notes whose batches are now durable, and stores its new note. Returns false if the note is
     /// not stored, in which case its requests wait for the member's disk.
     pub(crate) fn hold(&self, node: NodeId, note: &[u8], cluster: &Barrier, log: &Committer) -> bool {
-        let Some((mark, sealed)) = Mark::of(note) else { return false };
+        let Some((mark, sealed)) = BatchMark::of(note) else { return false };
         let can_open = record_term(sealed).is_some_and(|term| term <= cluster.active_term());
-        let can_record = can_open && log.has_beginnings() && log.ready().is_ok();
+        let can_record = can_open && log.intents_enabled() && log.ready().is_ok();
         let mut notes = self.notes();
         notes.retain(|held| {
             held.node != node || held.mark.series != mark.series || held.mark.open >= mark.durable_before
         });
-        let has_room = || notes.iter().map(|held| held.sealed.len()).sum::<usize>() + sealed.len() <= HELD_BYTES;
+        let has_room = || notes.iter().map(|held| held.sealed.len()).sum::<usize>() + sealed.len() <= MAX_HELD_BYTES;
         let is_held = can_record && !self.is_closed.load(Ordering::Relaxed) && has_room();
         if is_held {
             notes.push_back(Note { node, mark, sealed: sealed.to_vec(), came: Instant::now() });
@@ -162,11 +167,18 @@ impl Witness {
     }
 
     /// Processes the notes that are stale at `now`.
-    pub(crate) fn look(&self, now: Instant, cluster: &Barrier, store: &Store, catalog: &Catalog, log: &Arc<Committer>) {
+    pub(crate) fn process_stale_notes(
+        &self,
+        now: Instant,
+        cluster: &Barrier,
+        store: &Store,
+        catalog: &Catalog,
+        log: &Arc<Committer>,
+    ) {
         let mut missing = self.missing();
-        missing.extend(self.left_over(now, cluster));
+        missing.extend(self.take_stale(now, cluster));
         missing.retain_mut(|missing| {
-            let ended = missing.take_ended(store, catalog);
+            let ended = missing.take_resolved(store, catalog);
             if missing.is_written {
                 let mut frames = Vec::new();
                 ended.iter().for_each(|id| _ = push_frame(&mut frames, |bytes| encode::withdrawal(bytes, id)));
@@ -174,7 +186,7 @@ impl Witness {
             } else {
                 missing.is_written = log.add_witnessed(&missing.requests.frames());
             }
-            if now >= missing.came + REQUEST_TIME && !missing.requests.is_empty() {
+            if now >= missing.came + MAX_REQUEST_TIME && !missing.requests.is_empty() {
                 tracing::warn!(node = %missing.node, "recording unfinished requests on behalf of a peer");
                 log.add_unfinished(std::mem::take(&mut missing.requests));
             }
@@ -183,21 +195,23 @@ impl Witness {
     }
 
     /// Removes and decrypts the stale notes.
-    fn left_over(&self, now: Instant, cluster: &Barrier) -> Vec<Missing> {
+    fn take_stale(&self, now: Instant, cluster: &Barrier) -> Vec<UnresolvedIntents> {
         let mut notes = self.notes();
-        let count = notes.partition_point(|note| now >= note.came + LEFT_OVER);
+        let count = notes.partition_point(|note| now >= note.came + NOTE_STALE_AFTER);
         let left_over: Vec<Note> = notes.drain(..count).collect();
         drop(notes);
-        let mut missing: Vec<Missing> = Vec::new();
+        let mut missing: Vec<UnresolvedIntents> = Vec::new();
         for Note { node, mark, sealed, came } in left_over {
             let at = missing.iter().position(|missing| missing.node == node).unwrap_or_else(|| {
-                let (requests, earliest) = (Unfinished::default(), Timestamp::ZERO);
-                missing.push(Missing { node, requests, earliest, came, is_written: false });
+                let (requests, earliest) = (PendingIntents::default(), Timestamp::ZERO);
+                missing.push(UnresolvedIntents { node, requests, earliest, came, is_written: false });
                 missing.len() - 1
             });
             missing[at].came = came;
-            let frames = cluster.open(SealedKind::AuditBeginnings, &place(node, mark.open), &sealed);
-            if let Err(error) = frames.map_err(Damaged::from).and_then(|frames| missing[at].requests.read(&frames)) {
+            let frames = cluster.open(SealedKind::AuditIntents, &associated_data(node, mark.open), &sealed);
+            if let Err(error) =
+                frames.map_err(Damaged::from).and_then(|frames| missing[at].requests.read_frames(&frames))
+            {
                 tracing::error!(%node, %error, "cannot read a peer's intent records");
             }
         }
@@ -206,9 +220,9 @@ impl Witness {
     }
 }
 
-impl Missing {
+impl UnresolvedIntents {
     /// Removes the intents whose final records have been replicated, and returns their request IDs.
-    fn take_ended(&mut self, store: &Store, catalog: &Catalog) -> Vec<String> {
+    fn take_resolved(&mut self, store: &Store, catalog: &Catalog) -> Vec<String> {
         let (mut reader, mut ended) = (Reader::new(store), Vec::new());
         let mut cursor = (Timestamp::from_millis(u64::MAX), Slot::Entry(Index::MAX));
         loop {
@@ -225,7 +239,7 @@ impl Missing {
                 if facts.node == self.node
                     && let Ok(Some(run)) = reader.read(slot, &facts)
                 {
-                    ended.extend(self.requests.end(&run));
+                    ended.extend(self.requests.resolve_run(&run));
                 }
             }
         }

@@ -12,4 +12,4 @@ mod text;
 #[cfg(test)]
 pub(crate) use request::decode;
 pub(crate) use request::{Seconds, read};
-pub(crate) use response::{refused, write, write_enveloped};
+pub(crate) use response::{write, write_enveloped, write_error};

@@ -21,7 +21,7 @@ use super::text::unescaped;
 /// SerializationException with the position of the error. It never echoes the input, unlike `serde_json`'s own
 /// messages, which quote values. Validation if the body has more entries than any operation allows.
 pub(crate) fn read(body: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
-    must_be_bounded(body, message.most_entries())?;
+    check_limits(body, message.max_entries())?;
     let mut deserializer = serde_json::Deserializer::from_slice(body);
     let result = Object { message, input }.deserialize(&mut deserializer).and_then(|()| deserializer.end());
     result.map_err(|error| {
@@ -42,7 +42,7 @@ fn empty() -> ApiError {
 
 /// Rejects a body that is nested too deeply or has too many entries, since a few bytes per entry can decode to a
 /// hundred. Unknown fields count too.
-fn must_be_bounded(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
+fn check_limits(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
     let (mut depth, mut commas, mut in_string, mut escaped) = (0_usize, 0_usize, false, false);
     for byte in body {
         match (in_string, byte) {
@@ -104,7 +104,7 @@ impl<'de> Visitor<'de> for Object<'_> {
             if slot.is_some() {
                 return Err(A::Error::custom("duplicate field"));
             }
-            members.next_value_seed(Member { field, slot })?;
+            members.next_value_seed(FieldValue { field, slot })?;
         }
         Ok(())
     }
@@ -134,12 +134,12 @@ impl Visitor<'_> for Name<'_> {
 }
 
 /// Deserializes a value into its slot. `null` means absent.
-struct Member<'a> {
+struct FieldValue<'a> {
     field: &'a Field,
     slot: Slot<'a>,
 }
 
-impl<'de> DeserializeSeed<'de> for Member<'_> {
+impl<'de> DeserializeSeed<'de> for FieldValue<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -147,7 +147,7 @@ impl<'de> DeserializeSeed<'de> for Member<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Member<'_> {
+impl<'de> Visitor<'de> for FieldValue<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -167,12 +167,12 @@ impl<'de> Visitor<'de> for Member<'_> {
             Slot::Text(text) => *text = Some(String::deserialize(value)?),
             Slot::Secret(secret) if self.field.kind == Kind::Blob => *secret = Some(secret_blob(value)?),
             Slot::Secret(secret) => *secret = Some(Plaintext::copy_from(&secret_string(value)?)),
-            Slot::Flag(flag) => *flag = Some(bool::deserialize(value)?),
-            Slot::Whole(number) => *number = Some(value.deserialize_any(Whole)?),
+            Slot::Bool(flag) => *flag = Some(bool::deserialize(value)?),
+            Slot::Integer(number) => *number = Some(value.deserialize_any(IntegerVisitor)?),
             Slot::Number(number) => *number = Some(f64::deserialize(value)?),
             Slot::Numbers(numbers) => *numbers = Some(Vec::deserialize(value)?),
             Slot::Blob(bytes) => *bytes = Some(blob(value)?),
-            Slot::Moment(moment) => *moment = Some(value.deserialize_any(Seconds)?),
+            Slot::Timestamp(moment) => *moment = Some(value.deserialize_any(Seconds)?),
             Slot::Texts(texts) => *texts = Some(Vec::deserialize(value)?),
             Slot::Map(pairs) => *pairs = Some(value.deserialize_map(TextMap)?),
             Slot::One(structure) => {
@@ -226,9 +226,9 @@ impl<'de> DeserializeSeed<'de> for Entry<'_> {
 }
 
 /// An integer, which may also be written as `7.0` or `7e0`.
-struct Whole;
+struct IntegerVisitor;
 
-impl Visitor<'_> for Whole {
+impl Visitor<'_> for IntegerVisitor {
     type Value = i64;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -20,7 +20,7 @@ use crate::aws_service::AwsService;
 /// InternalService if a secret string is not UTF-8, which should be impossible because it was validated before it was
 /// stored.
 pub(crate) fn write(output: &dyn Output) -> Result<Bytes, ApiError> {
-    if output.has_members() { written(Value::Object(output)) } else { Ok(Bytes::new()) }
+    if output.has_members() { serialize_exact(Value::Object(output)) } else { Ok(Bytes::new()) }
 }
 
 /// Writes a Query service's response as JSON, with the same envelope as its XML.
@@ -28,15 +28,15 @@ pub(crate) fn write(output: &dyn Output) -> Result<Bytes, ApiError> {
 /// # Errors
 /// See [`write()`].
 pub(crate) fn write_enveloped(operation: &str, output: &dyn Output, request_id: &str) -> Result<Bytes, ApiError> {
-    written(Value::Map(&Pair {
+    serialize_exact(Value::Map(&Pair {
         name: format!("{operation}Response"),
         value: Value::Map(&Enveloped { operation, output, request_id }),
     }))
 }
 
 /// Writes a Query service's error response as JSON.
-pub(crate) fn refused(service: AwsService, error: &ApiError, request_id: &str) -> Vec<u8> {
-    let (code, fault) = (service.error_name(error.code), service.at_fault(error.code));
+pub(crate) fn write_error(service: AwsService, error: &ApiError, request_id: &str) -> Vec<u8> {
+    let (code, fault) = (service.error_name(error.code), service.fault_type(error.code));
     let error = json!({ "Code": code, "Message": error.message, "Type": fault });
     json!({ "Error": error, "RequestId": request_id }).to_string().into_bytes()
 }
@@ -67,7 +67,7 @@ impl Pairs for Enveloped<'_> {
     }
 }
 
-fn written(value: Value<'_>) -> Result<Bytes, ApiError> {
+fn serialize_exact(value: Value<'_>) -> Result<Bytes, ApiError> {
     let mut counted = Json::default();
     counted.value(value);
     if counted.has_failed {
@@ -100,17 +100,17 @@ impl Json {
         match value {
             Value::Absent => self.raw(b"null"),
             Value::Text(text) | Value::Document(text) => self.scalar(text),
-            Value::Shown(shown) => self.scalar(&*shown.to_string()),
+            Value::Formatted(shown) => self.scalar(&*shown.to_string()),
             Value::SecretText(secret) => match str::from_utf8(secret.expose_secret()) {
                 Ok(text) => self.scalar(text),
                 Err(_) => self.has_failed = true,
             },
             Value::SecretBlob(secret) => self.base64(secret.expose_secret()),
             Value::Blob(bytes) => self.base64(bytes),
-            Value::Flag(flag) => self.scalar(&flag),
-            Value::Whole(number) => self.scalar(&number),
+            Value::Bool(flag) => self.scalar(&flag),
+            Value::Integer(number) => self.scalar(&number),
             Value::Number(number) => self.scalar(&number),
-            Value::Moment(moment) => self.seconds(moment),
+            Value::Timestamp(moment) => self.seconds(moment),
             Value::Object(output) => {
                 self.raw(b"{");
                 output.members(&mut Members { json: self, is_first: true });

@@ -6,11 +6,11 @@ use api::{Input, Message};
 use types::{ApiError, ErrorCode, limits};
 use zeroize::{Zeroize, Zeroizing};
 
-use super::tree::{self, Parameter, Parameters, Unfit};
+use super::tree::{self, Parameter, ParameterError, Parameters};
 
 /// The `Action` and `Version` parameters of a form.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Named {
+pub(crate) struct FormOperation {
     pub(crate) action: String,
     pub(crate) version: String,
 }
@@ -19,16 +19,16 @@ pub(crate) struct Named {
 ///
 /// # Errors
 /// Serialization if `Action` or `Version` is missing or repeated.
-pub(crate) fn named(form: &[u8]) -> Result<Named, ApiError> {
-    Ok(Named { action: once(form, "Action")?, version: once(form, "Version")? })
+pub(crate) fn find_operation(form: &[u8]) -> Result<FormOperation, ApiError> {
+    Ok(FormOperation { action: single_parameter(form, "Action")?, version: single_parameter(form, "Version")? })
 }
 
-fn once(form: &[u8], name: &str) -> Result<String, ApiError> {
+fn single_parameter(form: &[u8], name: &str) -> Result<String, ApiError> {
     let mut values = pairs(form).filter(|(given, _)| *given == name.as_bytes()).map(|(_, value)| value);
     let (Some(value), None) = (values.next(), values.next()) else {
         return Err(malformed(format!("The request must have the parameter {name} exactly once.")));
     };
-    decoded(value).map(Cow::into_owned)
+    percent_decode(value).map(Cow::into_owned)
 }
 
 /// Decodes a form into an input.
@@ -36,13 +36,13 @@ fn once(form: &[u8], name: &str) -> Result<String, ApiError> {
 /// # Errors
 /// Serialization, which never echoes a value.
 pub(crate) fn read(form: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
-    let (mut parameters, most) = (Vec::new(), message.most_entries().max(limits::FORM_PARAMETERS));
+    let (mut parameters, most) = (Vec::new(), message.max_entries().max(limits::FORM_PARAMETERS));
     for (count, (name, value)) in pairs(form).enumerate() {
         if count == most {
             return Err(malformed(format!("The request has more than {most} parameters.")));
         }
-        let value = Zeroizing::new(decoded(value)?.into_owned());
-        parameters.push(Parameter { name: decoded(name)?.into_owned(), value });
+        let value = Zeroizing::new(percent_decode(value)?.into_owned());
+        parameters.push(Parameter { name: percent_decode(name)?.into_owned(), value });
     }
     tree::read(Parameters::new(parameters).map_err(unfit)?.tree(), message, input).map_err(unfit)
 }
@@ -65,7 +65,7 @@ fn pairs(form: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 
 /// Decodes form encoding strictly, rejecting a `%` without two hex digits and invalid UTF-8. The result may be a
 /// secret: it is zeroized here on failure, and must be zeroized by the caller otherwise.
-fn decoded(text: &[u8]) -> Result<Cow<'_, str>, ApiError> {
+fn percent_decode(text: &[u8]) -> Result<Cow<'_, str>, ApiError> {
     let broken = || malformed("The request has a parameter that is not valid form encoding or not UTF-8.");
     if !text.iter().any(|byte| matches!(byte, b'%' | b'+')) {
         return str::from_utf8(text).map(Cow::Borrowed).map_err(|_| broken());
@@ -92,7 +92,7 @@ fn hex_digit(byte: u8) -> Option<u8> {
     char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }
 
-fn unfit(unfit: Unfit) -> ApiError {
+fn unfit(unfit: ParameterError) -> ApiError {
     malformed(unfit.to_string())
 }
 
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn operation_is_found_despite_other_errors() {
-        let found = named(b"X=%&&Action=CreateUser&%ff=1&Version=2010-05-08").unwrap();
+        let found = find_operation(b"X=%&&Action=CreateUser&%ff=1&Version=2010-05-08").unwrap();
         assert_eq!((found.action.as_str(), found.version.as_str()), ("CreateUser", "2010-05-08"));
         for form in [
             &b""[..],
@@ -125,7 +125,7 @@ mod tests {
             b"Action=%f&Version=1",
             b"action=A&version=1",
         ] {
-            assert_eq!(named(form).unwrap_err().code, ErrorCode::Serialization, "{form:?}");
+            assert_eq!(find_operation(form).unwrap_err().code, ErrorCode::Serialization, "{form:?}");
         }
     }
 

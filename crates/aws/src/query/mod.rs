@@ -12,5 +12,5 @@ mod xml;
 
 #[cfg(any(test, fuzzing))]
 pub(crate) use form::decode;
-pub(crate) use form::{Named, named, read};
-pub(crate) use response::{ANSWER_MEDIA_TYPE, answered, refused};
+pub(crate) use form::{FormOperation, find_operation, read};
+pub(crate) use response::{RESPONSE_MEDIA_TYPE, write_error, write_response};

@@ -8,10 +8,10 @@ use super::xml::Xml;
 use crate::aws_service::AwsService;
 use crate::operation::Operation;
 
-pub(crate) const ANSWER_MEDIA_TYPE: &str = "text/xml";
+pub(crate) const RESPONSE_MEDIA_TYPE: &str = "text/xml";
 
 /// Writes an operation's response in the standard envelope.
-pub(crate) fn answered(operation: Operation, output: &dyn Output, request_id: &str) -> Bytes {
+pub(crate) fn write_response(operation: Operation, output: &dyn Output, request_id: &str) -> Bytes {
     let mut out = Xml::default();
     out.is_precise = operation.service() == AwsService::CloudWatch;
     let name = operation.declared().name;
@@ -28,11 +28,11 @@ pub(crate) fn answered(operation: Operation, output: &dyn Output, request_id: &s
 }
 
 /// Writes an error response.
-pub(crate) fn refused(service: AwsService, error: &ApiError, request_id: &str) -> Bytes {
+pub(crate) fn write_error(service: AwsService, error: &ApiError, request_id: &str) -> Bytes {
     let mut out = Xml::default();
     out.open_root("ErrorResponse", service.namespace());
     out.open("Error");
-    out.text("Type", service.at_fault(error.code));
+    out.text("Type", service.fault_type(error.code));
     out.text("Code", service.error_name(error.code));
     if !error.message.is_empty() {
         out.text("Message", &error.message);

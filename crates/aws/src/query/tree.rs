@@ -10,10 +10,10 @@ use zeroize::Zeroizing;
 
 /// Maximum number of segments in a parameter name. The deepest name in the APIs has nine:
 /// `MetricDataQueries.member.1.MetricStat.Metric.Dimensions.member.1.Name`.
-const DEPTH: usize = 9;
+const MAX_DEPTH: usize = 9;
 /// The name segments that precede the index of a list item or a map entry.
-const OF_LIST: &str = "member";
-const OF_MAP: &str = "entry";
+const LIST_SEGMENT: &str = "member";
+const MAP_SEGMENT: &str = "entry";
 
 /// A request parameter. The value may be secret.
 pub(super) struct Parameter {
@@ -35,35 +35,35 @@ pub(super) struct Tree<'a> {
 
 /// An error decoding parameters. The messages never echo the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unfit {
+pub(super) enum ParameterError {
     #[error("The request has a parameter with an invalid name.")]
     Name,
     #[error("The request has a duplicate parameter.")]
-    Twice,
+    Duplicate,
     #[error("The request has a parameter of the wrong type.")]
     Type,
 }
 
 impl Parameter {
-    fn has_name(&self) -> bool {
-        self.name.split('.').all(|part| !part.is_empty()) && self.name.split('.').nth(DEPTH).is_none()
+    fn has_valid_name(&self) -> bool {
+        self.name.split('.').all(|part| !part.is_empty()) && self.name.split('.').nth(MAX_DEPTH).is_none()
     }
 
     /// Returns whether `other` has the same name as this parameter or is nested under it.
-    fn holds(&self, other: &Self) -> bool {
+    fn is_prefix_of(&self, other: &Self) -> bool {
         other.name.strip_prefix(&self.name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 }
 
 impl Parameters {
-    pub(super) fn new(mut all: Vec<Parameter>) -> Result<Self, Unfit> {
-        if !all.iter().all(Parameter::has_name) {
-            return Err(Unfit::Name);
+    pub(super) fn new(mut all: Vec<Parameter>) -> Result<Self, ParameterError> {
+        if !all.iter().all(Parameter::has_valid_name) {
+            return Err(ParameterError::Name);
         }
         all.sort_unstable_by(|one, other| one.name.split('.').cmp(other.name.split('.')));
         // After sorting, nested parameters directly follow their parent.
-        match all.windows(2).any(|pair| matches!(pair, [one, next] if one.holds(next))) {
-            true => Err(Unfit::Twice),
+        match all.windows(2).any(|pair| matches!(pair, [one, next] if one.is_prefix_of(next))) {
+            true => Err(ParameterError::Duplicate),
             false => Ok(Self(all)),
         }
     }
@@ -74,56 +74,56 @@ impl Parameters {
 }
 
 impl<'a> Tree<'a> {
-    fn text(self) -> Result<&'a str, Unfit> {
+    fn text(self) -> Result<&'a str, ParameterError> {
         match self.parameters {
             [parameter] if parameter.name.len() < self.from => Ok(&parameter.value),
-            _ => Err(Unfit::Type),
+            _ => Err(ParameterError::Type),
         }
     }
 
-    fn flag(self) -> Result<bool, Unfit> {
+    fn boolean(self) -> Result<bool, ParameterError> {
         match self.text()? {
             "true" => Ok(true),
             "false" => Ok(false),
-            _ => Err(Unfit::Type),
+            _ => Err(ParameterError::Type),
         }
     }
 
-    fn whole(self) -> Result<i64, Unfit> {
+    fn integer(self) -> Result<i64, ParameterError> {
         let text = self.text()?;
-        text.parse().ok().filter(|_| !text.starts_with('+')).ok_or(Unfit::Type)
+        text.parse().ok().filter(|_| !text.starts_with('+')).ok_or(ParameterError::Type)
     }
 
-    fn number(self) -> Result<f64, Unfit> {
-        self.text()?.parse().map_err(|_| Unfit::Type)
+    fn number(self) -> Result<f64, ParameterError> {
+        self.text()?.parse().map_err(|_| ParameterError::Type)
     }
 
     /// Parses an ISO 8601 timestamp.
-    fn moment(self) -> Result<Timestamp, Unfit> {
-        let moment: jiff::Timestamp = self.text()?.parse().map_err(|_| Unfit::Type)?;
-        u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| Unfit::Type)
+    fn timestamp(self) -> Result<Timestamp, ParameterError> {
+        let moment: jiff::Timestamp = self.text()?.parse().map_err(|_| ParameterError::Type)?;
+        u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| ParameterError::Type)
     }
 
-    fn members(self) -> Result<Members<'a>, Unfit> {
-        if self.text().is_ok() { Err(Unfit::Type) } else { Ok(Members(self)) }
+    fn members(self) -> Result<Members<'a>, ParameterError> {
+        if self.text().is_ok() { Err(ParameterError::Type) } else { Ok(Members(self)) }
     }
 
-    fn member(self, name: &str) -> Result<Option<Self>, Unfit> {
+    fn member(self, name: &str) -> Result<Option<Self>, ParameterError> {
         Ok(self.members()?.find(|(given, _)| *given == name).map(|(_, member)| member))
     }
 
     /// Returns the entries of a list or map, ordered by index.
-    fn entries(self) -> Result<Vec<Self>, Unfit> {
+    fn entries(self) -> Result<Vec<Self>, ParameterError> {
         // SDKs encode an empty list as an empty value.
         if self.text() == Ok("") {
             return Ok(Vec::new());
         }
         let mut members = self.members()?;
-        let (Some((OF_LIST | OF_MAP, entries)), None) = (members.next(), members.next()) else {
-            return Err(Unfit::Type);
+        let (Some((LIST_SEGMENT | MAP_SEGMENT, entries)), None) = (members.next(), members.next()) else {
+            return Err(ParameterError::Type);
         };
-        let numbered = entries.members()?.map(|(number, entry)| Ok((position(number)?, entry)));
-        let mut numbered = numbered.collect::<Result<Vec<_>, Unfit>>()?;
+        let numbered = entries.members()?.map(|(number, entry)| Ok((parse_index(number)?, entry)));
+        let mut numbered = numbered.collect::<Result<Vec<_>, ParameterError>>()?;
         numbered.sort_unstable_by_key(|(number, _)| *number);
         Ok(numbered.into_iter().map(|(_, entry)| entry).collect())
     }
@@ -147,28 +147,28 @@ impl<'a> Iterator for Members<'a> {
 }
 
 /// Parses a 1-based list index. Only the canonical decimal form is accepted.
-fn position(text: &str) -> Result<u32, Unfit> {
-    let number: u32 = text.parse().map_err(|_| Unfit::Name)?;
-    if number > 0 && number.to_string() == text { Ok(number) } else { Err(Unfit::Name) }
+fn parse_index(text: &str) -> Result<u32, ParameterError> {
+    let number: u32 = text.parse().map_err(|_| ParameterError::Name)?;
+    if number > 0 && number.to_string() == text { Ok(number) } else { Err(ParameterError::Name) }
 }
 
 /// Decodes a structure into `input` using the field table of `message`. Unknown fields are ignored.
-pub(super) fn read(tree: Tree<'_>, message: &Message, input: &mut dyn Input) -> Result<(), Unfit> {
+pub(super) fn read(tree: Tree<'_>, message: &Message, input: &mut dyn Input) -> Result<(), ParameterError> {
     for (name, member) in tree.members()? {
         let Some(place) = message.fields.iter().position(|field| field.name == name) else { continue };
         if let Some(slot) = input.slot(place) {
-            read_member(member, &message.fields[place], slot)?;
+            read_field(member, &message.fields[place], slot)?;
         }
     }
     Ok(())
 }
 
-fn read_member(tree: Tree<'_>, field: &Field, slot: Slot<'_>) -> Result<(), Unfit> {
+fn read_field(tree: Tree<'_>, field: &Field, slot: Slot<'_>) -> Result<(), ParameterError> {
     match slot {
         Slot::Text(text) => *text = Some(tree.text()?.to_owned()),
         Slot::Secret(secret) => *secret = Some(Plaintext::copy_from(tree.text()?.as_bytes())),
-        Slot::Flag(flag) => *flag = Some(tree.flag()?),
-        Slot::Whole(number) => *number = Some(tree.whole()?),
+        Slot::Bool(flag) => *flag = Some(tree.boolean()?),
+        Slot::Integer(number) => *number = Some(tree.integer()?),
         Slot::Texts(texts) => {
             let texts = texts.insert(Vec::new());
             for entry in tree.entries()? {
@@ -176,25 +176,25 @@ fn read_member(tree: Tree<'_>, field: &Field, slot: Slot<'_>) -> Result<(), Unfi
                 texts.push(entry.map_or(Ok(""), Tree::text)?.to_owned());
             }
         }
-        Slot::One(structure) => read(tree, field.message.ok_or(Unfit::Type)?, structure.fill())?,
+        Slot::One(structure) => read(tree, field.message.ok_or(ParameterError::Type)?, structure.fill())?,
         Slot::Many(structures) => {
             structures.fill();
             for entry in tree.entries()? {
-                read(entry, field.message.ok_or(Unfit::Type)?, structures.push())?;
+                read(entry, field.message.ok_or(ParameterError::Type)?, structures.push())?;
             }
         }
         Slot::Number(number) => *number = Some(tree.number()?),
         Slot::Numbers(numbers) => {
             *numbers = Some(tree.entries()?.into_iter().map(Tree::number).collect::<Result<_, _>>()?);
         }
-        Slot::Moment(moment) => *moment = Some(tree.moment()?),
-        Slot::Blob(bytes) => *bytes = Some(STANDARD.decode(tree.text()?).map_err(|_| Unfit::Type)?),
+        Slot::Timestamp(moment) => *moment = Some(tree.timestamp()?),
+        Slot::Blob(bytes) => *bytes = Some(STANDARD.decode(tree.text()?).map_err(|_| ParameterError::Type)?),
         Slot::Map(pairs) => {
             let pairs = pairs.insert(Default::default());
             for entry in tree.entries()? {
                 let part = |name| entry.member(name)?.map_or(Ok(""), Tree::text).map(str::to_owned);
                 if pairs.insert(part("key")?, part("value")?).is_some() {
-                    return Err(Unfit::Twice);
+                    return Err(ParameterError::Duplicate);
                 }
             }
         }

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Initial buffer capacity. Most responses fit.
-const FIRST_BYTES: usize = 1 << 10;
+const INITIAL_CAPACITY: usize = 1 << 10;
 
 /// An XML writer. The document may contain credentials, so its buffer is zeroized on drop and on reallocation.
 #[derive(Default)]
@@ -48,7 +48,7 @@ impl Xml {
         match value {
             Value::Absent => {}
             Value::Text(text) => self.text(name, text),
-            Value::Shown(shown) => self.text(name, &shown.to_string()),
+            Value::Formatted(shown) => self.text(name, &shown.to_string()),
             Value::Document(policy) => {
                 self.open(name);
                 utf8_percent_encode(policy, RESERVED).for_each(|part| self.raw(part));
@@ -58,10 +58,10 @@ impl Xml {
             Value::SecretText(secret) => self.text(name, str::from_utf8(secret.expose_secret()).unwrap_or_default()),
             Value::SecretBlob(secret) => self.base64(name, secret.expose_secret()),
             Value::Blob(bytes) => self.base64(name, bytes),
-            Value::Flag(flag) => self.text(name, if flag { "true" } else { "false" }),
-            Value::Whole(number) => self.text(name, &number.to_string()),
+            Value::Bool(flag) => self.text(name, if flag { "true" } else { "false" }),
+            Value::Integer(number) => self.text(name, &number.to_string()),
             Value::Number(number) => self.text(name, &format!("{number:?}")),
-            Value::Moment(moment) => self.text(name, &iso_8601(moment, self.is_precise)),
+            Value::Timestamp(moment) => self.text(name, &iso_8601(moment, self.is_precise)),
             Value::Object(output) => {
                 self.open(name);
                 output.members(self);
@@ -96,7 +96,7 @@ impl Xml {
     pub(super) fn raw(&mut self, written: &str) {
         let needed = self.text.len() + written.len();
         if needed > self.text.capacity() {
-            let capacity = needed.max(2 * self.text.capacity()).max(FIRST_BYTES);
+            let capacity = needed.max(2 * self.text.capacity()).max(INITIAL_CAPACITY);
             let mut moved = Zeroizing::new(String::with_capacity(capacity));
             moved.push_str(&self.text);
             self.text = moved;
@@ -146,13 +146,13 @@ fn iso_8601(moment: Timestamp, is_precise: bool) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use api::Told;
+    use api::ToValue;
 
     use super::*;
 
-    fn written(element: &impl Told) -> String {
+    fn written(element: &impl ToValue) -> String {
         let mut out = Xml::default();
-        out.value("E", element.told());
+        out.value("E", element.to_value());
         String::from_utf8(out.finish().to_vec()).unwrap()
     }
 

@@ -14,16 +14,16 @@ pub(crate) const ACCESS_KEY: &str = "AKIAIOSFODNN7EXAMPLE";
 pub(crate) const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
 #[derive(Clone, Debug)]
-pub(crate) struct Draft {
+pub(crate) struct UnsignedRequest {
     pub(crate) method: &'static str,
     pub(crate) target: String,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
 }
 
-impl Draft {
+impl UnsignedRequest {
     /// Returns a typical SDK request to Secrets Manager.
-    pub(crate) fn usual() -> Self {
+    pub(crate) fn typical() -> Self {
         let headers = [
             ("host", "localhost:7400"),
             ("content-type", "application/x-amz-json-1.1"),

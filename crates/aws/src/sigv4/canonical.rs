@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use sha2::{Digest, Sha256};
 
-use super::signed_request::Received;
+use super::signed_request::ReceivedRequest;
 use super::{ALGORITHM, TERMINATOR};
 
 /// Characters to percent-encode: everything except letters, digits and `-._~`.
@@ -21,7 +21,11 @@ pub(super) fn hex_sha256(bytes: &[u8]) -> [u8; 64] {
 }
 
 /// Builds the canonical request, which the client and the server must derive identically.
-pub(super) fn canonical_request(received: &Received<'_>, signed_headers: &[&str], payload_hash: &[u8; 64]) -> Vec<u8> {
+pub(super) fn canonical_request(
+    received: &ReceivedRequest<'_>,
+    signed_headers: &[&str],
+    payload_hash: &[u8; 64],
+) -> Vec<u8> {
     let mut out = Vec::with_capacity(512);
     out.extend_from_slice(received.method.as_bytes());
     out.push(b'\n');
@@ -46,7 +50,7 @@ pub(super) fn canonical_request(received: &Received<'_>, signed_headers: &[&str]
 
 /// Returns the number of lines in the canonical request.
 #[cfg(any(test, fuzzing))]
-pub(crate) fn canonical_lines(received: &Received<'_>, signed_headers: &[&str]) -> usize {
+pub(crate) fn canonical_lines(received: &ReceivedRequest<'_>, signed_headers: &[&str]) -> usize {
     canonical_request(received, signed_headers, &hex_sha256(received.body)).split(|byte| *byte == b'\n').count()
 }
 
@@ -91,7 +95,7 @@ fn write_query(out: &mut Vec<u8>, query: &str) {
         .split('&')
         .filter(|pair| !pair.is_empty())
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-        .map(|(name, value)| (encoded_anew(name), encoded_anew(value)))
+        .map(|(name, value)| (reencode(name), reencode(value)))
         .collect();
     pairs.sort_unstable();
     for (position, (name, value)) in pairs.iter().enumerate() {
@@ -104,13 +108,13 @@ fn write_query(out: &mut Vec<u8>, query: &str) {
     }
 }
 
-fn encoded_anew(text: &str) -> String {
+fn reencode(text: &str) -> String {
     let decoded: Cow<'_, [u8]> = percent_decode_str(text).into();
     percent_encode(&decoded, RESERVED).to_string()
 }
 
 /// Writes one header line: all values in the order received, trimmed, with runs of spaces collapsed.
-fn write_header(out: &mut Vec<u8>, received: &Received<'_>, name: &str) {
+fn write_header(out: &mut Vec<u8>, received: &ReceivedRequest<'_>, name: &str) {
     out.extend_from_slice(name.as_bytes());
     out.push(b':');
     let mut values = received.headers.get_all(name).iter().map(http::HeaderValue::as_bytes).peekable();

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use service::SignatureCheck;
 use types::{ApiError, ErrorCode, Region};
 
-use super::aws_signer::{ACCESS_KEY, Draft, NOW, SECRET};
-use super::{Expected, Received, SignedRequest, SigningKeys};
+use super::aws_signer::{ACCESS_KEY, NOW, SECRET, UnsignedRequest};
+use super::{ExpectedScope, ReceivedRequest, SignedRequest, SigningKeys};
 
 fn verify(head: &Parts, body: &[u8]) -> Result<(), ApiError> {
     verify_with(head, body, Some((SECRET.as_bytes(), 1)), &Arc::new(SigningKeys::new()))
@@ -21,14 +21,14 @@ fn verify_with(
     keys: &Arc<SigningKeys>,
 ) -> Result<(), ApiError> {
     let regions = ["eu-central-1", "us-east-1"].map(|region| Region::parse(region).unwrap());
-    let expected = Expected { service: "secretsmanager", regions: &regions, now: NOW };
-    let signed = SignedRequest::parse(&Received::new(head, body), &expected, keys)?;
+    let expected = ExpectedScope { service: "secretsmanager", regions: &regions, now: NOW };
+    let signed = SignedRequest::parse(&ReceivedRequest::new(head, body), &expected, keys)?;
     assert_eq!(signed.access_key_id().as_str(), ACCESS_KEY);
     signed.verify(secret)
 }
 
 #[track_caller]
-fn refused(head: &Parts, body: &[u8], code: ErrorCode) {
+fn assert_rejected(head: &Parts, body: &[u8], code: ErrorCode) {
     assert_eq!(verify(head, body).unwrap_err().code, code);
 }
 
@@ -51,8 +51,8 @@ prop_compose! {
         values in prop::collection::vec("[ a-zA-Z0-9\"',;=/:_-]{0,20}", 0..5),
         repeated in prop::collection::vec("[a-z0-9 ]{1,8}", 0..4),
         body in prop::collection::vec(any::<u8>(), 0..200),
-    ) -> Draft {
-        let mut draft = Draft::usual();
+    ) -> UnsignedRequest {
+        let mut draft = UnsignedRequest::typical();
         draft.method = method;
         draft.target = if query.is_empty() { path } else { format!("{path}?{query}") };
         draft.headers.extend(values.into_iter().enumerate().map(|(n, value)| (format!("x-amz-meta-{n}"), value)));
@@ -118,31 +118,31 @@ proptest! {
 
     #[test]
     fn every_signature_digit_is_checked(at in 0_usize..64) {
-        let draft = Draft::usual();
+        let draft = UnsignedRequest::typical();
         let mut head = draft.signed("us-east-1", "secretsmanager");
         let mut header = head.headers["authorization"].as_bytes().to_vec();
         let digit = header.len() - 64 + at;
         header[digit] = if header[digit] == b'0' { b'1' } else { b'0' };
         head.headers.insert("authorization", http::HeaderValue::from_bytes(&header).unwrap());
-        refused(&head, &draft.body, ErrorCode::InvalidSignature);
+        assert_rejected(&head, &draft.body, ErrorCode::InvalidSignature);
     }
 }
 
 #[test]
 fn http2_authority_replaces_host() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     let mut head = draft.signed("us-east-1", "secretsmanager");
     head.headers.remove("host");
-    refused(&head, &draft.body, ErrorCode::InvalidSignature);
+    assert_rejected(&head, &draft.body, ErrorCode::InvalidSignature);
     head.uri = "https://localhost:7400/".parse().unwrap();
     assert_eq!(verify(&head, &draft.body), Ok(()));
     head.uri = "https://localhost:7401/".parse().unwrap();
-    refused(&head, &draft.body, ErrorCode::InvalidSignature);
+    assert_rejected(&head, &draft.body, ErrorCode::InvalidSignature);
 }
 
 #[test]
 fn foreign_credential_scope_is_rejected() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     let message = |region, service| verify(&draft.signed(region, service), &draft.body).unwrap_err();
     for (region, service, text) in [
         ("us-east-1", "kms", "Credential should be scoped to correct service: 'secretsmanager'."),
@@ -156,7 +156,7 @@ fn foreign_credential_scope_is_rejected() {
 
 #[test]
 fn scope_date_must_match_request_date() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     let mut head = draft.signed("us-east-1", "secretsmanager");
     let header = head.headers["authorization"].to_str().unwrap().replace("20240924", "20240923");
     head.headers.insert("authorization", header.parse().unwrap());
@@ -167,11 +167,11 @@ fn scope_date_must_match_request_date() {
 
 #[test]
 fn meaningful_headers_must_be_signed() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     for name in ["x-amz-security-token", "x-amz-meta-x"] {
         let mut head = draft.signed("us-east-1", "secretsmanager");
         head.headers.insert(name, "late".parse().unwrap());
-        refused(&head, &draft.body, ErrorCode::InvalidSignature);
+        assert_rejected(&head, &draft.body, ErrorCode::InvalidSignature);
     }
     let mut head = draft.signed("us-east-1", "secretsmanager");
     for name in
@@ -184,7 +184,7 @@ fn meaningful_headers_must_be_signed() {
 
 #[test]
 fn claimed_payload_hash_must_match_body() {
-    let mut draft = Draft::usual();
+    let mut draft = UnsignedRequest::typical();
     for (claimed, accepted) in [
         ("c9fbb9a7ca10a3dd6e36a68ea1c8a95ee79d7d0c0b5ba1ec1da3a39c7eeee0a1".to_owned(), false),
         ("UNSIGNED-PAYLOAD".to_owned(), false),
@@ -200,23 +200,23 @@ fn claimed_payload_hash_must_match_body() {
 
 #[test]
 fn presigned_urls_are_rejected() {
-    let mut draft = Draft::usual();
+    let mut draft = UnsignedRequest::typical();
     for query in ["X-Amz-Algorithm=AWS4-HMAC-SHA256", "X-Amz-Date=20240924T111811Z&X-Amz-Signature=00"] {
         draft.target = format!("/?{query}");
         let mut head = draft.signed("us-east-1", "secretsmanager");
-        refused(&head, &draft.body, ErrorCode::IncompleteSignature);
+        assert_rejected(&head, &draft.body, ErrorCode::IncompleteSignature);
         head.headers.remove("authorization");
-        refused(&head, &draft.body, ErrorCode::IncompleteSignature);
+        assert_rejected(&head, &draft.body, ErrorCode::IncompleteSignature);
     }
 }
 
 #[test]
 fn missing_and_duplicate_authorization_errors_differ() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     let mut head = draft.signed("us-east-1", "secretsmanager");
     let header = head.headers["authorization"].clone();
     head.headers.append("authorization", header);
-    refused(&head, &draft.body, ErrorCode::IncompleteSignature);
+    assert_rejected(&head, &draft.body, ErrorCode::IncompleteSignature);
     head.headers.remove("authorization");
     let error = verify(&head, &draft.body).unwrap_err();
     assert_eq!(error, ApiError::new(ErrorCode::MissingAuthenticationToken, "Missing Authentication Token"));
@@ -224,7 +224,7 @@ fn missing_and_duplicate_authorization_errors_differ() {
 
 #[test]
 fn session_token_is_signed_and_exposed() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     let head = draft.signed("us-east-1", "secretsmanager");
     let keys = Arc::new(SigningKeys::new());
     let unknown = verify_with(&head, &draft.body, None, &keys).unwrap_err();
@@ -237,19 +237,19 @@ fn session_token_is_signed_and_exposed() {
     let wrong = verify_with(&head, &draft.body, Some((b"another", 2)), &keys).unwrap_err();
     assert_eq!(wrong.code, ErrorCode::InvalidSignature);
     let regions = [Region::parse("us-east-1").unwrap()];
-    let expected = Expected { service: "secretsmanager", regions: &regions, now: NOW };
-    let signed = SignedRequest::parse(&Received::new(&head, &draft.body), &expected, &keys).unwrap();
+    let expected = ExpectedScope { service: "secretsmanager", regions: &regions, now: NOW };
+    let signed = SignedRequest::parse(&ReceivedRequest::new(&head, &draft.body), &expected, &keys).unwrap();
     assert_eq!(signed.session_token(), Some("FwoGZXIvYXdzE"));
 
     let mut twice = with_token.clone();
     twice.headers.push(("x-amz-security-token".to_owned(), "FwoGZXIvYXdzE".to_owned()));
     let head = twice.signed("us-east-1", "secretsmanager");
-    assert!(SignedRequest::parse(&Received::new(&head, &draft.body), &expected, &keys).is_err());
+    assert!(SignedRequest::parse(&ReceivedRequest::new(&head, &draft.body), &expected, &keys).is_err());
 }
 
 #[test]
 fn changed_secret_takes_effect_immediately() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     let head = draft.signed("us-east-1", "secretsmanager");
     let keys = Arc::new(SigningKeys::new());
     for _ in 0..2 {

@@ -20,7 +20,7 @@ mod vectors;
 
 #[cfg(any(test, fuzzing))]
 pub(crate) use canonical::canonical_lines;
-pub(crate) use signed_request::{Expected, Received, SignedRequest};
+pub(crate) use signed_request::{ExpectedScope, ReceivedRequest, SignedRequest};
 pub(crate) use signing_keys::SigningKeys;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";

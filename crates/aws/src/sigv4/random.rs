@@ -3,7 +3,7 @@
 use http::{HeaderName, HeaderValue, Method, Request};
 use proptest::prelude::*;
 
-use super::aws_signer::Draft;
+use super::aws_signer::UnsignedRequest;
 use crate::fuzz::verify;
 
 fn authorization() -> impl Strategy<Value = String> {
@@ -69,7 +69,7 @@ proptest! {
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),
     ) {
-        let draft = Draft::usual();
+        let draft = UnsignedRequest::typical();
         let mut head = draft.signed("us-east-1", "secretsmanager");
         let names: Vec<HeaderName> = head.headers.keys().cloned().collect();
         let name = &names[which.index(names.len())];

@@ -12,13 +12,13 @@ use types::{AccessKeyId, ApiError, ErrorCode, Region, Timestamp};
 use super::authorization::{Authorization, incomplete, invalid, mismatch};
 use super::canonical::{canonical_request, hex_sha256, string_to_sign};
 use super::signed_date::SignedDate;
-use super::signing_keys::{KeyName, SigningKeys, hmac_sha256};
+use super::signing_keys::{SigningKeyId, SigningKeys, hmac_sha256};
 
 const SESSION_TOKEN: &str = "x-amz-security-token";
 
 /// A request as received, including its complete body.
 #[derive(Clone, Copy)]
-pub(crate) struct Received<'a> {
+pub(crate) struct ReceivedRequest<'a> {
     pub(super) method: &'a str,
     pub(super) path: &'a str,
     pub(super) query: &'a str,
@@ -28,7 +28,7 @@ pub(crate) struct Received<'a> {
     pub(super) body: &'a [u8],
 }
 
-impl<'a> Received<'a> {
+impl<'a> ReceivedRequest<'a> {
     pub(crate) fn new(head: &'a Parts, body: &'a [u8]) -> Self {
         Self {
             method: head.method.as_str(),
@@ -43,7 +43,7 @@ impl<'a> Received<'a> {
 
 /// The credential scope and time that a signature must match.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Expected<'a> {
+pub(crate) struct ExpectedScope<'a> {
     pub(crate) service: &'static str,
     pub(crate) regions: &'a [Region],
     pub(crate) now: Timestamp,
@@ -69,8 +69,8 @@ impl SignedRequest {
     /// MissingAuthenticationToken, IncompleteSignature or InvalidSignature. UnrecognizedClient if the access key ID is
     /// malformed.
     pub(crate) fn parse(
-        received: &Received<'_>,
-        expected: &Expected<'_>,
+        received: &ReceivedRequest<'_>,
+        expected: &ExpectedScope<'_>,
         keys: &Arc<SigningKeys>,
     ) -> Result<Self, ApiError> {
         if is_presigned(received.query) {
@@ -136,7 +136,8 @@ impl SignatureCheck for SignedRequest {
         let key = match secret {
             Some((secret, changed_at)) => {
                 let (access_key, region) = (self.access_key.clone(), self.region.clone());
-                self.keys.key(KeyName { access_key, changed_at, day: self.day, region, service: self.service }, secret)
+                self.keys
+                    .key(SigningKeyId { access_key, changed_at, day: self.day, region, service: self.service }, secret)
             }
             None => self.keys.decoy(),
         };
@@ -181,7 +182,7 @@ fn is_presigned(query: &str) -> bool {
 /// `host` and every header that is meaningful to AWS or Conclave must be signed, so that a proxy cannot request weaker
 /// read consistency than the sender did. The user agent is exempt because proxies and SDKs rewrite it. `content-type`
 /// is exempt because the PHP and JavaScript v2 SDKs do not sign it, and it is used only to reject other protocols.
-fn unsigned_header<'a>(received: &Received<'a>, authorization: &Authorization<'_>) -> Option<&'a str> {
+fn unsigned_header<'a>(received: &ReceivedRequest<'a>, authorization: &Authorization<'_>) -> Option<&'a str> {
     if !authorization.signs("host") {
         return Some("host");
     }

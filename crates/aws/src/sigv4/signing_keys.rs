@@ -13,7 +13,7 @@ use super::TERMINATOR;
 
 /// The cache key of a signing key. `changed_at` changes whenever the secret does.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct KeyName {
+pub(super) struct SigningKeyId {
     pub(super) access_key: AccessKeyId,
     pub(super) changed_at: u64,
     /// `YYYYMMDD`.
@@ -31,7 +31,7 @@ pub(crate) struct SigningKeys {
 #[derive(Default)]
 struct Cached {
     newest_day: [u8; 8],
-    keys: HashMap<KeyName, Arc<SecretBytes>>,
+    keys: HashMap<SigningKeyId, Arc<SecretBytes>>,
 }
 
 impl SigningKeys {
@@ -41,11 +41,11 @@ impl SigningKeys {
 
     /// Returns the signing key for `name`, deriving it on a cache miss. The service calls this only for access keys
     /// that exist, so the cache is bounded by their number as well as by [`limits::SIGNING_KEYS`].
-    pub(super) fn key(&self, name: KeyName, secret: &[u8]) -> Arc<SecretBytes> {
+    pub(super) fn key(&self, name: SigningKeyId, secret: &[u8]) -> Arc<SecretBytes> {
         if let Some(key) = self.cached.read().unwrap_or_else(PoisonError::into_inner).keys.get(&name) {
             return key.clone();
         }
-        let key = Arc::new(derived(&name, secret));
+        let key = Arc::new(derive_signing_key(&name, secret));
         self.cached.write().unwrap_or_else(PoisonError::into_inner).insert(name, key.clone());
         key
     }
@@ -65,7 +65,7 @@ impl fmt::Debug for SigningKeys {
 impl Cached {
     /// Inserts a key, first clearing the cache if it is full or a new day has begun. Re-deriving a key takes only
     /// microseconds.
-    fn insert(&mut self, name: KeyName, key: Arc<SecretBytes>) {
+    fn insert(&mut self, name: SigningKeyId, key: Arc<SecretBytes>) {
         if name.day > self.newest_day || self.keys.len() >= limits::SIGNING_KEYS {
             self.keys.clear();
             self.newest_day = self.newest_day.max(name.day);
@@ -74,7 +74,7 @@ impl Cached {
     }
 }
 
-fn derived(name: &KeyName, secret: &[u8]) -> SecretBytes {
+fn derive_signing_key(name: &SigningKeyId, secret: &[u8]) -> SecretBytes {
     let mut start = Zeroizing::new(Vec::with_capacity(4 + secret.len()));
     start.extend_from_slice(b"AWS4");
     start.extend_from_slice(secret);
@@ -94,8 +94,8 @@ pub(super) fn hmac_sha256(key: &[u8], message: &[u8]) -> Zeroizing<[u8; 32]> {
 mod tests {
     use super::*;
 
-    fn name(access_key: &str, changed_at: u64, day: &[u8; 8]) -> KeyName {
-        KeyName {
+    fn name(access_key: &str, changed_at: u64, day: &[u8; 8]) -> SigningKeyId {
+        SigningKeyId {
             access_key: AccessKeyId::parse(access_key).unwrap(),
             changed_at,
             day: *day,
@@ -104,7 +104,7 @@ mod tests {
         }
     }
 
-    fn kept(keys: &SigningKeys) -> usize {
+    fn cached_count(keys: &SigningKeys) -> usize {
         keys.cached.read().unwrap().keys.len()
     }
 
@@ -124,9 +124,9 @@ mod tests {
         keys.key(name("AKIDA", 1, b"20150830"), b"a");
         keys.key(name("AKIDB", 1, b"20150830"), b"b");
         keys.key(name("AKIDA", 1, b"20150831"), b"a");
-        assert_eq!(kept(&keys), 1);
+        assert_eq!(cached_count(&keys), 1);
         keys.key(name("AKIDB", 1, b"20150830"), b"b");
-        assert_eq!(kept(&keys), 2);
+        assert_eq!(cached_count(&keys), 2);
     }
 
     #[test]
@@ -136,6 +136,6 @@ mod tests {
         for changed_at in 0..count {
             keys.cached.write().unwrap().insert(name("AKID", changed_at, b"20150830"), keys.decoy());
         }
-        assert!(kept(&keys) <= limits::SIGNING_KEYS);
+        assert!(cached_count(&keys) <= limits::SIGNING_KEYS);
     }
 }

@@ -8,7 +8,7 @@ use service::SignatureCheck;
 use types::{ApiError, ErrorCode, Region, Timestamp};
 
 use super::canonical::{canonical_request, hex_sha256, string_to_sign};
-use super::{Expected, Received, SignedRequest, SigningKeys};
+use super::{ExpectedScope, ReceivedRequest, SignedRequest, SigningKeys};
 
 const VECTORS: &str = include_str!("../../../../tests/golden/sigv4/vectors.json");
 const SECRET: &[u8] = b"wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
@@ -16,7 +16,7 @@ const SECRET: &[u8] = b"wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 const NOW: Timestamp = Timestamp::from_millis(1_440_938_160_000);
 
 /// Correctly signed vectors that Conclave rejects: a session token added after signing is not covered by the signature.
-const REFUSED: [(&str, ErrorCode); 1] = [("post-sts-token/post-sts-header-after", ErrorCode::InvalidSignature)];
+const REJECTED: [(&str, ErrorCode); 1] = [("post-sts-token/post-sts-header-after", ErrorCode::InvalidSignature)];
 
 #[derive(Deserialize)]
 struct Vector {
@@ -65,8 +65,8 @@ impl Parsed {
         Self { method: method.into(), path: path.into(), query: query.into(), headers, body: body.into() }
     }
 
-    fn received(&self) -> Received<'_> {
-        Received {
+    fn received(&self) -> ReceivedRequest<'_> {
+        ReceivedRequest {
             method: &self.method,
             path: &self.path,
             query: &self.query,
@@ -78,7 +78,7 @@ impl Parsed {
 
     fn verify(&self, secret: Option<(&[u8], u64)>) -> Result<(), ApiError> {
         let regions = [Region::parse("us-east-1").unwrap()];
-        let expected = Expected { service: "service", regions: &regions, now: NOW };
+        let expected = ExpectedScope { service: "service", regions: &regions, now: NOW };
         SignedRequest::parse(&self.received(), &expected, &Arc::new(SigningKeys::new()))?.verify(secret)
     }
 }
@@ -115,7 +115,7 @@ fn strings_to_sign_match_suite() {
 #[test]
 fn suite_signatures_verify_as_expected() {
     for vector in vectors() {
-        let refused = REFUSED.iter().find(|(name, _)| *name == vector.name).map(|(_, code)| *code);
+        let refused = REJECTED.iter().find(|(name, _)| *name == vector.name).map(|(_, code)| *code);
         let result = Parsed::new(&vector).verify(Some((SECRET, 1)));
         assert_eq!(result.err().map(|error| error.code), refused, "{}", vector.name);
     }

@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Entry, Found};
+use super::{BackupInfo, Entry};
 use crate::s3::Bucket;
 
 /// The bucket's endpoint, name and prefix, and its headers.
@@ -14,7 +14,7 @@ static LAST: Mutex<Option<(String, Headers)>> = Mutex::new(None);
 
 /// Headers by object name, size and modification time.
 #[derive(Clone, Default)]
-pub(super) struct Headers(Arc<Mutex<HashMap<Entry, Found>>>);
+pub(super) struct Headers(Arc<Mutex<HashMap<Entry, BackupInfo>>>);
 
 /// Returns the cache of `bucket`, after evicting the objects that are no longer listed.
 pub(super) fn of(bucket: &Bucket, listed: &[Entry]) -> Headers {
@@ -28,11 +28,11 @@ pub(super) fn of(bucket: &Bucket, listed: &[Entry]) -> Headers {
 }
 
 impl Headers {
-    pub(super) fn get(&self, entry: &Entry) -> Option<Found> {
+    pub(super) fn get(&self, entry: &Entry) -> Option<BackupInfo> {
         lock(&self.0).get(entry).cloned()
     }
 
-    pub(super) fn insert(&self, entry: Entry, found: Found) {
+    pub(super) fn insert(&self, entry: Entry, found: BackupInfo) {
         lock(&self.0).insert(entry, found);
     }
 }

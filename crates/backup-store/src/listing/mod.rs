@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
-use storage::backup::{BackupError, BackupHeader, Founding};
+use storage::backup::{BackupError, BackupHeader, ClusterEpoch};
 use types::{ClusterId, Timestamp};
 
-use crate::destination::Place;
+use crate::destination::BackupDestination;
 use crate::directory;
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 use crate::file_name::{BackupName, has_backup_extension};
-use crate::reader::begin;
+use crate::reader::read_header;
 use crate::s3::Bucket;
 
 /// Headers that are fetched from a bucket concurrently.
@@ -29,14 +29,14 @@ const SUMMARIZED_PROBLEMS: usize = 10;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// Sorted by cluster, then from oldest to newest. Among backups of the same state, the best one is last.
-    pub backups: Vec<Found>,
+    pub backups: Vec<BackupInfo>,
     /// Files that may be backups but cannot be read or, after retention, could not be deleted.
     pub problems: Vec<Problem>,
 }
 
 /// A file with a valid backup header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct BackupInfo {
     /// The actual name of the file or object, relative to the destination.
     pub file: PathBuf,
     /// The name generated from the header.
@@ -44,7 +44,7 @@ pub struct Found {
     /// The cluster that wrote the backup.
     pub cluster: ClusterId,
     /// The epoch and lineage of the state.
-    pub founding: Founding,
+    pub founding: ClusterEpoch,
     pub bytes: u64,
     /// Start time of the backup, from its header.
     pub at: Timestamp,
@@ -71,17 +71,17 @@ pub(crate) struct Entry {
     pub(crate) at: Timestamp,
 }
 
-impl Place {
+impl BackupDestination {
     /// Reads the header of every file in the destination.
     ///
     /// # Errors
     /// Fails only if the destination itself cannot be listed.
-    pub async fn list(&self) -> Result<Listing, PlaceError> {
+    pub async fn list(&self) -> Result<Listing, DestinationError> {
         let mut listing = match self {
             Self::Directory(directory) => directory::list(directory).await?,
             Self::Bucket(bucket) => list_bucket(bucket).await?,
         };
-        let order = |found: &Found| {
+        let order = |found: &BackupInfo| {
             let preference = (found.is_whole, found.name.since.is_none(), found.has_generated_name());
             (found.cluster.0, found.position(), preference, found.file.clone())
         };
@@ -91,7 +91,7 @@ impl Place {
     }
 
     /// Like [`Self::list`], without the backups of other clusters.
-    pub async fn list_of(&self, cluster: ClusterId) -> Result<Listing, PlaceError> {
+    pub async fn list_of(&self, cluster: ClusterId) -> Result<Listing, DestinationError> {
         let mut listing = self.list().await?;
         listing.backups.retain(|found| found.cluster == cluster);
         Ok(listing)
@@ -109,17 +109,17 @@ impl Listing {
     }
 
     /// Records the result of inspecting a file.
-    pub(crate) fn add(&mut self, file: PathBuf, inspected: Result<Option<Found>, PlaceError>) {
+    pub(crate) fn add(&mut self, file: PathBuf, inspected: Result<Option<BackupInfo>, DestinationError>) {
         match inspected {
             Ok(found) => self.backups.extend(found),
             // Any other file may share the destination. An emptied or overwritten backup is still worth reporting.
-            Err(PlaceError::Backup(BackupError::NoBackup)) if !has_backup_extension(&file) => {}
+            Err(DestinationError::Backup(BackupError::NotABackup)) if !has_backup_extension(&file) => {}
             Err(error) => self.problems.push(Problem { file, error: error.with_causes() }),
         }
     }
 }
 
-impl Found {
+impl BackupInfo {
     pub(crate) fn new(file: &Path, header: &BackupHeader, bytes: u64, is_whole: bool) -> Self {
         let BackupHeader { cluster, founding, at, .. } = *header;
         Self { file: file.to_owned(), name: BackupName::of(header), cluster, founding, bytes, at, is_whole }
@@ -142,7 +142,7 @@ impl fmt::Display for Problem {
     }
 }
 
-async fn list_bucket(bucket: &Bucket) -> Result<Listing, PlaceError> {
+async fn list_bucket(bucket: &Bucket) -> Result<Listing, DestinationError> {
     let entries = bucket.list().await?;
     let cache = cache::of(bucket, &entries);
     let inspections = stream::iter(entries).map(|entry| {
@@ -154,7 +154,7 @@ async fn list_bucket(bucket: &Bucket) -> Result<Listing, PlaceError> {
             };
             match &inspected {
                 Ok(Some(found)) => cache.insert(entry.clone(), found.clone()),
-                Ok(None) | Err(PlaceError::Refused { .. } | PlaceError::Backup(_)) => {}
+                Ok(None) | Err(DestinationError::ErrorResponse { .. } | DestinationError::Backup(_)) => {}
                 // The store is unreachable, so every other request would time out too.
                 Err(_) => return inspected.map(|found| (entry, Ok(found))),
             }
@@ -170,11 +170,11 @@ async fn list_bucket(bucket: &Bucket) -> Result<Listing, PlaceError> {
 }
 
 /// Reads an object's header and abandons the download. Returns `None` if the object was deleted since the listing.
-async fn inspect_object(bucket: &Bucket, entry: &Entry) -> Result<Option<Found>, PlaceError> {
+async fn inspect_object(bucket: &Bucket, entry: &Entry) -> Result<Option<BackupInfo>, DestinationError> {
     let download = match bucket.open_entry(&entry.name).await {
-        Err(PlaceError::Refused { status: StatusCode::NOT_FOUND, .. }) => return Ok(None),
+        Err(DestinationError::ErrorResponse { status: StatusCode::NOT_FOUND, .. }) => return Ok(None),
         download => download?,
     };
-    let backup = begin(download).await?;
-    Ok(Some(Found::new(Path::new(&entry.name), backup.header(), entry.bytes, true)))
+    let backup = read_header(download).await?;
+    Ok(Some(BackupInfo::new(Path::new(&entry.name), backup.header(), entry.bytes, true)))
 }

@@ -4,14 +4,14 @@ use std::io::{self, Read};
 
 use bytes::{Buf, Bytes};
 use http::{Method, StatusCode};
-use net::{Answered, FetchError};
+use net::{FetchError, StreamingResponse};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Bucket;
-use super::request::{Call, STALL_TIMEOUT};
+use super::request::{S3Request, STALL_TIMEOUT};
 use super::retry::Retry;
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 
 /// Number of chunks to prefetch. It is small because many readers need only the header.
 const CHUNKS_AHEAD: usize = 4;
@@ -20,7 +20,7 @@ impl Bucket {
     /// Opens an object and returns a blocking reader. Dropping the reader closes the connection.
     ///
     /// If a delete marker hides the object, its newest version is opened.
-    pub(super) async fn download(&self, key: &str) -> Result<Box<dyn Read + Send>, PlaceError> {
+    pub(super) async fn download(&self, key: &str) -> Result<Box<dyn Read + Send>, DestinationError> {
         let (response, version) = match self.fetch(key, None, &[]).await {
             Err(missing) if missing.status() == Some(StatusCode::NOT_FOUND) => {
                 let version = self.newest_version(key).await?.ok_or(missing)?;
@@ -53,9 +53,9 @@ impl Bucket {
         key: &str,
         version: Option<&str>,
         headers: &[(&'static str, &str)],
-    ) -> Result<Answered, PlaceError> {
+    ) -> Result<StreamingResponse, DestinationError> {
         let query = version.map(|version| ("versionId", version));
-        self.request(Call::new(Method::GET, Some(key), query.as_slice()), headers).await
+        self.request(S3Request::new(Method::GET, Some(key), query.as_slice()), headers).await
     }
 }
 
@@ -66,7 +66,7 @@ struct Transfer {
     version: Option<String>,
     etag: Option<String>,
     length: Option<u64>,
-    response: Answered,
+    response: StreamingResponse,
     /// Bytes delivered to the reader so far.
     position: u64,
     /// Bytes at the start of the response that the reader already has.
@@ -85,7 +85,7 @@ impl Transfer {
     }
 
     /// Returns the next chunk. Only consecutive failures count as attempts, so a long download survives many resets.
-    async fn next(&mut self) -> Result<Option<Bytes>, PlaceError> {
+    async fn next(&mut self) -> Result<Option<Bytes>, DestinationError> {
         let mut retry = Retry::default();
         while self.length != Some(self.position) {
             let error = match timeout(STALL_TIMEOUT, self.response.next()).await {
@@ -110,12 +110,12 @@ impl Transfer {
         Ok(None)
     }
 
-    async fn resume(&mut self) -> Result<(), PlaceError> {
+    async fn resume(&mut self) -> Result<(), DestinationError> {
         let range = format!("bytes={}-", self.position);
         let mut headers = vec![("range", &*range)];
         // A weak ETag, which proxies produce, never satisfies `If-Match`.
         headers.extend(self.etag.as_deref().filter(|etag| !etag.starts_with("W/")).map(|etag| ("if-match", etag)));
-        let replaced = PlaceError::Replaced(self.key.clone());
+        let replaced = DestinationError::Replaced(self.key.clone());
         let response = match self.bucket.fetch(&self.key, self.version.as_deref(), &headers).await {
             Err(error) if error.status() == Some(StatusCode::PRECONDITION_FAILED) => return Err(replaced),
             response => response?,
@@ -125,13 +125,14 @@ impl Transfer {
         }
         // A store that ignores `Range` sends the whole object again.
         let start = if response.status() == StatusCode::PARTIAL_CONTENT { range_start(&response) } else { Some(0) };
-        self.skip = start.and_then(|start| self.position.checked_sub(start)).ok_or(PlaceError::Answer)?;
+        self.skip =
+            start.and_then(|start| self.position.checked_sub(start)).ok_or(DestinationError::InvalidResponse)?;
         self.response = response;
         Ok(())
     }
 }
 
-fn range_start(response: &Answered) -> Option<u64> {
+fn range_start(response: &StreamingResponse) -> Option<u64> {
     response.header("content-range")?.strip_prefix("bytes ")?.split_once('-')?.0.parse().ok()
 }
 

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use http::Uri;
 
-use super::Store;
-use crate::error::PlaceError;
+use super::S3ClientOptions;
+use crate::error::DestinationError;
 
 /// The region used if none is configured.
 const DEFAULT_REGION: &str = "us-east-1";
@@ -48,12 +48,14 @@ pub(super) struct Target {
 }
 
 impl Address {
-    pub(super) fn new(bucket: &str, store: &Store) -> Result<Self, PlaceError> {
+    pub(super) fn new(bucket: &str, store: &S3ClientOptions) -> Result<Self, DestinationError> {
         let region = store.region.clone().unwrap_or_else(|| DEFAULT_REGION.to_owned());
         let endpoint = store.endpoint.as_deref().map(parse_endpoint).transpose()?;
         // Other stores accept any name as a region, because it is only part of the signature.
         if region.contains(char::is_control) || (endpoint.is_none() && !is_label(&region)) {
-            return Err(PlaceError::Settings(format!("{region:?} is not a region name such as {DEFAULT_REGION}")));
+            return Err(DestinationError::Settings(format!(
+                "{region:?} is not a region name such as {DEFAULT_REGION}"
+            )));
         }
         let is_tls = endpoint.as_ref().is_none_or(|uri| uri.scheme_str() == Some("https"));
         let host = endpoint.as_ref().and_then(Uri::host);
@@ -113,11 +115,11 @@ fn is_label(text: &str) -> bool {
         && !text.ends_with('-')
 }
 
-fn parse_endpoint(endpoint: &str) -> Result<Uri, PlaceError> {
+fn parse_endpoint(endpoint: &str) -> Result<Uri, DestinationError> {
     if endpoint.contains('@') {
-        return Err(PlaceError::Settings("the S3 endpoint must not contain a user name or password".to_owned()));
+        return Err(DestinationError::Settings("the S3 endpoint must not contain a user name or password".to_owned()));
     }
-    let invalid = |why: &str| PlaceError::Settings(format!("the S3 endpoint {endpoint:?} {why}"));
+    let invalid = |why: &str| DestinationError::Settings(format!("the S3 endpoint {endpoint:?} {why}"));
     if !endpoint.contains("://") {
         return Err(invalid("has no scheme: put https:// in front of it"));
     }
@@ -140,8 +142,15 @@ mod tests {
     use super::AddressingStyle::{Auto, Path, Virtual};
     use super::*;
 
-    fn address(bucket: &str, endpoint: Option<&str>, addressing_style: AddressingStyle) -> Result<Address, PlaceError> {
-        Address::new(bucket, &Store { endpoint: endpoint.map(str::to_owned), addressing_style, ..Store::default() })
+    fn address(
+        bucket: &str,
+        endpoint: Option<&str>,
+        addressing_style: AddressingStyle,
+    ) -> Result<Address, DestinationError> {
+        Address::new(
+            bucket,
+            &S3ClientOptions { endpoint: endpoint.map(str::to_owned), addressing_style, ..S3ClientOptions::default() },
+        )
     }
 
     fn url(address: &Address) -> String {

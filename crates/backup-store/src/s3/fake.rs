@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::Store;
+use super::S3ClientOptions;
 
 /// Entries per page of a version listing.
 const PAGE_ENTRIES: usize = 2;
@@ -240,8 +240,8 @@ impl Fake {
         fake
     }
 
-    pub(super) fn store(&self) -> Store {
-        Store { endpoint: Some(self.url.clone()), ..Store::default() }
+    pub(super) fn store(&self) -> S3ClientOptions {
+        S3ClientOptions { endpoint: Some(self.url.clone()), ..S3ClientOptions::default() }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

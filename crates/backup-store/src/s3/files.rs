@@ -7,27 +7,27 @@ use bytes::Bytes;
 use http::Method;
 
 use super::Bucket;
-use super::request::Call;
-use crate::error::PlaceError;
+use super::request::S3Request;
+use crate::error::DestinationError;
 
 impl Bucket {
     /// Returns the sizes of the objects in `directory`, which ends with a slash, by their names within it.
-    pub(crate) async fn list_files(&self, directory: &str) -> Result<BTreeMap<String, u64>, PlaceError> {
+    pub(crate) async fn list_files(&self, directory: &str) -> Result<BTreeMap<String, u64>, DestinationError> {
         let prefix = format!("{}{directory}", self.prefix);
         let objects = Box::pin(self.objects(&prefix)).await?.into_iter();
         Ok(objects.filter_map(|object| Some((object.key.strip_prefix(&prefix)?.to_owned(), object.bytes))).collect())
     }
 
-    pub(crate) async fn open_file(&self, name: &str) -> Result<Box<dyn Read + Send>, PlaceError> {
+    pub(crate) async fn open_file(&self, name: &str) -> Result<Box<dyn Read + Send>, DestinationError> {
         Box::pin(self.download(&format!("{}{name}", self.prefix))).await
     }
 
-    pub(crate) async fn put_file(&self, name: &str, body: Bytes) -> Result<(), PlaceError> {
+    pub(crate) async fn put_file(&self, name: &str, body: Bytes) -> Result<(), DestinationError> {
         let key = format!("{}{name}", self.prefix);
-        Box::pin(self.document(Call { method: Method::PUT, object: Some(&key), query: &[], body })).await.map(drop)
+        Box::pin(self.document(S3Request { method: Method::PUT, object: Some(&key), query: &[], body })).await.map(drop)
     }
 
-    pub(crate) async fn delete_file(&self, name: &str) -> Result<(), PlaceError> {
+    pub(crate) async fn delete_file(&self, name: &str) -> Result<(), DestinationError> {
         Box::pin(self.remove(&format!("{}{name}", self.prefix))).await
     }
 }

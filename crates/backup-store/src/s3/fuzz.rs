@@ -2,15 +2,15 @@
 
 use http::StatusCode;
 
-use super::response::{elements, refusal};
+use super::response::{parse_elements, parse_error_response};
 
 /// Parses a store's response as a listing and as an error.
 ///
 /// # Panics
 /// If the resulting error message is unbounded or contains control characters.
 pub fn s3_xml(response: &[u8]) {
-    drop(str::from_utf8(response).ok().and_then(elements));
-    let message = refusal(StatusCode::FORBIDDEN, response).to_string();
+    drop(str::from_utf8(response).ok().and_then(parse_elements));
+    let message = parse_error_response(StatusCode::FORBIDDEN, response).to_string();
     assert!(message.chars().count() < 500 && !message.contains(char::is_control), "{message:?}");
 }
 

@@ -7,10 +7,10 @@ use jiff::Timestamp as Moment;
 use types::Timestamp;
 
 use super::Bucket;
-use super::request::{Call, parse};
+use super::request::{S3Request, parse};
 use super::response::{Element, root, text};
 use super::versioning::Versions;
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 
 /// Maximum pages per listing. S3 returns up to 1,000 objects per page.
 pub(super) const MAX_LISTING_PAGES: usize = 1_000;
@@ -26,13 +26,13 @@ pub(super) struct Object {
 
 impl Object {
     /// Parses an entry. A malformed one is an error, since skipping it would hide a backup.
-    pub(super) fn parse(entry: &Element) -> Result<Self, PlaceError> {
+    pub(super) fn parse(entry: &Element) -> Result<Self, DestinationError> {
         let parse = || {
-            let at: Moment = entry.member("LastModified")?.parse().ok()?;
+            let at: Moment = entry.child_text("LastModified")?.parse().ok()?;
             let at = Timestamp::from_millis(u64::try_from(at.as_millisecond()).unwrap_or_default());
-            Some(Self { key: entry.member("Key")?.to_owned(), bytes: entry.member("Size")?.parse().ok()?, at })
+            Some(Self { key: entry.child_text("Key")?.to_owned(), bytes: entry.child_text("Size")?.parse().ok()?, at })
         };
-        parse().ok_or(PlaceError::Answer)
+        parse().ok_or(DestinationError::InvalidResponse)
     }
 }
 
@@ -41,7 +41,7 @@ impl Bucket {
     ///
     /// Objects behind a delete marker are included. They still hold data, and they may be all that is left after
     /// someone has emptied a locked bucket.
-    pub(super) async fn objects(&self, prefix: &str) -> Result<Vec<Object>, PlaceError> {
+    pub(super) async fn objects(&self, prefix: &str) -> Result<Vec<Object>, DestinationError> {
         let mut objects = self.current_objects(prefix).await?;
         if let Versions::Listed(versions) = self.versions(prefix).await? {
             let mut keys: BTreeSet<_> = objects.iter().map(|object| object.key.clone()).collect();
@@ -51,29 +51,29 @@ impl Bucket {
         Ok(objects)
     }
 
-    async fn current_objects(&self, prefix: &str) -> Result<Vec<Object>, PlaceError> {
+    async fn current_objects(&self, prefix: &str) -> Result<Vec<Object>, DestinationError> {
         let (mut objects, mut next) = (Vec::new(), None::<String>);
         for _ in 0..MAX_LISTING_PAGES {
             let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", prefix)];
             query.extend(next.as_deref().map(|next| ("continuation-token", next)));
-            let page = self.document(Call::new(Method::GET, None, &query)).await?.text;
+            let page = self.document(S3Request::new(Method::GET, None, &query)).await?.text;
             // A web page in place of the listing must not look like an empty bucket.
             if !matches!(root(&page), Some("ListBucketResult" | "ListBucketV2Result" | "ListObjectsV2Result")) {
-                return Err(PlaceError::Answer);
+                return Err(DestinationError::InvalidResponse);
             }
             let page = parse(page).await?;
             for entry in page.iter().filter(|element| element.name == "Contents") {
                 objects.push(Object::parse(entry)?);
             }
             if objects.len() > MAX_LISTED_OBJECTS {
-                return Err(PlaceError::ListingTooLong { limit: MAX_LISTED_OBJECTS, unit: "objects" });
+                return Err(DestinationError::ListingTooLong { limit: MAX_LISTED_OBJECTS, unit: "objects" });
             }
             if !is_truncated(&page) {
                 return Ok(objects);
             }
-            next = Some(marker(&page, "NextContinuationToken").ok_or(PlaceError::Answer)?);
+            next = Some(marker(&page, "NextContinuationToken").ok_or(DestinationError::InvalidResponse)?);
         }
-        Err(PlaceError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
+        Err(DestinationError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
     }
 }
 

@@ -31,11 +31,11 @@ use std::sync::Arc;
 
 use key_service::Barrier;
 use net::Proxies;
-use storage::backup::BackupSum;
+use storage::backup::BackupChecksum;
 
 use self::endpoint::Address;
-use crate::destination::Pieces;
-use crate::error::PlaceError;
+use crate::destination::BackupChunks;
+use crate::error::DestinationError;
 use crate::file_name::BackupName;
 use crate::listing::Entry;
 
@@ -46,11 +46,11 @@ pub use self::sigv4::Credentials;
 pub(crate) const SCHEME: &str = "s3://";
 
 /// Decides whether a connection to a host's resolved address is allowed.
-pub type MayReach = Arc<dyn Fn(&str, SocketAddr) -> bool + Send + Sync>;
+pub type EgressFilter = Arc<dyn Fn(&str, SocketAddr) -> bool + Send + Sync>;
 
 /// Connection settings for an S3-compatible store.
 #[derive(Clone, Debug, Default)]
-pub struct Store {
+pub struct S3ClientOptions {
     /// `https://host[:port]`, or `http://` for a store without TLS. Defaults to AWS.
     pub endpoint: Option<String>,
     /// The region to try first. The store may redirect to another.
@@ -71,7 +71,7 @@ pub struct Bucket {
     authorities: Option<String>,
     proxies: Proxies,
     credentials: Option<Credentials>,
-    may_reach: MayReach,
+    may_reach: EgressFilter,
 }
 
 impl fmt::Debug for Bucket {
@@ -84,18 +84,20 @@ impl Bucket {
     /// Parses an address of the form `s3://bucket/prefix`.
     ///
     /// # Errors
-    /// Returns [`PlaceError::Address`] for an invalid address, and [`PlaceError::Settings`] for an invalid endpoint or
+    /// Returns [`DestinationError::Address`] for an invalid address, and [`DestinationError::Settings`] for an invalid endpoint or
     /// region.
     pub fn new(
         address: &str,
-        store: &Store,
+        store: &S3ClientOptions,
         credentials: Option<Credentials>,
-        may_reach: MayReach,
-    ) -> Result<Self, PlaceError> {
+        may_reach: EgressFilter,
+    ) -> Result<Self, DestinationError> {
         let wrong = || match address.contains('@') {
             // The address may contain a password, so the error must not quote it.
-            true => PlaceError::Settings("the destination must be s3://BUCKET/PREFIX, without credentials".to_owned()),
-            false => PlaceError::Address(address.to_owned()),
+            true => {
+                DestinationError::Settings("the destination must be s3://BUCKET/PREFIX, without credentials".to_owned())
+            }
+            false => DestinationError::Address(address.to_owned()),
         };
         let (name, prefix) =
             address.strip_prefix(SCHEME).map(|rest| rest.split_once('/').unwrap_or((rest, ""))).ok_or_else(wrong)?;
@@ -121,15 +123,15 @@ impl Bucket {
     pub(crate) async fn put(
         &self,
         name: &BackupName,
-        pieces: Pieces,
+        pieces: BackupChunks,
         barrier: Option<Arc<Barrier>>,
-    ) -> Result<BackupSum, PlaceError> {
+    ) -> Result<BackupChecksum, DestinationError> {
         let of_cluster = format!("{}conclave-{}-", self.prefix, name.cluster);
         Box::pin(self.upload(&self.object(name), &of_cluster, pieces, barrier)).await
     }
 
     /// Lists all objects directly under the prefix, regardless of their names.
-    pub(crate) async fn list(&self) -> Result<Vec<Entry>, PlaceError> {
+    pub(crate) async fn list(&self) -> Result<Vec<Entry>, DestinationError> {
         let entries = Box::pin(self.objects(&self.prefix)).await?.into_iter().filter_map(|object| {
             let name = object.key.strip_prefix(&self.prefix).filter(|name| !name.is_empty() && !name.contains('/'))?;
             Some(Entry { name: name.to_owned(), bytes: object.bytes, at: object.at })
@@ -137,11 +139,11 @@ impl Bucket {
         Ok(entries.collect())
     }
 
-    pub(crate) async fn open_entry(&self, name: &str) -> Result<Box<dyn Read + Send>, PlaceError> {
+    pub(crate) async fn open_entry(&self, name: &str) -> Result<Box<dyn Read + Send>, DestinationError> {
         Box::pin(self.download(&format!("{}{name}", self.prefix))).await
     }
 
-    pub(crate) async fn delete(&self, name: &BackupName) -> Result<(), PlaceError> {
+    pub(crate) async fn delete(&self, name: &BackupName) -> Result<(), DestinationError> {
         Box::pin(self.remove(&self.object(name))).await
     }
 }

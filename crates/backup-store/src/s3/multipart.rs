@@ -10,8 +10,8 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use types::limits;
 
-use crate::destination::{Pieces, Written};
-use crate::error::PlaceError;
+use crate::destination::{BackupChunks, WrittenDigest};
+use crate::error::DestinationError;
 
 /// Part size. A store accepts up to 10,000 parts, and some require all but the last to have the same size.
 pub(super) const PART_BYTES: usize = if cfg!(test) { 128 } else { 16 << 20 };
@@ -25,20 +25,20 @@ const MAX_BUFFERED_BYTES: usize = 64 << 20;
 
 pub(super) struct Parts {
     /// `None` once the source is exhausted.
-    pieces: Option<Pieces>,
+    pieces: Option<BackupChunks>,
     buffer: BytesMut,
-    written: Written,
+    written: WrittenDigest,
     /// The URL of the store, for errors.
     endpoint: String,
 }
 
 impl Parts {
-    pub(super) fn new(pieces: Pieces, endpoint: String) -> Self {
-        Self { pieces: Some(pieces), buffer: BytesMut::new(), written: Written::default(), endpoint }
+    pub(super) fn new(pieces: BackupChunks, endpoint: String) -> Self {
+        Self { pieces: Some(pieces), buffer: BytesMut::new(), written: WrittenDigest::default(), endpoint }
     }
 
     /// Returns the next part, and whether it is the last.
-    pub(super) async fn next(&mut self) -> Result<(Bytes, bool), PlaceError> {
+    pub(super) async fn next(&mut self) -> Result<(Bytes, bool), DestinationError> {
         self.fill(PART_BYTES + 1).await?;
         let part = self.buffer.split_to(self.buffer.len().min(PART_BYTES)).freeze();
         Ok((part, self.buffer.is_empty()))
@@ -47,13 +47,13 @@ impl Parts {
     /// Runs requests to the store, and reads the source at a trickle meanwhile.
     pub(super) async fn during<T>(
         &mut self,
-        work: impl Future<Output = Result<T, PlaceError>>,
-    ) -> Result<T, PlaceError> {
+        work: impl Future<Output = Result<T, DestinationError>>,
+    ) -> Result<T, DestinationError> {
         let trickle = pin!(async {
             while self.pieces.is_some() {
                 tokio::time::sleep(TRICKLE_PAUSE).await;
                 if self.buffer.len() >= MAX_BUFFERED_BYTES {
-                    return Err(PlaceError::TooSlow(self.endpoint.clone()));
+                    return Err(DestinationError::TooSlow(self.endpoint.clone()));
                 }
                 self.fill(self.buffer.len() + TRICKLE_BYTES).await?;
             }
@@ -66,16 +66,16 @@ impl Parts {
     }
 
     /// Returns the length and checksum of everything that was read.
-    pub(super) fn into_written(self) -> Written {
+    pub(super) fn into_written(self) -> WrittenDigest {
         self.written
     }
 
     /// Reads until the buffer has `bytes` or the source is exhausted. This method is cancel safe.
-    async fn fill(&mut self, bytes: usize) -> Result<(), PlaceError> {
+    async fn fill(&mut self, bytes: usize) -> Result<(), DestinationError> {
         while self.buffer.len() < bytes
             && let Some(pieces) = &mut self.pieces
         {
-            match pieces.next().await.transpose().map_err(PlaceError::Pieces)? {
+            match pieces.next().await.transpose().map_err(DestinationError::SourceFailed)? {
                 Some(piece) => {
                     self.written.add(&piece);
                     self.buffer.extend_from_slice(&piece);

@@ -8,17 +8,17 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode};
 use jiff::Timestamp as Moment;
 use md5::{Digest, Md5};
-use net::{Answered, FetchError, Route, Trust};
+use net::{FetchError, Route, StreamingResponse, Trust};
 use sha2::Sha256;
 use tokio::time::timeout;
 
 use super::Bucket;
 use super::endpoint::Target;
-use super::response::{self, Element, elements, refusal, root};
+use super::response::{self, Element, parse_elements, parse_error_response, root};
 use super::retry::Retry;
-use super::sigv4::{Signed, encoded};
+use super::sigv4::{Signed, percent_encode};
 use crate::destination::blocking;
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 
 /// Time without progress after which a request without a body, or a download, fails.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(1);
@@ -32,7 +32,7 @@ const DOCUMENT_BYTES: usize = 8 << 20;
 /// Maximum size of an error response. For a larger one, only the status is reported.
 const ERROR_BYTES: usize = 64 << 10;
 
-pub(super) struct Call<'a> {
+pub(super) struct S3Request<'a> {
     pub(super) method: Method,
     /// The key of the object; `None` for the bucket itself.
     pub(super) object: Option<&'a str>,
@@ -40,7 +40,7 @@ pub(super) struct Call<'a> {
     pub(super) body: Bytes,
 }
 
-impl<'a> Call<'a> {
+impl<'a> S3Request<'a> {
     /// Creates a request without a body.
     pub(super) const fn new(method: Method, object: Option<&'a str>, query: &'a [(&'a str, &'a str)]) -> Self {
         Self { method, object, query, body: Bytes::new() }
@@ -55,14 +55,14 @@ pub(super) struct Document {
 }
 
 /// Checksums of a request body.
-struct Sums {
+struct Checksums {
     md5: String,
     sha256: String,
 }
 
-impl Sums {
+impl Checksums {
     /// Computes the checksums on a blocking thread, because hashing a part is slow.
-    async fn of(body: &Bytes) -> Result<Self, PlaceError> {
+    async fn of(body: &Bytes) -> Result<Self, DestinationError> {
         let body = body.clone();
         blocking(move || {
             Ok(Self { md5: BASE64_STANDARD.encode(Md5::digest(&body)), sha256: hex::encode(Sha256::digest(&body)) })
@@ -73,8 +73,8 @@ impl Sums {
 
 impl Bucket {
     /// Sends a request and reads its XML response, retrying if either fails transiently.
-    pub(super) async fn document(&self, call: Call<'_>) -> Result<Document, PlaceError> {
-        let (sums, mut retry) = (Sums::of(&call.body).await?, Retry::default());
+    pub(super) async fn document(&self, call: S3Request<'_>) -> Result<Document, DestinationError> {
+        let (sums, mut retry) = (Checksums::of(&call.body).await?, Retry::default());
         loop {
             match self.attempt_document(&call, &sums).await {
                 Ok(document) => return Ok(document),
@@ -86,10 +86,10 @@ impl Bucket {
     /// Sends a request until the store responds with success or a permanent error. `headers` are not signed.
     pub(super) async fn request(
         &self,
-        call: Call<'_>,
+        call: S3Request<'_>,
         headers: &[(&'static str, &str)],
-    ) -> Result<Answered, PlaceError> {
-        let (sums, mut retry) = (Sums::of(&call.body).await?, Retry::default());
+    ) -> Result<StreamingResponse, DestinationError> {
+        let (sums, mut retry) = (Checksums::of(&call.body).await?, Retry::default());
         loop {
             match self.attempt(&call, headers, &sums).await {
                 Ok(response) => return Ok(response),
@@ -99,23 +99,24 @@ impl Bucket {
     }
 
     /// Adds the endpoint to a transport error.
-    pub(super) fn transport_error(&self, source: FetchError) -> PlaceError {
+    pub(super) fn transport_error(&self, source: FetchError) -> DestinationError {
         match source {
-            FetchError::Timeout => PlaceError::Silent(self.address.endpoint()),
-            FetchError::Body => PlaceError::Answer,
-            source => PlaceError::Unreachable { endpoint: self.address.endpoint(), source },
+            FetchError::Timeout => DestinationError::Stalled(self.address.endpoint()),
+            FetchError::Body => DestinationError::InvalidResponse,
+            source => DestinationError::Unreachable { endpoint: self.address.endpoint(), source },
         }
     }
 
-    async fn attempt_document(&self, call: &Call<'_>, sums: &Sums) -> Result<Document, PlaceError> {
+    async fn attempt_document(&self, call: &S3Request<'_>, sums: &Checksums) -> Result<Document, DestinationError> {
         let response = self.attempt(call, &[], sums).await?;
         let (status, version) = (response.status(), version_of(&response));
-        let body = timeout(DOCUMENT_TIMEOUT, response.whole(DOCUMENT_BYTES)).await.unwrap_or(Err(FetchError::Timeout));
+        let body =
+            timeout(DOCUMENT_TIMEOUT, response.read_to_end(DOCUMENT_BYTES)).await.unwrap_or(Err(FetchError::Timeout));
         let body = body.map_err(|error| self.transport_error(error))?;
-        let text = String::from_utf8(body).map_err(|_| PlaceError::Answer)?;
+        let text = String::from_utf8(body).map_err(|_| DestinationError::InvalidResponse)?;
         // A store may send its status before it knows the outcome.
         if root(&text) == Some("Error") {
-            return blocking(move || Err(refusal(status, text.as_bytes()))).await;
+            return blocking(move || Err(parse_error_response(status, text.as_bytes()))).await;
         }
         Ok(Document { text, version })
     }
@@ -123,10 +124,10 @@ impl Bucket {
     /// Sends a request once, and once more if the store says that the bucket is in another region.
     async fn attempt(
         &self,
-        call: &Call<'_>,
+        call: &S3Request<'_>,
         headers: &[(&'static str, &str)],
-        sums: &Sums,
-    ) -> Result<Answered, PlaceError> {
+        sums: &Checksums,
+    ) -> Result<StreamingResponse, DestinationError> {
         let mut is_redirected = false;
         loop {
             let target = self.address.target(call.object);
@@ -137,19 +138,19 @@ impl Bucket {
             }
             let region = response.header("x-amz-bucket-region").map(str::to_owned);
             // The status is still worth reporting if the body cannot be read.
-            let body = timeout(STALL_TIMEOUT, response.whole(ERROR_BYTES)).await;
+            let body = timeout(STALL_TIMEOUT, response.read_to_end(ERROR_BYTES)).await;
             let body = body.ok().and_then(Result::ok).unwrap_or_default();
             let may_redirect = !is_redirected && (status.is_redirection() || status == StatusCode::BAD_REQUEST);
             let region = region.or_else(|| response::region(&body)).filter(|region| *region != target.region);
             is_redirected = may_redirect && region.is_some_and(|region| self.address.redirect(&region));
             if !is_redirected {
-                return Err(self.with_advice(refusal(status, &body)));
+                return Err(self.with_advice(parse_error_response(status, &body)));
             }
         }
     }
 
-    fn with_advice(&self, mut error: PlaceError) -> PlaceError {
-        if let PlaceError::Refused { status, why, .. } = &mut error {
+    fn with_advice(&self, mut error: DestinationError) -> DestinationError {
+        if let DestinationError::ErrorResponse { status, why, .. } = &mut error {
             if status.is_redirection() {
                 why.push_str(" (redirects to other hosts are not followed: set the bucket's endpoint and region)");
             } else if *status == StatusCode::FORBIDDEN && self.credentials.is_none() {
@@ -161,24 +162,26 @@ impl Bucket {
 
     async fn send(
         &self,
-        call: &Call<'_>,
+        call: &S3Request<'_>,
         headers: &[(&'static str, &str)],
-        sums: &Sums,
+        sums: &Checksums,
         target: &Target,
-    ) -> Result<Answered, PlaceError> {
+    ) -> Result<StreamingResponse, DestinationError> {
         let Target { scheme, host, path, region } = target;
         let signed = Signed::new(call.method.as_str(), path, call.query, host, &sums.sha256, region);
         let query = if signed.query.is_empty() { String::new() } else { format!("?{}", signed.query) };
-        let uri = format!("{scheme}://{host}{}{query}", encoded(path, true));
+        let uri = format!("{scheme}://{host}{}{query}", percent_encode(path, true));
         let request = Request::builder().method(call.method.clone()).uri(uri).body(call.body.clone());
-        let mut request = request.map_err(|error| PlaceError::Settings(format!("invalid S3 request: {error}")))?;
+        let mut request =
+            request.map_err(|error| DestinationError::Settings(format!("invalid S3 request: {error}")))?;
         let mut insert = |name: &'static str, value: &str| {
-            let invalid = |_| PlaceError::Settings("the store's access key contains a control character".to_owned());
+            let invalid =
+                |_| DestinationError::Settings("the store's access key contains a control character".to_owned());
             let mut value = HeaderValue::from_str(value).map_err(invalid)?;
             // Header values include signatures and tokens.
             value.set_sensitive(true);
             request.headers_mut().insert(HeaderName::from_static(name), value);
-            Ok::<_, PlaceError>(())
+            Ok::<_, DestinationError>(())
         };
         for (name, value) in headers {
             insert(name, value)?;
@@ -198,16 +201,16 @@ impl Bucket {
         };
         let stall_timeout = if call.body.is_empty() { STALL_TIMEOUT } else { UPLOAD_STALL_TIMEOUT };
         let route = Route { trust, proxies: &self.proxies, stall_timeout };
-        net::ask_via(request, route, &*self.may_reach).await.map_err(|error| self.transport_error(error))
+        net::send_request_via(request, route, &*self.may_reach).await.map_err(|error| self.transport_error(error))
     }
 }
 
 /// Returns the version ID in a response. Only versioned buckets send one.
-pub(super) fn version_of(response: &Answered) -> Option<String> {
+pub(super) fn version_of(response: &StreamingResponse) -> Option<String> {
     response.header("x-amz-version-id").filter(|id| !id.is_empty()).map(str::to_owned)
 }
 
 /// Parses a response on a blocking thread, because the store controls its size.
-pub(super) async fn parse(document: String) -> Result<Vec<Element>, PlaceError> {
-    blocking(move || elements(&document).ok_or(PlaceError::Answer)).await
+pub(super) async fn parse(document: String) -> Result<Vec<Element>, DestinationError> {
+    blocking(move || parse_elements(&document).ok_or(DestinationError::InvalidResponse)).await
 }

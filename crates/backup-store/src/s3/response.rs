@@ -3,12 +3,12 @@
 use http::StatusCode;
 use xmlparser::{ElementEnd, Token, Tokenizer};
 
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 
 /// Maximum characters of a store's error message that are reported.
-const TOLD_CHARS: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 /// Maximum nesting depth. S3's own responses have at most five levels.
-const DEPTH: usize = 32;
+const MAX_DEPTH: usize = 32;
 /// Maximum elements per document. A full listing page has 1,000 objects with about a dozen elements each.
 const MAX_ELEMENTS: usize = 32_768;
 
@@ -22,18 +22,18 @@ pub(super) struct Element {
 
 impl Element {
     /// Returns the text of the first child with this name.
-    pub(super) fn member(&self, name: &str) -> Option<&str> {
+    pub(super) fn child_text(&self, name: &str) -> Option<&str> {
         text(&self.within, name)
     }
 }
 
 /// Returns the children of the root element, or the root itself if it is an `Error`. Returns `None` for invalid XML.
-pub(super) fn elements(document: &str) -> Option<Vec<Element>> {
+pub(super) fn parse_elements(document: &str) -> Option<Vec<Element>> {
     let (mut open, mut count) = (vec![Element::default()], 0);
     for token in Tokenizer::from(document.trim_start()) {
         match token.ok()? {
             // Dropping a more deeply nested tree could overflow the stack.
-            Token::ElementStart { .. } if open.len() > DEPTH || count == MAX_ELEMENTS => return None,
+            Token::ElementStart { .. } if open.len() > MAX_DEPTH || count == MAX_ELEMENTS => return None,
             Token::ElementStart { local, .. } => {
                 count += 1;
                 open.push(Element { name: local.as_str().to_owned(), ..Element::default() });
@@ -66,17 +66,17 @@ pub(super) fn text<'a>(elements: &'a [Element], name: &str) -> Option<&'a str> {
 
 /// Returns the bucket's region from an error response.
 pub(super) fn region(response: &[u8]) -> Option<String> {
-    Some(elements(str::from_utf8(response).ok()?)?.pop()?.member("Region")?.to_owned())
+    Some(parse_elements(str::from_utf8(response).ok()?)?.pop()?.child_text("Region")?.to_owned())
 }
 
-/// Converts an error response to a [`PlaceError`].
-pub(super) fn refusal(status: StatusCode, answer: &[u8]) -> PlaceError {
-    let error = str::from_utf8(answer).ok().and_then(elements).and_then(|mut all| all.pop());
-    let member = |name| error.as_ref().and_then(|error| error.member(name)).filter(|told| !told.is_empty());
+/// Converts an error response to a [`DestinationError`].
+pub(super) fn parse_error_response(status: StatusCode, answer: &[u8]) -> DestinationError {
+    let error = str::from_utf8(answer).ok().and_then(parse_elements).and_then(|mut all| all.pop());
+    let member = |name| error.as_ref().and_then(|error| error.child_text(name)).filter(|told| !told.is_empty());
     let told = ["Code", "Message"].into_iter().filter_map(member).map(|told| format!(": {told}")).collect::<String>();
-    let why = told.chars().filter(|character| !character.is_control()).take(TOLD_CHARS).collect();
-    let code = member("Code").unwrap_or_default().chars().take(TOLD_CHARS).collect();
-    PlaceError::Refused { status, code, why }
+    let why = told.chars().filter(|character| !character.is_control()).take(MAX_MESSAGE_CHARS).collect();
+    let code = member("Code").unwrap_or_default().chars().take(MAX_MESSAGE_CHARS).collect();
+    DestinationError::ErrorResponse { status, code, why }
 }
 
 fn unescaped(text: &str) -> String {
@@ -114,32 +114,32 @@ mod tests {
                        <Name>backup</Name><IsTruncated>false</IsTruncated><Contents><Key>a&amp;b&#x2F;c</Key>\
                        <ETag>&quot;1&quot;</ETag></Contents><Contents><Key>d</Key><Owner/></Contents>\
                        </ListBucketResult>";
-        let all = elements(listing).unwrap();
+        let all = parse_elements(listing).unwrap();
         assert_eq!(
             all.iter().map(|element| &*element.name).collect::<Vec<_>>(),
             ["Name", "IsTruncated", "Contents", "Contents"]
         );
-        assert_eq!((all[2].member("Key"), all[2].member("ETag")), (Some("a&b/c"), Some("\"1\"")));
-        assert_eq!((all[3].member("Owner"), all[3].member("ETag")), (Some(""), None));
-        assert_eq!(elements("no document"), None);
-        assert_eq!(elements("<a><b></a>"), None);
-        assert_eq!(elements(&["<a>".repeat(1_000_000), "</a>".repeat(1_000_000)].concat()), None);
+        assert_eq!((all[2].child_text("Key"), all[2].child_text("ETag")), (Some("a&b/c"), Some("\"1\"")));
+        assert_eq!((all[3].child_text("Owner"), all[3].child_text("ETag")), (Some(""), None));
+        assert_eq!(parse_elements("no document"), None);
+        assert_eq!(parse_elements("<a><b></a>"), None);
+        assert_eq!(parse_elements(&["<a>".repeat(1_000_000), "</a>".repeat(1_000_000)].concat()), None);
     }
 
     #[test]
     fn element_count_is_limited() {
         let document = |count| format!("<a>{}</a>", "<b/>".repeat(count));
-        assert!(elements(&document(MAX_ELEMENTS - 1)).is_some());
-        assert!(elements(&document(MAX_ELEMENTS)).is_none());
+        assert!(parse_elements(&document(MAX_ELEMENTS - 1)).is_some());
+        assert!(parse_elements(&document(MAX_ELEMENTS)).is_none());
     }
 
     #[test]
     fn error_includes_store_code_and_message() {
         let answer = b"<Error><Code>AccessDenied</Code><Message>Access \ndenied.</Message></Error>";
-        let refused = refusal(StatusCode::FORBIDDEN, answer);
+        let refused = parse_error_response(StatusCode::FORBIDDEN, answer);
         assert!(refused.is_locked());
         assert_eq!(refused.to_string(), "the store answers 403 Forbidden: AccessDenied: Access denied.");
-        let silent = refusal(StatusCode::BAD_GATEWAY, b"\xff");
+        let silent = parse_error_response(StatusCode::BAD_GATEWAY, b"\xff");
         assert_eq!(silent.to_string(), "the store answers 502 Bad Gateway");
     }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use http::StatusCode;
 use net::FetchError;
 
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 
 /// Maximum attempts per request.
 pub(super) const ATTEMPTS: u32 = 5;
 /// Maximum backoff before the second attempt. It doubles with each attempt.
-const FIRST_PAUSE: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 500 });
+const INITIAL_BACKOFF: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 500 });
 /// S3 error codes that are transient regardless of the HTTP status.
 const TRANSIENT_CODES: [&str; 14] = [
     "BadDigest",
@@ -38,7 +38,7 @@ pub(super) struct Retry {
 
 impl Retry {
     /// Waits for the next attempt, or returns `error` if it is permanent or the attempts are used up.
-    pub(super) async fn after(&mut self, error: PlaceError) -> Result<(), PlaceError> {
+    pub(super) async fn after(&mut self, error: DestinationError) -> Result<(), DestinationError> {
         if !is_transient(&error) || !self.pause().await {
             return Err(error);
         }
@@ -52,7 +52,7 @@ impl Retry {
         if self.failures >= ATTEMPTS {
             return false;
         }
-        let half = FIRST_PAUSE * (1 << (self.failures - 1)) / 2;
+        let half = INITIAL_BACKOFF * (1 << (self.failures - 1)) / 2;
         let [jitter] = key_service::random::<1>();
         tokio::time::sleep(half + half * u32::from(jitter) / u32::from(u8::MAX)).await;
         true
@@ -60,14 +60,14 @@ impl Retry {
 }
 
 /// Returns whether a later attempt may succeed. Such a request may also have taken effect.
-pub(super) fn is_transient(error: &PlaceError) -> bool {
+pub(super) fn is_transient(error: &DestinationError) -> bool {
     match error {
-        PlaceError::Silent(_) | PlaceError::Unreachable { source: FetchError::Http(_), .. } => true,
+        DestinationError::Stalled(_) | DestinationError::Unreachable { source: FetchError::Http(_), .. } => true,
         // These kinds indicate a rejected certificate, an invalid proxy setting and a denial by the proxy.
-        PlaceError::Unreachable { source: FetchError::Connection(error), .. } => {
+        DestinationError::Unreachable { source: FetchError::Connection(error), .. } => {
             !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied)
         }
-        PlaceError::Refused { status, code, .. } => {
+        DestinationError::ErrorResponse { status, code, .. } => {
             // A store that has already sent status 200 reports a server error in the body.
             status.is_success()
                 || (status.is_server_error() && *status != StatusCode::NOT_IMPLEMENTED)

@@ -31,7 +31,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// Percent-encodes a URI component. Slashes are preserved in paths.
-pub(super) fn encoded(text: &str, is_path: bool) -> String {
+pub(super) fn percent_encode(text: &str, is_path: bool) -> String {
     utf8_percent_encode(text, if is_path { ENCODED_IN_PATHS } else { ENCODED }).to_string()
 }
 
@@ -57,9 +57,9 @@ impl<'a> Signed<'a> {
         region: &'a str,
     ) -> Self {
         let query: BTreeMap<_, _> =
-            query.iter().map(|(name, value)| (encoded(name, false), encoded(value, false))).collect();
+            query.iter().map(|(name, value)| (percent_encode(name, false), percent_encode(value, false))).collect();
         let query: Vec<_> = query.into_iter().map(|(name, value)| format!("{name}={value}")).collect();
-        Self { method, path: encoded(path, true), query: query.join("&"), host, payload, region }
+        Self { method, path: percent_encode(path, true), query: query.join("&"), host, payload, region }
     }
 
     /// Signs the request and returns the authentication headers.
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn object_keys_are_encoded_once() {
-        assert_eq!(encoded("/a b/ü~$.x", true), "/a%20b/%C3%BC~%24.x");
-        assert_eq!(encoded("a/b=", false), "a%2Fb%3D");
+        assert_eq!(percent_encode("/a b/ü~$.x", true), "/a%20b/%C3%BC~%24.x");
+        assert_eq!(percent_encode("a/b=", false), "a%2Fb%3D");
     }
 }

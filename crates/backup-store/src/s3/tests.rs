@@ -14,23 +14,23 @@ use super::retry::ATTEMPTS;
 use super::*;
 use crate::destination::blocking;
 use crate::retention::MAX_REFUSALS;
-use crate::{Place, Stored};
+use crate::{BackupDestination, StoredBackup};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
 const BEGINNING: u64 = 1_700_000_000_000;
 
-fn bucket(store: &Store) -> Bucket {
+fn bucket(store: &S3ClientOptions) -> Bucket {
     let secret_access_key = Zeroizing::new("secret".to_owned());
     let credentials = Credentials { access_key_id: "AKIA".to_owned(), secret_access_key, session_token: None };
     Bucket::new("s3://backup/prod", store, Some(credentials), Arc::new(|_, _| true)).unwrap()
 }
 
-fn place(store: &Store) -> Place {
-    Place::Bucket(Arc::new(bucket(store)))
+fn place(store: &S3ClientOptions) -> BackupDestination {
+    BackupDestination::Bucket(Arc::new(bucket(store)))
 }
 
 /// Writes a backup of several parts.
-async fn put(store: &Store, index: u64) -> Result<Stored, PlaceError> {
+async fn put(store: &S3ClientOptions, index: u64) -> Result<StoredBackup, DestinationError> {
     let last = LogId { term: 1, leader: NodeId(1), index };
     let head = Head { last, membership_log_id: None, membership: Vec::new() };
     let (barrier, keyring) = (Arc::new(Barrier::ephemeral(CLUSTER)), scratch::keyring(CLUSTER));
@@ -43,7 +43,7 @@ async fn put(store: &Store, index: u64) -> Result<Stored, PlaceError> {
 /// Runs retention at a time when all but the last three backups are outdated.
 async fn apply_retention(fake: &Fake) {
     let (keep, now) = (Duration::from_hours(1), Timestamp::from_millis(2 * BEGINNING));
-    place(&fake.store()).forget(CLUSTER, keep, &[], now).await.unwrap();
+    place(&fake.store()).prune(CLUSTER, keep, &[], now).await.unwrap();
 }
 
 async fn download(fake: &Fake, key: &str) -> Result<Vec<u8>, String> {
@@ -145,18 +145,18 @@ async fn corrupt_upload_cleanup_keeps_older_versions() {
     fake.state().is_versioned = true;
     put(&fake.store(), 1).await.unwrap();
     let before = fake.state().versions.clone();
-    assert!(matches!(put(&fake.store(), 1).await, Err(PlaceError::Backup(_))));
+    assert!(matches!(put(&fake.store(), 1).await, Err(DestinationError::Backup(_))));
     assert_eq!(fake.state().versions, before);
 
     fake.state().is_locked = true;
-    assert!(matches!(put(&fake.store(), 1).await, Err(PlaceError::Unverified { .. })));
+    assert!(matches!(put(&fake.store(), 1).await, Err(DestinationError::Unverified { .. })));
 }
 
 #[tokio::test]
 async fn failed_read_back_keeps_only_copy() {
     let fake = failing("GetObject", ATTEMPTS, |_, _| Response::new(503, "")).await;
     fake.state().write("prod/conclave-7f7f7f7f-e1-i1.backup", Some(b"earlier".to_vec()));
-    assert!(matches!(put(&fake.store(), 1).await, Err(PlaceError::Unverified { .. })));
+    assert!(matches!(put(&fake.store(), 1).await, Err(DestinationError::Unverified { .. })));
     assert_eq!(fake.state().versions.len(), 1);
 }
 
@@ -269,7 +269,10 @@ async fn malformed_listing_is_an_error() {
         "<ListBucketResult><Contents><Key>prod/conclave-7f7f7f7f-e1-i1.backup</Key></Contents></ListBucketResult>",
     ] {
         let fake = failing("ListObjects", 1, move |_, _| Response::new(200, page)).await;
-        assert!(matches!(bucket(&fake.store()).objects("prod/").await, Err(PlaceError::Answer)), "{page}");
+        assert!(
+            matches!(bucket(&fake.store()).objects("prod/").await, Err(DestinationError::InvalidResponse)),
+            "{page}"
+        );
     }
 }
 
@@ -282,7 +285,7 @@ async fn endless_listing_is_an_error() {
         bucket(&fake.store()).objects("prod/").await
     };
     assert!(list(3).await.unwrap().is_empty());
-    assert!(matches!(list(u32::MAX).await, Err(PlaceError::ListingTooLong { limit: MAX_LISTING_PAGES, .. })));
+    assert!(matches!(list(u32::MAX).await, Err(DestinationError::ListingTooLong { limit: MAX_LISTING_PAGES, .. })));
 }
 
 #[tokio::test]
@@ -312,11 +315,11 @@ async fn redirect_to_another_host_is_not_followed() {
 #[tokio::test]
 async fn virtual_hosted_bucket_works_through_proxy() {
     let fake = healthy().await;
-    let store = Store {
+    let store = S3ClientOptions {
         endpoint: Some("http://store.test".to_owned()),
         addressing_style: AddressingStyle::Virtual,
         proxies: Proxies::from_variables(|name| (name == "HTTP_PROXY").then(|| fake.url.clone())),
-        ..Store::default()
+        ..S3ClientOptions::default()
     };
     let name = put(&store, 1).await.unwrap().name;
     assert_eq!(fake.requests("GetObject")[0].target, format!("http://backup.store.test/prod/{name}"));

@@ -7,16 +7,16 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use jiff::Timestamp as Moment;
 use key_service::Barrier;
-use storage::backup::{BackupError, BackupSum};
+use storage::backup::{BackupChecksum, BackupError};
 
 use super::Bucket;
 use super::multipart::Parts;
-use super::request::{Call, parse};
+use super::request::{S3Request, parse};
 use super::response::text;
 use super::retry::{Retry, is_transient};
 use super::versioning::{NULL_VERSION, is_unsupported};
-use crate::destination::{Pieces, Written};
-use crate::error::PlaceError;
+use crate::destination::{BackupChunks, WrittenDigest};
+use crate::error::DestinationError;
 
 /// Age at which an unfinished multipart upload counts as abandoned.
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
@@ -26,7 +26,7 @@ enum Commit {
     /// The store confirmed it, with a version ID in a versioned bucket.
     Confirmed(Option<String>),
     /// The request failed, but one of its attempts may have taken effect.
-    Unknown(PlaceError),
+    Unknown(DestinationError),
 }
 
 impl Bucket {
@@ -35,9 +35,9 @@ impl Bucket {
         &self,
         key: &str,
         stale_prefix: &str,
-        pieces: Pieces,
+        pieces: BackupChunks,
         barrier: Option<Arc<Barrier>>,
-    ) -> Result<BackupSum, PlaceError> {
+    ) -> Result<BackupChecksum, DestinationError> {
         let mut parts = Parts::new(pieces, self.address.endpoint());
         let is_new = parts.during(self.prepare(key, stale_prefix)).await?;
         let mut upload = Upload { bucket: self, key, id: None };
@@ -66,11 +66,11 @@ impl Bucket {
 
     /// Aborts abandoned uploads, and returns whether `key` is known to be unused. Backups of an idle cluster have the
     /// same name.
-    async fn prepare(&self, key: &str, stale_prefix: &str) -> Result<bool, PlaceError> {
+    async fn prepare(&self, key: &str, stale_prefix: &str) -> Result<bool, DestinationError> {
         match self.abort_abandoned(stale_prefix).await {
             Ok(()) => {}
             // The upload would fail the same way, after as many attempts.
-            Err(error @ (PlaceError::Unreachable { .. } | PlaceError::Silent(_))) => return Err(error),
+            Err(error @ (DestinationError::Unreachable { .. } | DestinationError::Stalled(_))) => return Err(error),
             Err(error) if is_unsupported(&error) || error.status() == Some(StatusCode::FORBIDDEN) => {
                 tracing::debug!(error = error.with_causes(), "the store does not list multipart uploads");
             }
@@ -81,12 +81,12 @@ impl Bucket {
     }
 
     /// Aborts the uploads of writers that were killed. Their parts are invisible, but cost money.
-    async fn abort_abandoned(&self, prefix: &str) -> Result<(), PlaceError> {
-        let listing = self.document(Call::new(Method::GET, None, &[("prefix", prefix), ("uploads", "")])).await?;
+    async fn abort_abandoned(&self, prefix: &str) -> Result<(), DestinationError> {
+        let listing = self.document(S3Request::new(Method::GET, None, &[("prefix", prefix), ("uploads", "")])).await?;
         for upload in parse(listing.text).await? {
-            let started = upload.member("Initiated").and_then(|started| started.parse::<Moment>().ok());
+            let started = upload.child_text("Initiated").and_then(|started| started.parse::<Moment>().ok());
             let age = started.and_then(|started| Duration::try_from(Moment::now().duration_since(started)).ok());
-            if let (Some(key), Some(id)) = (upload.member("Key"), upload.member("UploadId"))
+            if let (Some(key), Some(id)) = (upload.child_text("Key"), upload.child_text("UploadId"))
                 && key.starts_with(prefix)
                 && age.is_some_and(|age| age > ABANDONED_AFTER)
             {
@@ -101,9 +101,9 @@ impl Bucket {
         &self,
         key: &str,
         commit: &Commit,
-        written: Written,
+        written: WrittenDigest,
         barrier: Option<Arc<Barrier>>,
-    ) -> Result<BackupSum, PlaceError> {
+    ) -> Result<BackupChecksum, DestinationError> {
         let (is_unknown, mut retry) = (matches!(commit, Commit::Unknown(_)), Retry::default());
         loop {
             match self.download(key).await {
@@ -117,7 +117,13 @@ impl Bucket {
 
     /// Removes an object that could not be verified, and returns the error to report. Without a version ID it is
     /// removed only if `is_expendable`, because it may be an earlier backup of the same name, or the only copy of one.
-    async fn discard(&self, key: &str, version: Option<&str>, is_expendable: bool, error: PlaceError) -> PlaceError {
+    async fn discard(
+        &self,
+        key: &str,
+        version: Option<&str>,
+        is_expendable: bool,
+        error: DestinationError,
+    ) -> DestinationError {
         let removed = match version.filter(|version| *version != NULL_VERSION) {
             Some(version) => Some(self.delete_version(key, version).await),
             None if is_expendable => Some(self.remove(key).await),
@@ -128,14 +134,14 @@ impl Bucket {
             Some(Err(error)) => tracing::warn!(key, error = error.with_causes(), "cannot delete an unverified backup"),
             None => {}
         }
-        PlaceError::Unverified { key: key.to_owned(), source: Box::new(error) }
+        DestinationError::Unverified { key: key.to_owned(), source: Box::new(error) }
     }
 }
 
 /// Returns whether a read-back failed because of the content, rather than the download.
-const fn is_corrupt(error: &PlaceError) -> bool {
-    matches!(error, PlaceError::Differs | PlaceError::Backup(_))
-        && !matches!(error, PlaceError::Backup(BackupError::Read(_)))
+const fn is_corrupt(error: &DestinationError) -> bool {
+    matches!(error, DestinationError::ReadBackMismatch | DestinationError::Backup(_))
+        && !matches!(error, DestinationError::Backup(BackupError::Read(_)))
 }
 
 struct Upload<'a> {
@@ -146,7 +152,7 @@ struct Upload<'a> {
 }
 
 impl Upload<'_> {
-    async fn send(&mut self, parts: &mut Parts) -> Result<Commit, PlaceError> {
+    async fn send(&mut self, parts: &mut Parts) -> Result<Commit, DestinationError> {
         let (mut part, mut is_last) = parts.next().await?;
         if is_last {
             return self.commit(Method::PUT, &[], part).await;
@@ -167,22 +173,22 @@ impl Upload<'_> {
         self.commit(Method::POST, &[("uploadId", &id)], manifest.into()).await
     }
 
-    async fn start(&self) -> Result<String, PlaceError> {
-        let started = self.bucket.document(Call::new(Method::POST, Some(self.key), &[("uploads", "")])).await?;
-        Ok(text(&parse(started.text).await?, "UploadId").ok_or(PlaceError::Answer)?.to_owned())
+    async fn start(&self) -> Result<String, DestinationError> {
+        let started = self.bucket.document(S3Request::new(Method::POST, Some(self.key), &[("uploads", "")])).await?;
+        Ok(text(&parse(started.text).await?, "UploadId").ok_or(DestinationError::InvalidResponse)?.to_owned())
     }
 
     /// Uploads a part and returns its ETag.
-    async fn send_part(&self, id: &str, number: u32, body: Bytes) -> Result<String, PlaceError> {
+    async fn send_part(&self, id: &str, number: u32, body: Bytes) -> Result<String, DestinationError> {
         let number = number.to_string();
         let query = [("partNumber", &*number), ("uploadId", id)];
         let response =
-            self.bucket.request(Call { body, ..Call::new(Method::PUT, Some(self.key), &query) }, &[]).await?;
-        Ok(response.header("etag").ok_or(PlaceError::Answer)?.to_owned())
+            self.bucket.request(S3Request { body, ..S3Request::new(Method::PUT, Some(self.key), &query) }, &[]).await?;
+        Ok(response.header("etag").ok_or(DestinationError::InvalidResponse)?.to_owned())
     }
 
-    async fn commit(&self, method: Method, query: &[(&str, &str)], body: Bytes) -> Result<Commit, PlaceError> {
-        match self.bucket.document(Call { method, object: Some(self.key), query, body }).await {
+    async fn commit(&self, method: Method, query: &[(&str, &str)], body: Bytes) -> Result<Commit, DestinationError> {
+        match self.bucket.document(S3Request { method, object: Some(self.key), query, body }).await {
             Ok(response) => Ok(Commit::Confirmed(response.version)),
             // A retry gets NoSuchUpload if the attempt whose response was lost completed the upload.
             Err(error) if is_transient(&error) || error.has_code("NoSuchUpload") => Ok(Commit::Unknown(error)),
@@ -192,7 +198,7 @@ impl Upload<'_> {
 
     async fn abort(&self) {
         let Some(id) = &self.id else { return };
-        match self.bucket.request(Call::new(Method::DELETE, Some(self.key), &[("uploadId", id)]), &[]).await {
+        match self.bucket.request(S3Request::new(Method::DELETE, Some(self.key), &[("uploadId", id)]), &[]).await {
             Err(error) if !error.has_code("NoSuchUpload") => {
                 let error = error.with_causes();
                 tracing::warn!(key = self.key, error, "cannot abort a multipart upload; its parts stay in the bucket");

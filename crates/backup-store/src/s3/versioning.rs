@@ -7,9 +7,9 @@ use http::{Method, StatusCode};
 
 use super::Bucket;
 use super::listing::{MAX_LISTED_OBJECTS, MAX_LISTING_PAGES, Object, is_truncated, marker};
-use super::request::{Call, parse, version_of};
+use super::request::{S3Request, parse, version_of};
 use super::response::{Element, root};
-use crate::error::PlaceError;
+use crate::error::DestinationError;
 
 /// The version ID of an object that was written while versioning was off.
 pub(super) const NULL_VERSION: &str = "null";
@@ -35,10 +35,10 @@ pub(super) struct Version {
 }
 
 impl Version {
-    fn parse(entry: &Element) -> Result<Self, PlaceError> {
+    fn parse(entry: &Element) -> Result<Self, DestinationError> {
         Ok(Self {
-            key: entry.member("Key").ok_or(PlaceError::Answer)?.to_owned(),
-            id: entry.member("VersionId").filter(|id| !id.is_empty()).unwrap_or(NULL_VERSION).to_owned(),
+            key: entry.child_text("Key").ok_or(DestinationError::InvalidResponse)?.to_owned(),
+            id: entry.child_text("VersionId").filter(|id| !id.is_empty()).unwrap_or(NULL_VERSION).to_owned(),
             object: (entry.name == "Version").then(|| Object::parse(entry)).transpose()?,
         })
     }
@@ -46,7 +46,7 @@ impl Version {
 
 impl Bucket {
     /// Returns the reason why listings may miss backups that survive as old versions, if there is one.
-    pub async fn unlisted_versions(&self) -> Result<Option<&'static str>, PlaceError> {
+    pub async fn unlisted_versions(&self) -> Result<Option<&'static str>, DestinationError> {
         Ok(match self.versions(&self.prefix).await? {
             Versions::Unknown(reason) => Some(reason),
             Versions::Listed(_) | Versions::Unsupported => None,
@@ -54,13 +54,13 @@ impl Bucket {
     }
 
     /// Lists the versions and delete markers whose keys start with `prefix`.
-    pub(super) async fn versions(&self, prefix: &str) -> Result<Versions, PlaceError> {
+    pub(super) async fn versions(&self, prefix: &str) -> Result<Versions, DestinationError> {
         let (mut versions, mut next_key, mut next_id) = (Vec::new(), None::<String>, None::<String>);
         for _ in 0..MAX_LISTING_PAGES {
             let mut query = vec![("delimiter", "/"), ("prefix", prefix), ("versions", "")];
             query.extend(next_key.as_deref().map(|key| ("key-marker", key)));
             query.extend(next_id.as_deref().map(|id| ("version-id-marker", id)));
-            let page = match self.document(Call::new(Method::GET, None, &query)).await {
+            let page = match self.document(S3Request::new(Method::GET, None, &query)).await {
                 Ok(page) => page.text,
                 Err(error) if next_key.is_some() => return Err(error),
                 Err(error) if error.status() == Some(StatusCode::FORBIDDEN) => {
@@ -81,25 +81,25 @@ impl Bucket {
                 versions.push(Version::parse(entry)?);
             }
             if versions.len() > MAX_LISTED_OBJECTS {
-                return Err(PlaceError::ListingTooLong { limit: MAX_LISTED_OBJECTS, unit: "versions" });
+                return Err(DestinationError::ListingTooLong { limit: MAX_LISTED_OBJECTS, unit: "versions" });
             }
             if !is_truncated(&page) {
                 return Ok(Versions::Listed(versions));
             }
-            next_key = Some(marker(&page, "NextKeyMarker").ok_or(PlaceError::Answer)?);
+            next_key = Some(marker(&page, "NextKeyMarker").ok_or(DestinationError::InvalidResponse)?);
             next_id = marker(&page, "NextVersionIdMarker");
         }
-        Err(PlaceError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
+        Err(DestinationError::ListingTooLong { limit: MAX_LISTING_PAGES, unit: "pages" })
     }
 
     /// Returns the ID of the newest version of `key` that holds data.
-    pub(super) async fn newest_version(&self, key: &str) -> Result<Option<String>, PlaceError> {
+    pub(super) async fn newest_version(&self, key: &str) -> Result<Option<String>, DestinationError> {
         let mut versions = self.versions_of(key).await?.into_iter();
         Ok(versions.find(|version| version.object.is_some()).map(|version| version.id))
     }
 
     /// Deletes all versions of an object. An object that cannot be deleted stays visible.
-    pub(super) async fn remove(&self, key: &str) -> Result<(), PlaceError> {
+    pub(super) async fn remove(&self, key: &str) -> Result<(), DestinationError> {
         let mut versions = self.versions_of(key).await?;
         if versions.iter().all(|version| version.id == NULL_VERSION && version.object.is_some()) {
             return self.remove_unlisted(key).await;
@@ -114,8 +114,8 @@ impl Bucket {
         Ok(())
     }
 
-    pub(super) async fn delete_version(&self, key: &str, id: &str) -> Result<(), PlaceError> {
-        match self.request(Call::new(Method::DELETE, Some(key), &[("versionId", id)]), &[]).await {
+    pub(super) async fn delete_version(&self, key: &str, id: &str) -> Result<(), DestinationError> {
+        match self.request(S3Request::new(Method::DELETE, Some(key), &[("versionId", id)]), &[]).await {
             // An attempt whose response was lost has deleted it.
             Err(error) if error.has_code("NoSuchVersion") || error.has_code("NoSuchKey") => Ok(()),
             outcome => outcome.map(drop),
@@ -123,17 +123,17 @@ impl Bucket {
     }
 
     /// Returns the versions of one object; none if the store does not list them.
-    async fn versions_of(&self, key: &str) -> Result<Vec<Version>, PlaceError> {
+    async fn versions_of(&self, key: &str) -> Result<Vec<Version>, DestinationError> {
         let Versions::Listed(mut versions) = self.versions(key).await? else { return Ok(Vec::new()) };
         versions.retain(|version| version.key == key);
         Ok(versions)
     }
 
     /// Deletes an object whose version IDs no listing has revealed. Deleting the current version exposes the next.
-    async fn remove_unlisted(&self, key: &str) -> Result<(), PlaceError> {
+    async fn remove_unlisted(&self, key: &str) -> Result<(), DestinationError> {
         for _ in 0..MAX_UNLISTED_VERSIONS {
             // Unlike HEAD, GET has an error code in its response. The body is not read.
-            let version = match self.request(Call::new(Method::GET, Some(key), &[]), &[]).await {
+            let version = match self.request(S3Request::new(Method::GET, Some(key), &[]), &[]).await {
                 // Some stores report the null ID in unversioned buckets, where the access key may lack permission to
                 // delete versions.
                 Ok(response) => version_of(&response).filter(|id| id != NULL_VERSION),
@@ -145,12 +145,12 @@ impl Bucket {
                 None => return self.remove_unversioned(key).await,
             }
         }
-        Err(PlaceError::ListingTooLong { limit: MAX_UNLISTED_VERSIONS, unit: "versions of one backup" })
+        Err(DestinationError::ListingTooLong { limit: MAX_UNLISTED_VERSIONS, unit: "versions of one backup" })
     }
 
     /// Deletes an object without a version ID.
-    async fn remove_unversioned(&self, key: &str) -> Result<(), PlaceError> {
-        let response = match self.request(Call::new(Method::DELETE, Some(key), &[]), &[]).await {
+    async fn remove_unversioned(&self, key: &str) -> Result<(), DestinationError> {
+        let response = match self.request(S3Request::new(Method::DELETE, Some(key), &[]), &[]).await {
             Err(error) if error.has_code("NoSuchKey") => return Ok(()),
             response => response?,
         };
@@ -163,7 +163,7 @@ impl Bucket {
 }
 
 /// Returns whether the store has rejected an operation as one that it does not implement.
-pub(super) fn is_unsupported(error: &PlaceError) -> bool {
+pub(super) fn is_unsupported(error: &DestinationError) -> bool {
     match error.status() {
         Some(StatusCode::NOT_IMPLEMENTED | StatusCode::METHOD_NOT_ALLOWED) => true,
         Some(StatusCode::BAD_REQUEST) => {

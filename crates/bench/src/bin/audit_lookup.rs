@@ -22,15 +22,15 @@ const USERS: u64 = 200;
 /// Number of secrets that each user reads repeatedly.
 const SECRETS_EACH: u64 = 5;
 /// Number of records per write batch.
-const GROUP: u64 = 1_000;
+const BATCH_SIZE: u64 = 1_000;
 /// Events per page, as requested by AWS clients.
-const PAGE: usize = 50;
+const PAGE_SIZE: usize = 50;
 /// Archiving is considered complete once the archive has not grown for this long.
 const QUIET: Duration = Duration::from_secs(3);
 /// Maximum p95 lookup latency, in milliseconds.
-const LOOKUP_BAR: f64 = 100.0;
+const LOOKUP_TARGET: f64 = 100.0;
 /// Maximum mean size of an archived record, in bytes.
-const RECORD_BAR: f64 = 40.0;
+const RECORD_TARGET: f64 = 40.0;
 
 /// Measure audit lookup latency and the size of archived records.
 #[derive(Clone, Debug, Parser)]
@@ -51,7 +51,7 @@ async fn main() -> Result<()> {
     let trail = open(dir.path())?;
     let began = Instant::now();
     fill(&trail, &args).await?;
-    say(format_args!("{} records in {:.1} s", args.records, began.elapsed().as_secs_f64()))?;
+    print_line(format_args!("{} records in {:.1} s", args.records, began.elapsed().as_secs_f64()))?;
     let archived = loop {
         let archived = trail.archived();
         tokio::time::sleep(QUIET).await;
@@ -61,17 +61,17 @@ async fn main() -> Result<()> {
     };
     ensure!(archived > 0, "no records were archived");
     let each = trail.archive_bytes() as f64 / archived as f64;
-    let verdict = verdict(each <= RECORD_BAR);
-    say(format_args!("{archived} archived, at {each:.1} bytes each (target {RECORD_BAR}){verdict}"))?;
+    let verdict = verdict(each <= RECORD_TARGET);
+    print_line(format_args!("{archived} archived, at {each:.1} bytes each (target {RECORD_TARGET}){verdict}"))?;
 
-    let once = |lookup: u64| user_of_one_record(lookup * (args.records / args.lookups));
+    let once = |lookup: u64| one_time_user(lookup * (args.records / args.lookups));
     measure(&trail, &args, "by principal", |lookup| Attribute::Username(user(lookup % USERS))).await?;
     let any = |lookup: u64| secret(lookup % USERS, lookup % SECRETS_EACH);
     measure(&trail, &args, "by secret", |lookup| Attribute::ResourceName(any(lookup))).await?;
     measure(&trail, &args, "by a principal with one record", |lookup| Attribute::Username(once(lookup))).await
 }
 
-fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
@@ -102,7 +102,7 @@ fn user(number: u64) -> String {
     format!("service-{number}")
 }
 
-fn user_of_one_record(number: u64) -> String {
+fn one_time_user(number: u64) -> String {
     format!("visitor-{number}")
 }
 
@@ -111,13 +111,13 @@ fn secret(user: u64, number: u64) -> String {
 }
 
 /// Returns a random number generator seeded from `name`.
-fn random_of(name: &str) -> fastrand::Rng {
+fn rng_for(name: &str) -> fastrand::Rng {
     fastrand::Rng::with_seed(name.bytes().fold(7, |seed: u64, byte| seed.wrapping_mul(31).wrapping_add(byte.into())))
 }
 
 /// Returns a deterministic stand-in for the random ID that the cluster would generate for `name`.
-fn drawn(name: &str, letters: usize) -> String {
-    let mut random = random_of(name);
+fn fake_id(name: &str, letters: usize) -> String {
+    let mut random = rng_for(name);
     std::iter::repeat_with(|| random.alphanumeric()).take(letters).collect()
 }
 
@@ -127,12 +127,12 @@ async fn fill(trail: &NodeTrail, args: &Args) -> Result<()> {
     let mut random = fastrand::Rng::with_seed(7);
     let first = now().as_millis().saturating_sub(args.records);
     let process = random.u64(..);
-    for from in (0..args.records).step_by(usize::try_from(GROUP)?) {
+    for from in (0..args.records).step_by(usize::try_from(BATCH_SIZE)?) {
         let mut tickets = Vec::new();
-        for number in from..(from + GROUP).min(args.records) {
+        for number in from..(from + BATCH_SIZE).min(args.records) {
             let is_visit = number.is_multiple_of(args.records / args.lookups);
             let (reader, which) = (random.u64(..USERS), random.u64(..SECRETS_EACH));
-            let user = if is_visit { user_of_one_record(number) } else { user(reader) };
+            let user = if is_visit { one_time_user(number) } else { user(reader) };
             // Generate request IDs the way nodes do.
             let spread = (number & !0xFFFF) | (number.wrapping_mul(40_503) & 0xFFFF);
             let request_id = Uuid::from_u64_pair(process, spread).to_string();
@@ -151,21 +151,21 @@ fn read(time: Timestamp, account: AccountId, user: &str, secret: String) -> Reco
     let actor = Actor {
         kind: ActorKind::User,
         account: Some(account),
-        id: Some(format!("AIDA{}", drawn(user, 17))),
+        id: Some(format!("AIDA{}", fake_id(user, 17))),
         arn: Some(format!("arn:aws:iam::{account}:user/{user}")),
         name: Some(user.to_owned()),
-        access_key: Some(format!("AKIA{}", drawn(user, 16))),
+        access_key: Some(format!("AKIA{}", fake_id(user, 16))),
         source_access_key: None,
         certificate: None,
         session: None,
     };
     let object = Resource {
         kind: "AWS::SecretsManager::Secret".to_owned(),
-        arn: format!("arn:aws:secretsmanager:{REGION}:{account}:secret:{secret}-{}", drawn(&secret, 6)),
+        arn: format!("arn:aws:secretsmanager:{REGION}:{account}:secret:{secret}-{}", fake_id(&secret, 6)),
         name: Some(secret.clone()),
         account: Some(account),
     };
-    let version = Uuid::from_u128(random_of(&secret).u128(..));
+    let version = Uuid::from_u128(rng_for(&secret).u128(..));
     Record {
         time,
         kind: Kind::Call,
@@ -209,8 +209,10 @@ async fn measure(trail: &NodeTrail, args: &Args, what: &str, attribute: impl Fn(
     times.sort_unstable();
     let at = |percent: usize| times.get(times.len() * percent / 100).map_or(0.0, |time| time.as_secs_f64() * 1_000.0);
     let (lookups, half, most) = (times.len(), at(50), at(95));
-    let verdict = verdict(most <= LOOKUP_BAR);
-    say(format_args!("{what}: {lookups} lookups, p50 {half:.1} ms, p95 {most:.1} ms (target {LOOKUP_BAR}){verdict}"))
+    let verdict = verdict(most <= LOOKUP_TARGET);
+    print_line(format_args!(
+        "{what}: {lookups} lookups, p50 {half:.1} ms, p95 {most:.1} ms (target {LOOKUP_TARGET}){verdict}"
+    ))
 }
 
 /// Finds a page of the newest events with `attribute` and returns their number. Continues a search that stops early.
@@ -222,14 +224,14 @@ async fn first_page(trail: &NodeTrail, attribute: Attribute) -> Result<usize> {
         from: Timestamp::ZERO,
         until: Timestamp::from_millis(u64::MAX),
         before: None,
-        limit: PAGE,
+        limit: PAGE_SIZE,
     };
     let mut found = 0;
     loop {
         let page = trail.find(&search).await?;
         found += page.records.len();
         search.before = page.next;
-        if found >= PAGE || search.before.is_none() {
+        if found >= PAGE_SIZE || search.before.is_none() {
             return Ok(found);
         }
     }

@@ -23,19 +23,19 @@ const NODES: usize = 3;
 /// The secrets-per-region quota, raised because a million secrets exceed the default.
 const SECRETS_PER_REGION: u64 = 10_000_000;
 /// Number of create calls held in memory at once.
-const PART: usize = 10_000;
+const BATCH_SIZE: usize = 10_000;
 /// Number of concurrent background writers.
 const WRITERS: usize = 8;
 /// Duration of the baseline, without a backup.
-const ALONE: Duration = Duration::from_secs(10);
+const BASELINE_DURATION: Duration = Duration::from_secs(10);
 /// Interval between samples of the nodes' memory.
-const GLANCE: Duration = Duration::from_millis(20);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
 /// Upper limits: backup bytes per 256-byte secret, seconds per secret, and a node's memory growth in bytes.
-const BYTES_BAR: f64 = 1_100.0;
-const SECONDS_BAR: f64 = 60e-6;
-const MEMORY_BAR: f64 = 105e6;
+const BYTES_TARGET: f64 = 1_100.0;
+const SECONDS_TARGET: f64 = 60e-6;
+const MEMORY_TARGET: f64 = 105e6;
 /// Minimum write throughput during a backup, as a fraction of the baseline.
-const WRITES_BAR: f64 = 0.8;
+const WRITES_TARGET: f64 = 0.8;
 
 /// Measure backup duration, size, memory use and impact on writes.
 #[derive(Clone, Debug, Parser)]
@@ -64,7 +64,7 @@ async fn main() -> Result<()> {
     }
 }
 
-fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
@@ -79,35 +79,40 @@ async fn run(args: &Args) -> Result<()> {
     let value = "v".repeat(args.value_bytes.into());
     let mut left = usize::try_from(args.secrets)?;
     while left > 0 {
-        let part = left.min(PART);
+        let part = left.min(BATCH_SIZE);
         fill(&root, (0..part).map(|_| create(&value)).collect()).await?;
         left -= part;
     }
     cluster.settled().await?;
     let writers = Writers::start(&root, &value);
     let pause = async {
-        tokio::time::sleep(ALONE).await;
+        tokio::time::sleep(BASELINE_DURATION).await;
         Ok(())
     };
     let ((), alone) = writers.during(pause).await?;
-    say(format_args!("{} secrets stored; baseline {alone:.0} writes/s", args.secrets))?;
+    print_line(format_args!("{} secrets stored; baseline {alone:.0} writes/s", args.secrets))?;
 
     let place = tempfile::tempdir()?;
     for _ in 0..args.backups {
         let (made, writes) = writers.during(backup(&cluster, place.path())).await?;
-        let Made { secrets, bytes, seconds, grown } = made;
-        say(format_args!("{secrets} secrets: {seconds:.1} s{}", verdict(seconds <= secrets * SECONDS_BAR)))?;
-        let is_small = args.value_bytes != 256 || bytes <= secrets * BYTES_BAR;
-        say(format_args!("  {:.0} MB, {:.0} bytes per secret{}", bytes / 1e6, bytes / secrets, verdict(is_small)))?;
-        say(format_args!("  peak node memory growth {:.0} MB{}", grown / 1e6, verdict(grown <= MEMORY_BAR)))?;
+        let BackupStats { secrets, bytes, seconds, grown } = made;
+        print_line(format_args!("{secrets} secrets: {seconds:.1} s{}", verdict(seconds <= secrets * SECONDS_TARGET)))?;
+        let is_small = args.value_bytes != 256 || bytes <= secrets * BYTES_TARGET;
+        print_line(format_args!(
+            "  {:.0} MB, {:.0} bytes per secret{}",
+            bytes / 1e6,
+            bytes / secrets,
+            verdict(is_small)
+        ))?;
+        print_line(format_args!("  peak node memory growth {:.0} MB{}", grown / 1e6, verdict(grown <= MEMORY_TARGET)))?;
         let part = writes / alone;
-        say(format_args!("  {writes:.0} writes/s, {part:.2} of baseline{}", verdict(part >= WRITES_BAR)))?;
+        print_line(format_args!("  {writes:.0} writes/s, {part:.2} of baseline{}", verdict(part >= WRITES_TARGET)))?;
     }
     drop(writers);
     if let Some(megabytes) = args.pipe {
         let began = Instant::now();
         let bytes = tokio::task::block_in_place(|| through_pipe(&cluster, f64::from(megabytes) * 1e6))?;
-        say(format_args!("through a pipe: {:.0} MB in {:.0} s", bytes / 1e6, began.elapsed().as_secs_f64()))?;
+        print_line(format_args!("through a pipe: {:.0} MB in {:.0} s", bytes / 1e6, began.elapsed().as_secs_f64()))?;
     }
     Ok(())
 }
@@ -132,7 +137,7 @@ impl Writers {
             clients.spawn(async move {
                 let mut caller = Caller::new(&root).await?;
                 loop {
-                    caller.ask(&create(&value)).await?;
+                    caller.send(&create(&value)).await?;
                     written.fetch_add(1, Ordering::Relaxed);
                 }
             });
@@ -151,7 +156,7 @@ impl Writers {
 }
 
 /// Measurements of one backup.
-struct Made {
+struct BackupStats {
     secrets: f64,
     bytes: f64,
     seconds: f64,
@@ -159,7 +164,7 @@ struct Made {
     grown: f64,
 }
 
-async fn backup(cluster: &Cluster, place: &Path) -> Result<Made> {
+async fn backup(cluster: &Cluster, place: &Path) -> Result<BackupStats> {
     let pids: Vec<u32> = cluster.nodes()?.iter().map(|node| node.pid).collect();
     let before = pids.iter().map(|pid| resident(*pid)).collect::<Result<Vec<_>>>()?;
     let command = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place]);
@@ -170,12 +175,12 @@ async fn backup(cluster: &Cluster, place: &Path) -> Result<Made> {
         for (pid, before) in pids.iter().zip(&before) {
             grown = grown.max(resident(*pid)?.saturating_sub(*before));
         }
-        tokio::time::sleep(GLANCE).await;
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
     let seconds = began.elapsed().as_secs_f64();
     let made = made.await??;
     let number = |name: &str| made[name].as_f64().with_context(|| format!("{made} has no {name}"));
-    Ok(Made { secrets: number("secrets")?, bytes: number("bytes")?, seconds, grown: grown as f64 })
+    Ok(BackupStats { secrets: number("secrets")?, bytes: number("bytes")?, seconds, grown: grown as f64 })
 }
 
 /// Reads a backup from the command's stdout at `each_second` bytes per second and returns its size.

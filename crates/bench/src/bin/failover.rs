@@ -13,7 +13,7 @@ use client::{Client, CreateSecret, PutSecretValue, SecretValue};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use testkit::process::signal;
-use testkit::{Cluster, PATIENCE, until_async};
+use testkit::{Cluster, WAIT_TIMEOUT, until_async};
 
 const NODES: usize = 3;
 /// The secret that is read. Its version never changes, so no measured get has to write a last-accessed date.
@@ -43,11 +43,11 @@ enum Output {
 #[derive(Clone, Copy, Debug)]
 struct Failover {
     leader: u64,
-    times: [Duration; FIGURES.len()],
+    times: [Duration; METRICS.len()],
 }
 
 /// The names of the times in a [`Failover`]. The first two count from the kill, the last two from the restart.
-const FIGURES: [&str; 4] = ["put_ms", "get_ms", "listens_ms", "serves_ms"];
+const METRICS: [&str; 4] = ["put_ms", "get_ms", "listens_ms", "serves_ms"];
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -83,7 +83,7 @@ async fn run(args: &Args) -> Result<()> {
     match args.output {
         Output::Text => {
             show(line("median", "", summary(&failovers, median)))?;
-            show(line("most", "", summary(&failovers, most)))?;
+            show(line("most", "", summary(&failovers, maximum)))?;
             show("times in ms; put and get count from killing the leader, listens and serves from restarting it")
         }
         Output::Json => show(format_args!("{:#}", report(&failovers))),
@@ -112,14 +112,14 @@ async fn measure(cluster: &Cluster, client: &Client) -> Result<Failover> {
     let started = Instant::now();
     cluster.restart(leader)?;
     let listens = started.elapsed();
-    get_of(cluster, leader).await?;
+    get_from_node(cluster, leader).await?;
     Ok(Failover { leader, times: [put, get, listens, started.elapsed()] })
 }
 
 /// Retries a put until it is acknowledged. After an unknown outcome it sends a new put, because only the
 /// acknowledgement matters.
 async fn put(client: &Client) -> Result<()> {
-    until_async("an acknowledged put", PATIENCE, async || {
+    until_async("an acknowledged put", WAIT_TIMEOUT, async || {
         let put = PutSecretValue::new(WRITTEN, SecretValue::string("1"));
         Ok(client.put_secret_value(put).await.ok().map(drop))
     })
@@ -127,11 +127,12 @@ async fn put(client: &Client) -> Result<()> {
 }
 
 async fn get(client: &Client) -> Result<()> {
-    until_async("a linearizable get", PATIENCE, async || Ok(client.get_secret_value(READ).await.ok().map(drop))).await
+    until_async("a linearizable get", WAIT_TIMEOUT, async || Ok(client.get_secret_value(READ).await.ok().map(drop)))
+        .await
 }
 
 /// Retries a get until node `id` serves it.
-async fn get_of(cluster: &Cluster, id: u64) -> Result<()> {
+async fn get_from_node(cluster: &Cluster, id: u64) -> Result<()> {
     let node = cluster.client_at(id)?;
     get(&node).await
 }
@@ -140,23 +141,23 @@ fn show(line: impl std::fmt::Display) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
-fn line(kill: &str, leader: &str, [put, get, listens, serves]: [f64; FIGURES.len()]) -> String {
+fn line(kill: &str, leader: &str, [put, get, listens, serves]: [f64; METRICS.len()]) -> String {
     format!("{kill:>6}  {leader:>6}  {put:>8.0}  {get:>8.0}  {listens:>10.0}  {serves:>9.0}")
 }
 
 fn report(failovers: &[Failover]) -> Value {
-    let named = |times: [f64; FIGURES.len()]| -> Value {
-        FIGURES.iter().zip(times).map(|(name, time)| ((*name).to_owned(), json!(time))).collect()
+    let named = |times: [f64; METRICS.len()]| -> Value {
+        METRICS.iter().zip(times).map(|(name, time)| ((*name).to_owned(), json!(time))).collect()
     };
     let kills = failovers.iter().map(|one| json!({"leader": one.leader, "times": named(one.times.map(ms))}));
     json!({
         "kills": kills.collect::<Vec<_>>(),
         "median": named(summary(failovers, median)),
-        "most": named(summary(failovers, most)),
+        "most": named(summary(failovers, maximum)),
     })
 }
 
-fn summary(failovers: &[Failover], of: fn(Vec<f64>) -> f64) -> [f64; FIGURES.len()] {
+fn summary(failovers: &[Failover], of: fn(Vec<f64>) -> f64) -> [f64; METRICS.len()] {
     std::array::from_fn(|figure| of(failovers.iter().map(|one| ms(one.times[figure])).collect()))
 }
 
@@ -166,7 +167,7 @@ fn median(mut values: Vec<f64>) -> f64 {
     (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0
 }
 
-fn most(values: Vec<f64>) -> f64 {
+fn maximum(values: Vec<f64>) -> f64 {
     values.into_iter().fold(0.0, f64::max)
 }
 
@@ -182,7 +183,7 @@ mod tests {
     fn summary_covers_all_kills() {
         assert_eq!(median(vec![9.0, 1.0, 4.0]), 4.0);
         assert_eq!(median(vec![9.0, 1.0, 4.0, 5.0]), 4.5);
-        assert_eq!(most(vec![9.0, 1.0, 10.0]), 10.0);
+        assert_eq!(maximum(vec![9.0, 1.0, 10.0]), 10.0);
         let one = |put| Failover { leader: 1, times: [put, 2, 3, 4].map(Duration::from_millis) };
         let report = report(&[one(1), one(8), one(3)]);
         assert_eq!(report["kills"][1]["times"]["put_ms"], 8.0);

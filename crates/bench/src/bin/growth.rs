@@ -24,7 +24,7 @@ const SECRETS_PER_USER: usize = 10;
 const WORDY_SECRETS: usize = 10;
 /// A ratio is flagged if it exceeds the required ratio by more than this factor.
 const TOLERANCE: f64 = 1.5;
-const EVERYTHING: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
+const ALLOW_ALL: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 
 /// Measure how CPU time per call grows with ten times as much data.
 #[derive(Clone, Debug, Parser)]
@@ -55,10 +55,10 @@ async fn main() -> Result<()> {
 async fn run(args: &Args) -> Result<()> {
     let mut subjects = Vec::new();
     for scale in SCALES {
-        say(format_args!("creating a cluster with {} users", usize::from(args.size) * scale))?;
+        print_line(format_args!("creating a cluster with {} users", usize::from(args.size) * scale))?;
         subjects.push(Subject::new(usize::from(args.size), scale).await?);
     }
-    say(format_args!("{:<54} {:>9} {:>9} {:>6} {:>7}", "CPU ms per call", "1x", "10x", "ratio", "needed"))?;
+    print_line(format_args!("{:<54} {:>9} {:>9} {:>6} {:>7}", "CPU ms per call", "1x", "10x", "ratio", "needed"))?;
     let operations = subjects.iter().map(|subject| subject.operations.len()).min().unwrap_or(0);
     for number in 0..operations {
         measure(&mut subjects, number, args).await?;
@@ -66,7 +66,7 @@ async fn run(args: &Args) -> Result<()> {
     Ok(())
 }
 
-fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
@@ -103,14 +103,14 @@ impl Subject {
         let count = size * scale;
         let (reader, granted) = (user(&root, "reader").await?, user(&root, "granted").await?);
         let mut caller = Caller::new(&root).await?;
-        let everything = [("UserName", "reader"), ("PolicyName", "all"), ("PolicyDocument", EVERYTHING)];
-        caller.ask(&Call::iam("PutUserPolicy", &everything)).await?;
-        let key = caller.ask(&Call::kms("CreateKey", &json!({}))).await?.json()?;
+        let everything = [("UserName", "reader"), ("PolicyName", "all"), ("PolicyDocument", ALLOW_ALL)];
+        caller.send(&Call::iam("PutUserPolicy", &everything)).await?;
+        let key = caller.send(&Call::kms("CreateKey", &json!({}))).await?.json()?;
         let key = key["KeyMetadata"]["KeyId"].as_str().context("CreateKey returned no key ID")?.to_owned();
-        caller.ask(&Call::iam("CreateGroup", &[("GroupName", "all")])).await?;
-        let policy = Call::iam("CreatePolicy", &[("PolicyName", "shared"), ("PolicyDocument", EVERYTHING)]);
-        let policy = caller.ask(&policy).await?.element("Arn")?.to_owned();
-        for calls in filling(count, &key, &policy) {
+        caller.send(&Call::iam("CreateGroup", &[("GroupName", "all")])).await?;
+        let policy = Call::iam("CreatePolicy", &[("PolicyName", "shared"), ("PolicyDocument", ALLOW_ALL)]);
+        let policy = caller.send(&policy).await?.element("Arn")?.to_owned();
+        for calls in setup_calls(count, &key, &policy) {
             fill(&root, calls).await?;
         }
         let markers = Markers::find(&mut caller, &policy).await?;
@@ -120,28 +120,28 @@ impl Subject {
     }
 
     /// Runs an operation `times` times and returns the node's mean CPU time per run.
-    async fn ask(&mut self, number: usize, times: u16) -> Result<Duration> {
+    async fn cpu_per_call(&mut self, number: usize, times: u16) -> Result<Duration> {
         let operation = self.operations.get(number).context("no such operation")?;
         let caller = self.callers.get_mut(operation.caller).context("no such caller")?;
-        let before = run_time(self.pid)?;
+        let before = cpu_time(self.pid)?;
         for _ in 0..times {
             for call in &operation.calls {
-                caller.ask(call).await?;
+                caller.send(call).await?;
             }
         }
-        Ok(run_time(self.pid)?.saturating_sub(before) / u32::from(times))
+        Ok(cpu_time(self.pid)?.saturating_sub(before) / u32::from(times))
     }
 }
 
 async fn user(root: &SignedClient, name: &str) -> Result<SignedClient> {
     let mut caller = Caller::new(root).await?;
-    caller.ask(&Call::iam("CreateUser", &[("UserName", name)])).await?;
-    let key = caller.ask(&Call::iam("CreateAccessKey", &[("UserName", name)])).await?;
+    caller.send(&Call::iam("CreateUser", &[("UserName", name)])).await?;
+    let key = caller.send(&Call::iam("CreateAccessKey", &[("UserName", name)])).await?;
     Ok(root.with_key(key.element("AccessKeyId")?, key.element("SecretAccessKey")?))
 }
 
 /// Returns the batches of calls that fill a cluster. Each batch depends on the earlier ones.
-fn filling(count: usize, key: &str, policy: &str) -> Vec<Vec<Call>> {
+fn setup_calls(count: usize, key: &str, policy: &str) -> Vec<Vec<Call>> {
     let users = || (0..count).map(|number| format!("user-{number:05}"));
     let secret = |number: usize| {
         json!({
@@ -184,18 +184,18 @@ struct Markers {
 impl Markers {
     async fn find(caller: &mut Caller, policy: &str) -> Result<Self> {
         Ok(Self {
-            users: last(caller, "ListUsers", &[]).await?,
-            members: last(caller, "GetGroup", &[("GroupName", "all")]).await?,
-            holders: last(caller, "ListEntitiesForPolicy", &[("PolicyArn", policy)]).await?,
-            devices: last(caller, "ListVirtualMFADevices", &[]).await?,
+            users: last_marker(caller, "ListUsers", &[]).await?,
+            members: last_marker(caller, "GetGroup", &[("GroupName", "all")]).await?,
+            holders: last_marker(caller, "ListEntitiesForPolicy", &[("PolicyArn", policy)]).await?,
+            devices: last_marker(caller, "ListVirtualMFADevices", &[]).await?,
         })
     }
 }
 
-async fn last(caller: &mut Caller, operation: &'static str, of: &[(&str, &str)]) -> Result<Option<String>> {
+async fn last_marker(caller: &mut Caller, operation: &'static str, of: &[(&str, &str)]) -> Result<Option<String>> {
     let mut marker: Option<String> = None;
     loop {
-        match caller.ask(&page(operation, of, marker.as_ref())).await?.element("Marker") {
+        match caller.send(&page(operation, of, marker.as_ref())).await?.element("Marker") {
             Ok(next) => marker = Some(next.to_owned()),
             Err(_) => return Ok(marker),
         }
@@ -266,11 +266,11 @@ async fn measure(subjects: &mut [Subject], number: usize, args: &Args) -> Result
     let mut times = vec![Vec::new(); subjects.len()];
     // Warm up: the first calls unwrap keys and parse policies.
     for subject in subjects.iter_mut() {
-        subject.ask(number, args.calls).await?;
+        subject.cpu_per_call(number, args.calls).await?;
     }
     for _ in 0..args.rounds {
         for (subject, times) in subjects.iter_mut().zip(&mut times) {
-            times.push(subject.ask(number, args.calls).await?.as_secs_f64() * 1_000.0);
+            times.push(subject.cpu_per_call(number, args.calls).await?.as_secs_f64() * 1_000.0);
         }
     }
     let medians: Vec<f64> = times.into_iter().map(median).collect();
@@ -279,7 +279,7 @@ async fn measure(subjects: &mut [Subject], number: usize, args: &Args) -> Result
     let Operation { what, needed, .. } = operation.context("no such operation")?;
     let ratio = large / small;
     let verdict = if ratio <= needed * TOLERANCE { "" } else { "  GROWS TOO FAST" };
-    say(format_args!("{what:<54} {small:>9.2} {large:>9.2} {ratio:>6.2} {needed:>7}{verdict}"))
+    print_line(format_args!("{what:<54} {small:>9.2} {large:>9.2} {ratio:>6.2} {needed:>7}{verdict}"))
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
@@ -288,7 +288,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 }
 
 /// Returns the total CPU time of a process's threads, with nanosecond resolution.
-fn run_time(pid: u32) -> Result<Duration> {
+fn cpu_time(pid: u32) -> Result<Duration> {
     let mut nanoseconds = 0;
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         // Skip threads that have exited since the listing.

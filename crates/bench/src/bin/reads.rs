@@ -62,7 +62,7 @@ enum Subject {
     Policies,
 }
 
-struct Way {
+struct Scenario {
     what: &'static str,
     /// The name prefix of the scenario's secrets.
     group: &'static str,
@@ -71,8 +71,8 @@ struct Way {
 
 /// Two scenarios to compare.
 struct Pair {
-    usual: Way,
-    other: Way,
+    usual: Scenario,
+    other: Scenario,
     /// Minimum throughput of `other`, as a fraction of `usual`.
     bar: f64,
 }
@@ -94,18 +94,18 @@ async fn run(args: &Args) -> Result<()> {
     };
     for way in [&pair.usual, &pair.other] {
         // Warm up, because the first read of a day writes the last-accessed date.
-        read_for(way, args).await?;
+        read_throughput(way, args).await?;
     }
     let (mut usual, mut other, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..args.pairs {
         let (one, two) = match number % 2 {
             0 => {
-                let one = read_for(&pair.usual, args).await?;
-                (one, read_for(&pair.other, args).await?)
+                let one = read_throughput(&pair.usual, args).await?;
+                (one, read_throughput(&pair.other, args).await?)
             }
             _ => {
-                let two = read_for(&pair.other, args).await?;
-                (read_for(&pair.usual, args).await?, two)
+                let two = read_throughput(&pair.other, args).await?;
+                (read_throughput(&pair.usual, args).await?, two)
             }
         };
         usual.push(one);
@@ -135,8 +135,8 @@ async fn keys(cluster: &Cluster, args: &Args) -> Result<Pair> {
     fill(&clients, args, "default", None).await?;
     fill(&clients, args, "customer", Some(key)).await?;
     Ok(Pair {
-        usual: Way { what: "the default key", group: "default", clients: clients.clone() },
-        other: Way { what: "a customer managed key", group: "customer", clients },
+        usual: Scenario { what: "the default key", group: "default", clients: clients.clone() },
+        other: Scenario { what: "a customer managed key", group: "customer", clients },
         bar: 0.95,
     })
 }
@@ -145,17 +145,17 @@ async fn policies(cluster: &Cluster, args: &Args) -> Result<Pair> {
     let ids = cluster.ids()?;
     let root = ids.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
     fill(&root, args, "read", None).await?;
-    make_user(&cluster.client()?.identity()).await?;
-    let user = ids.iter().map(|id| Ok(SecretsClient::new(cluster.channel_by(*id, CERTIFICATE)?)));
+    create_reader(&cluster.client()?.identity()).await?;
+    let user = ids.iter().map(|id| Ok(SecretsClient::new(cluster.channel_as(*id, CERTIFICATE)?)));
     Ok(Pair {
-        usual: Way { what: "root", group: "read", clients: root },
-        other: Way { what: "a user with 200 statements", group: "read", clients: user.collect::<Result<_>>()? },
+        usual: Scenario { what: "root", group: "read", clients: root },
+        other: Scenario { what: "a user with 200 statements", group: "read", clients: user.collect::<Result<_>>()? },
         bar: 0.9,
     })
 }
 
 /// Creates a user whose last policy statement allows the read.
-async fn make_user(identity: &Identity) -> Result<()> {
+async fn create_reader(identity: &Identity) -> Result<()> {
     let user_name = USER.to_owned();
     identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await?;
     for policy in 0..POLICIES {
@@ -211,7 +211,7 @@ async fn fill(clients: &[SecretsClient<Channel>], args: &Args, group: &'static s
 }
 
 /// Reads secrets for one run and returns the reads per second.
-async fn read_for(way: &Way, args: &Args) -> Result<f64> {
+async fn read_throughput(way: &Scenario, args: &Args) -> Result<f64> {
     let (run, group) = (Duration::from_secs(args.seconds), way.group);
     let reads = Arc::new(AtomicUsize::new(0));
     let began = Instant::now();

@@ -19,11 +19,11 @@ use types::limits;
 use uuid::Uuid;
 
 /// Maximum memory or disk use, as a multiple of the data size. Higher results are flagged.
-const BAR: f64 = 2.0;
+const MAX_OVERHEAD: f64 = 2.0;
 /// How long to wait for the state files to shrink.
-const PATIENCE: Duration = Duration::from_mins(10);
+const SHRINK_TIMEOUT: Duration = Duration::from_mins(10);
 /// Interval between checks of the state files' size.
-const GLANCE: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Measure the memory used by policies and the disk space left after deleting secrets.
 #[derive(Clone, Debug, Parser)]
@@ -31,7 +31,7 @@ const GLANCE: Duration = Duration::from_secs(5);
 struct Args {
     /// The benchmark to run (default: both).
     #[arg(value_enum)]
-    what: Option<What>,
+    what: Option<Benchmark>,
     /// Number of managed policies, with five versions each.
     #[arg(long, default_value_t = 1_500, value_parser = clap::value_parser!(u16).range(1..=1_500))]
     policies: u16,
@@ -44,7 +44,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum What {
+enum Benchmark {
     /// Memory used by policies.
     Memory,
     /// Disk space used by the state files.
@@ -61,16 +61,16 @@ async fn main() -> Result<()> {
 }
 
 async fn run(args: &Args) -> Result<()> {
-    if args.what != Some(What::Disk) {
+    if args.what != Some(Benchmark::Disk) {
         memory(args).await?;
     }
-    if args.what != Some(What::Memory) {
+    if args.what != Some(Benchmark::Memory) {
         disk(args).await?;
     }
     Ok(())
 }
 
-fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(io::stdout().lock(), "{line}")?)
 }
 
@@ -127,8 +127,8 @@ async fn memory(args: &Args) -> Result<()> {
     }
 
     let grown = resident(pid)?.saturating_sub(before);
-    let allowed = text as f64 * BAR;
-    say(format_args!(
+    let allowed = text as f64 * MAX_OVERHEAD;
+    print_line(format_args!(
         "{} managed policies with {} versions each and {} secrets with policies: {} MB of text, and the node grew \
          by {} MB: {:.2} times the text{}",
         args.policies,
@@ -170,27 +170,27 @@ async fn disk(args: &Args) -> Result<()> {
     let state = cluster.node(id)?.data_dir.join("state");
     cluster.conclave(["cluster", "snapshot"]).run()?.success()?;
     let empty = size(&state)?;
-    let allowed = empty as f64 * BAR;
-    say(format_args!("state files of an empty cluster: {} kB", empty / 1_000))?;
+    let allowed = empty as f64 * MAX_OVERHEAD;
+    print_line(format_args!("state files of an empty cluster: {} kB", empty / 1_000))?;
 
     fill(&root, (0..args.deleted).map(create).collect()).await?;
     cluster.conclave(["cluster", "snapshot"]).run()?.success()?;
-    say(format_args!("with {} secrets: {} kB", args.deleted, size(&state)? / 1_000))?;
+    print_line(format_args!("with {} secrets: {} kB", args.deleted, size(&state)? / 1_000))?;
     let delete =
         |number| Call::secrets("DeleteSecret", &json!({"SecretId": name(number), "ForceDeleteWithoutRecovery": true}));
     fill(&root, (0..args.deleted).map(delete).collect()).await?;
-    let listed = Caller::new(&root).await?.ask(&Call::secrets("ListSecrets", &json!({}))).await?.json()?;
+    let listed = Caller::new(&root).await?.send(&Call::secrets("ListSecrets", &json!({}))).await?.json()?;
     anyhow::ensure!(listed["SecretList"].as_array().is_some_and(Vec::is_empty), "some secrets were not deleted");
 
     let deleted = Instant::now();
     let left = loop {
         let left = size(&state)?;
-        if left as f64 <= allowed || deleted.elapsed() >= PATIENCE {
+        if left as f64 <= allowed || deleted.elapsed() >= SHRINK_TIMEOUT {
             break left;
         }
-        tokio::time::sleep(GLANCE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
-    say(format_args!(
+    print_line(format_args!(
         "{} s after the last deletion: {} kB, {:.1} times the size in the empty cluster{}",
         deleted.elapsed().as_secs(),
         left / 1_000,
@@ -214,11 +214,11 @@ fn size(folder: &Path) -> Result<usize> {
 /// Scans a directory once. Files that disappear during the scan are skipped.
 fn size_now(folder: &Path) -> Result<usize> {
     use std::os::unix::fs::MetadataExt;
-    let Some(entries) = unless_gone(fs::read_dir(folder))? else { return Ok(0) };
+    let Some(entries) = ignore_not_found(fs::read_dir(folder))? else { return Ok(0) };
     let mut total = 0;
     for entry in entries {
         let entry = entry?;
-        total += match unless_gone(entry.metadata())? {
+        total += match ignore_not_found(entry.metadata())? {
             Some(metadata) if metadata.is_dir() => size_now(&entry.path())?,
             Some(metadata) => usize::try_from(metadata.blocks() * 512)?,
             None => 0,
@@ -227,7 +227,7 @@ fn size_now(folder: &Path) -> Result<usize> {
     Ok(total)
 }
 
-fn unless_gone<T>(found: io::Result<T>) -> io::Result<Option<T>> {
+fn ignore_not_found<T>(found: io::Result<T>) -> io::Result<Option<T>> {
     match found {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         found => found.map(Some),

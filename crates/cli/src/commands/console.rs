@@ -35,14 +35,14 @@ pub(crate) fn run(
             "if the browser shows a warning, check that the certificate's SHA-256 fingerprint is {fingerprint}"
         ));
     }
-    if !opens(&link) {
+    if !open_browser(&link) {
         note("cannot start a browser: open the link within 60 seconds");
     }
     Ok(())
 }
 
 /// Opens `link` with `BROWSER` or the desktop's default browser. Returns whether the browser started.
-fn opens(link: &str) -> bool {
+fn open_browser(link: &str) -> bool {
     let program =
         std::env::var_os("BROWSER").filter(|program| !program.is_empty()).unwrap_or_else(|| "xdg-open".into());
     let is_web = link.starts_with("https://") || link.starts_with("http://");

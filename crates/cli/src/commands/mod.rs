@@ -25,7 +25,7 @@ use std::time::SystemTime;
 
 use client::{Builder, Client, Consistency};
 use files::read_text;
-use files::validity::not_at;
+use files::validity::invalidity_message;
 use types::report::Usage;
 
 use self::login::identity_mismatch;
@@ -43,19 +43,19 @@ fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<
 
 /// Creates a client with linearizable reads, from the options or the environment.
 fn connect(connection: &Connection) -> anyhow::Result<Client> {
-    make(connection, Consistency::Linearizable)
+    build_client(connection, Consistency::Linearizable)
 }
 
 /// Creates a client with the requested read consistency.
 fn connect_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result<Client> {
-    make(connection, freshness.consistency()?)
+    build_client(connection, freshness.consistency()?)
 }
 
-fn make(connection: &Connection, consistency: Consistency) -> anyhow::Result<Client> {
-    warn_of_unheeded(connection);
-    warn_of_dates(connection);
+fn build_client(connection: &Connection, consistency: Consistency) -> anyhow::Result<Client> {
+    warn_ignored_env(connection);
+    warn_certificate_validity(connection);
     let session = Session::of(connection)?;
-    identity_mismatch::warn_of(connection);
+    identity_mismatch::warn_on_mismatch(connection);
     connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))
 }
 
@@ -65,7 +65,7 @@ fn connect_in(
     connection: &Connection,
     adjust: impl FnOnce(Builder) -> Builder,
 ) -> anyhow::Result<Client> {
-    let (endpoints, ca) = connection.place()?;
+    let (endpoints, ca) = connection.endpoints_and_ca()?;
     let mut builder = Client::builder()
         .endpoints(endpoints.split(',').map(str::trim).filter(|endpoint| !endpoint.is_empty()))
         .ca_pem(read_certificates(ca)?);
@@ -96,7 +96,7 @@ fn connect_in(
                     let token = access_key.session_token.as_ref().map(|token| token.as_str());
                     builder.access_key(&access_key.id, secret.as_str(), token)
                 }
-                (None, None) => return Err(session::none(connection).into()),
+                (None, None) => return Err(session::no_session_error(connection).into()),
             };
             Ok(adjust(builder).connect().map_err(wrong)?)
         }
@@ -104,7 +104,7 @@ fn connect_in(
 }
 
 /// Warns once per process if an ignored environment variable points to a different cluster.
-fn warn_of_unheeded(connection: &Connection) {
+fn warn_ignored_env(connection: &Connection) {
     static WARNED: Once = Once::new();
     if let Some(unheeded) = &connection.details.unheeded {
         WARNED.call_once(|| warn(unheeded));
@@ -113,12 +113,12 @@ fn warn_of_unheeded(connection: &Connection) {
 
 /// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject it with a TLS alert,
 /// which is often lost, so the client would only see a closed connection.
-fn warn_of_dates(connection: &Connection) {
+fn warn_certificate_validity(connection: &Connection) {
     static WARNED: Once = Once::new();
     let Some(path) = &connection.cert else { return };
     let pem = read_text(path);
     let valid = pem.ok().and_then(|pem| net::pki::validities(&pem).ok()?.into_iter().next());
-    if let Some(why) = valid.and_then(|valid| not_at(SystemTime::now(), path, &valid)) {
+    if let Some(why) = valid.and_then(|valid| invalidity_message(SystemTime::now(), path, &valid)) {
         // Continue anyway: validity is decided by the node's clock.
         WARNED.call_once(|| {
             warn(&format!(

@@ -11,8 +11,8 @@ use zeroize::Zeroizing;
 
 use super::backup::store::StoreArgs;
 use super::seal::args::{AttendedArgs, TokenArgs};
-use crate::parser::values::moment;
-use crate::prompt::{self, Shares};
+use crate::parser::values::parse_timestamp;
+use crate::prompt::{self, ShareReader};
 
 /// Configuration directory of the packaged system service.
 const SYSTEM_DIR: &str = "/etc/conclave";
@@ -27,7 +27,7 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub store: StoreArgs,
     /// Restore secrets as of this time, such as 2026-12-24T02:00Z [default: the newest backup].
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     pub at: Option<Timestamp>,
     /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node.
     #[arg(long, value_name = "FILE")]
@@ -92,21 +92,21 @@ pub struct RestoreArgs {
 
 /// An unseal credential entered by an operator.
 #[derive(Clone)]
-pub enum Typed {
+pub enum EnteredCredential {
     Passphrase(Zeroizing<Vec<u8>>),
     /// An unseal share in its printed form.
     Share(Zeroizing<String>),
 }
 
-impl std::fmt::Debug for Typed {
+impl std::fmt::Debug for EnteredCredential {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Typed")
+        f.write_str("EnteredCredential")
     }
 }
 
 impl RestoreArgs {
     /// Returns whether the options describe the node to create. Only `--check` and `--rehearse` may omit that.
-    pub fn names_a_node(&self) -> bool {
+    pub fn specifies_node(&self) -> bool {
         !self.hosts.is_empty() || self.dir.as_os_str() != SYSTEM_DIR || self.data_dir.as_os_str() != SYSTEM_DATA_DIR
     }
 
@@ -124,18 +124,18 @@ impl RestoreArgs {
     }
 
     /// Prompts for the passphrases and shares that the options ask for.
-    pub fn typed(&self, keyring: &Keyring) -> anyhow::Result<Vec<Typed>> {
+    pub fn prompt_credentials(&self, keyring: &Keyring) -> anyhow::Result<Vec<EnteredCredential>> {
         let mut typed = Vec::new();
         for _ in 0..self.attended.with_passphrase {
-            typed.push(Typed::Passphrase(prompt::passphrase()?));
+            typed.push(EnteredCredential::Passphrase(prompt::passphrase()?));
         }
         if self.attended.with_shares {
             let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
-            let mut shares = Shares::of(sets.map(|name| name.id.as_str()));
-            while !shares.are_enough_for(1)
+            let mut shares = ShareReader::of(sets.map(|name| name.id.as_str()));
+            while !shares.has_complete_sets(1)
                 && let Some(share) = shares.next()?
             {
-                typed.push(Typed::Share(share));
+                typed.push(EnteredCredential::Share(share));
             }
         }
         Ok(typed)
@@ -150,10 +150,10 @@ mod tests {
     fn timestamp_requires_minutes_and_offset() {
         let at = Timestamp::from_millis(1_798_077_600_000);
         for text in ["2026-12-24T02:00Z", "2026-12-24T02:00:00Z", "2026-12-24T03:00+01:00"] {
-            assert_eq!(moment(text), Ok(at), "{text}");
+            assert_eq!(parse_timestamp(text), Ok(at), "{text}");
         }
         for text in ["2026-12-24", "2026-12-24T02:00", "yesterday", "1969-12-31T00:00Z"] {
-            assert!(moment(text).is_err(), "{text}");
+            assert!(parse_timestamp(text).is_err(), "{text}");
         }
     }
 }

@@ -26,6 +26,6 @@ pub struct ServerArgs {
 impl ServerArgs {
     /// Returns the cluster versions that the node supports.
     pub fn levels(&self) -> Levels {
-        self.max_level.map_or(Levels::KNOWN, |newest| Levels::up_to(Level(newest)))
+        self.max_level.map_or(Levels::SUPPORTED, |newest| Levels::up_to(Level(newest)))
     }
 }

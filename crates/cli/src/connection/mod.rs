@@ -22,7 +22,7 @@ use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 use types::report::Usage;
 
 use self::aws::AccessKey;
-use self::saved_clusters::Remembered;
+use self::saved_clusters::SavedCluster;
 
 const CLUSTER: &str = "CONCLAVE_CLUSTER";
 const ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
@@ -82,7 +82,7 @@ impl ConnectionOptions {
 pub(crate) struct Environment<'a>(&'a dyn Fn(&str) -> Option<OsString>);
 
 impl Environment<'static> {
-    pub(crate) fn of_process() -> Self {
+    pub(crate) fn from_process() -> Self {
         Self(&|name| std::env::var_os(name))
     }
 }
@@ -126,7 +126,7 @@ pub(crate) struct Details {
 
 /// A fully specified connection that uses a client certificate.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Whole<'a> {
+pub(crate) struct CertificateConnection<'a> {
     pub(crate) endpoints: &'a str,
     pub(crate) ca: &'a Path,
     pub(crate) cert: &'a Path,
@@ -148,7 +148,7 @@ impl Connection {
         }
         let named = environment.text(CLUSTER);
         let is_by_option = options.endpoints.is_some();
-        let given = Self::given(options.clone(), environment);
+        let given = Self::from_options(options.clone(), environment);
         match (&given.endpoints, named) {
             (Some(_), Some(name)) if !is_by_option && environment.text(ENDPOINTS).is_some() => {
                 let unheeded = format!(
@@ -180,7 +180,7 @@ impl Connection {
         self
     }
 
-    pub(crate) fn called(self, name: &str) -> Self {
+    pub(crate) fn with_cluster_name(self, name: &str) -> Self {
         self.with(|details| details.cluster = Some(name.to_owned()))
     }
 
@@ -191,7 +191,7 @@ impl Connection {
     }
 
     /// Builds a connection from the options and the environment, ignoring saved clusters.
-    pub(crate) fn given(options: ConnectionOptions, environment: Environment<'_>) -> Self {
+    pub(crate) fn from_options(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
         let given = Self {
             endpoints: options.endpoints.or_else(|| environment.text(ENDPOINTS)),
@@ -201,11 +201,11 @@ impl Connection {
             region: options.region.or_else(|| environment.text(REGION)),
             ..Self::default()
         };
-        given.with_settings_of_aws(environment)
+        given.with_aws_settings(environment)
     }
 
     /// Fills in missing settings from the AWS configuration, which is not read at all if the caller has a certificate.
-    fn with_settings_of_aws(self, environment: Environment<'_>) -> Self {
+    fn with_aws_settings(self, environment: Environment<'_>) -> Self {
         if self.cert.is_some() || self.key.is_some() {
             return self;
         }
@@ -214,7 +214,7 @@ impl Connection {
             Ok(settings) => settings,
             Err(problem) => {
                 // Keep the endpoint, or the command would fall back to a saved cluster instead of failing.
-                let endpoints = self.endpoints.or_else(|| aws::endpoint_of_environment(environment));
+                let endpoints = self.endpoints.or_else(|| aws::endpoint_from_env(environment));
                 let ca = self.ca.or_else(|| environment.path(aws::CA_BUNDLE));
                 return Self { endpoints, ca, ..self }.with(|details| details.problem = Some(problem));
             }
@@ -233,15 +233,15 @@ impl Connection {
 
     fn remembered(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> Self {
         match saved_clusters::find(name, environment) {
-            Ok(cluster) => Self::of_remembered(name, cluster, options, environment),
-            Err(problem) => Self::default().called(name).with(|details| details.problem = Some(problem)),
+            Ok(cluster) => Self::from_saved(name, cluster, options, environment),
+            Err(problem) => Self::default().with_cluster_name(name).with(|details| details.problem = Some(problem)),
         }
     }
 
     /// Builds a connection from a saved cluster, with options overriding its settings.
-    pub(crate) fn of_remembered(
+    pub(crate) fn from_saved(
         name: &str,
-        cluster: Remembered,
+        cluster: SavedCluster,
         options: ConnectionOptions,
         environment: Environment<'_>,
     ) -> Self {
@@ -266,11 +266,11 @@ impl Connection {
     ///
     /// # Errors
     /// Returns [`Usage`] listing the missing settings.
-    pub(crate) fn whole(&self) -> Result<Whole<'_>, Usage> {
-        let (endpoints, ca) = self.place()?;
+    pub(crate) fn require_certificate(&self) -> Result<CertificateConnection<'_>, Usage> {
+        let (endpoints, ca) = self.endpoints_and_ca()?;
         match self {
-            Self { cert: Some(cert), key: Some(key), .. } => Ok(Whole { endpoints, ca, cert, key }),
-            _ => Err(self.without_caller()),
+            Self { cert: Some(cert), key: Some(key), .. } => Ok(CertificateConnection { endpoints, ca, cert, key }),
+            _ => Err(self.missing_credentials_error()),
         }
     }
 
@@ -278,15 +278,16 @@ impl Connection {
     ///
     /// # Errors
     /// Returns [`Usage`] listing the missing settings.
-    pub(crate) fn place(&self) -> Result<(&str, &Path), Usage> {
+    pub(crate) fn endpoints_and_ca(&self) -> Result<(&str, &Path), Usage> {
         if let Some(problem) = self.details.problem.as_ref().filter(|_| self.endpoints.is_none() || self.ca.is_none()) {
             return Err(Usage(problem.clone()));
         }
         match (&self.endpoints, &self.ca) {
             (Some(endpoints), Some(ca)) => Ok((endpoints, ca)),
-            (endpoints, ca) => {
-                Err(self.without(&[(endpoints.is_some(), ENDPOINTS, "--endpoints"), (ca.is_some(), CA, "--ca")]))
-            }
+            (endpoints, ca) => Err(self.missing_settings_error(&[
+                (endpoints.is_some(), ENDPOINTS, "--endpoints"),
+                (ca.is_some(), CA, "--ca"),
+            ])),
         }
     }
 
@@ -304,17 +305,17 @@ impl Connection {
                 aws::ACCESS_KEY_ID,
                 aws::SECRET_ACCESS_KEY,
             ))),
-            _ => Err(self.without_caller()),
+            _ => Err(self.missing_credentials_error()),
         }
     }
 
-    fn without_caller(&self) -> Usage {
+    fn missing_credentials_error(&self) -> Usage {
         let parts = [(self.cert.is_some(), CERTIFICATE, "--cert"), (self.key.is_some(), KEY, "--key")];
-        self.details.problem.clone().map_or_else(|| self.without(&parts), Usage)
+        self.details.problem.clone().map_or_else(|| self.missing_settings_error(&parts), Usage)
     }
 
     /// Builds the error that lists the missing settings.
-    fn without(&self, parts: &[(bool, &str, &str)]) -> Usage {
+    fn missing_settings_error(&self, parts: &[(bool, &str, &str)]) -> Usage {
         let missing = parts.iter().filter(|(is_there, ..)| !is_there);
         let missing: Vec<String> = missing.map(|(_, variable, option)| format!("{variable} ({option})")).collect();
         let verb = if missing.len() == 1 { "is" } else { "are" };
@@ -331,7 +332,7 @@ impl Connection {
 
 impl FromArgMatches for Connection {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        Ok(Self::find(ConnectionOptions::from_arg_matches(matches)?, Environment::of_process()))
+        Ok(Self::find(ConnectionOptions::from_arg_matches(matches)?, Environment::from_process()))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
@@ -407,7 +408,7 @@ pub(crate) mod tests {
         home.remember("prod", "prod:1");
         assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
         home.remember("test", "test:1");
-        let why = home.connection(none()).place().unwrap_err().to_string();
+        let why = home.connection(none()).endpoints_and_ca().unwrap_err().to_string();
         assert!(why.contains("one of prod, test by --cluster"), "{why}");
         assert_eq!(endpoints(&home, prod()).as_deref(), Some("prod:1"));
 
@@ -417,7 +418,7 @@ pub(crate) mod tests {
         assert_eq!(connection.endpoints.as_deref(), Some("dev:1"));
         assert!(connection.details.unheeded.unwrap().contains("--cluster prod"));
         let connection = home.connection(prod());
-        assert_eq!(connection.whole().unwrap().cert, Path::new("/prod/cert"));
+        assert_eq!(connection.require_certificate().unwrap().cert, Path::new("/prod/cert"));
         let elsewhere = ConnectionOptions { endpoints: Some("prod:2".to_owned()), ..prod() };
         assert_eq!(endpoints(&home, elsewhere).as_deref(), Some("prod:2"));
 
@@ -425,7 +426,7 @@ pub(crate) mod tests {
         home.remember("prod", "prod:1");
         assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
         let other = ConnectionOptions { cluster: Some("prdo".to_owned()), ..none() };
-        let why = home.connection(other).place().unwrap_err().to_string();
+        let why = home.connection(other).endpoints_and_ca().unwrap_err().to_string();
         assert!(why.contains("prdo") && why.contains("prod"), "{why}");
     }
 
@@ -438,7 +439,7 @@ pub(crate) mod tests {
             (aws::SECRET_ACCESS_KEY, "hunter2"),
         ];
         let connection = Home::new(&aws).connection(ConnectionOptions::default());
-        assert_eq!(connection.place().unwrap(), ("node-1:7400", Path::new("/aws/ca")));
+        assert_eq!(connection.endpoints_and_ca().unwrap(), ("node-1:7400", Path::new("/aws/ca")));
         assert!(matches!(connection.caller().unwrap(), Caller::AccessKey(key) if key.id == "AKIA1"));
         assert!(!format!("{connection:?}").contains("hunter2"));
 
@@ -452,11 +453,12 @@ pub(crate) mod tests {
         let without = |name: &str| {
             let variables: Vec<_> = DEV.into_iter().filter(|(variable, _)| *variable != name).collect();
             let connection = Home::new(&variables).connection(ConnectionOptions::default());
-            connection.whole().unwrap_err().to_string()
+            connection.require_certificate().unwrap_err().to_string()
         };
         assert!(without(KEY).starts_with("CONCLAVE_KEY (--key) is not set. "), "{}", without(KEY));
         assert!(without(CA).starts_with("CONCLAVE_CA (--ca) is not set. "), "{}", without(CA));
-        let nothing = Home::new(&[]).connection(ConnectionOptions::default()).place().unwrap_err().to_string();
+        let nothing =
+            Home::new(&[]).connection(ConnectionOptions::default()).endpoints_and_ca().unwrap_err().to_string();
         assert!(
             nothing.starts_with("CONCLAVE_ENDPOINTS (--endpoints) and CONCLAVE_CA (--ca) are not set."),
             "{nothing}"

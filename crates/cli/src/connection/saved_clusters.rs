@@ -15,12 +15,12 @@ use types::edit_distance;
 use super::Environment;
 use super::aws::{self, AccessKey};
 
-const NAME_BYTES: usize = 64;
+const MAX_NAME_BYTES: usize = 64;
 
 /// A saved cluster's endpoints, CA and credential references.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Remembered {
+pub(crate) struct SavedCluster {
     pub(crate) endpoints: String,
     pub(crate) ca: PathBuf,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,7 +37,7 @@ pub(crate) struct Remembered {
     pub(crate) region: Option<String>,
 }
 
-impl fmt::Display for Remembered {
+impl fmt::Display for SavedCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} with ", self.endpoints)?;
         match (&self.cert, &self.aws_profile, &self.access_key_id) {
@@ -48,7 +48,7 @@ impl fmt::Display for Remembered {
     }
 }
 
-impl Remembered {
+impl SavedCluster {
     /// Returns whether `other` has the same endpoints and caller.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let caller = |it: &Self| (it.cert.clone(), it.aws_profile.clone(), it.access_key_id.clone());
@@ -61,10 +61,10 @@ impl Remembered {
     /// Fails if the AWS profile no longer exists.
     pub(crate) fn access_key(&self, environment: Environment<'_>) -> Result<Option<AccessKey>, String> {
         if let Some(profile) = &self.aws_profile {
-            return aws::access_key_of(profile, environment).map(Some);
+            return aws::profile_access_key(profile, environment).map(Some);
         }
         let Some(id) = &self.access_key_id else { return Ok(None) };
-        let in_environment = aws::of_environment(environment).filter(|key| key.id == *id);
+        let in_environment = aws::access_key_from_env(environment).filter(|key| key.id == *id);
         let by_id = AccessKey { id: id.clone(), secret: None, session_token: None, profile: None };
         Ok(Some(in_environment.unwrap_or(by_id)))
     }
@@ -79,9 +79,9 @@ pub(crate) fn directory(environment: Environment<'_>) -> Option<PathBuf> {
 
 fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    if name.is_empty() || name.len() > NAME_BYTES || name.starts_with('.') || !name.bytes().all(is_name) {
+    if name.is_empty() || name.len() > MAX_NAME_BYTES || name.starts_with('.') || !name.bytes().all(is_name) {
         return Err(format!(
-            "a cluster name must be 1 to {NAME_BYTES} letters, digits, `-`, `_` or `.`, and must not start with `.`"
+            "a cluster name must be 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`, and must not start with `.`"
         ));
     }
     let directory =
@@ -102,10 +102,10 @@ pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
 ///
 /// # Errors
 /// Fails on an unknown name, and suggests the known ones.
-pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembered, String> {
+pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<SavedCluster, String> {
     look_up(name, environment)?.ok_or_else(|| {
         let names = names(environment);
-        let near = names.iter().find(|known| edit_distance::slips(name, known) <= 2);
+        let near = names.iter().find(|known| edit_distance::edit_distance(name, known) <= 2);
         let others = match (near, names.as_slice()) {
             (Some(near), _) => format!(": did you mean {near}?"),
             (None, []) => ".".to_owned(),
@@ -119,7 +119,7 @@ pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembere
 ///
 /// # Errors
 /// Fails on an invalid name or an unreadable file.
-pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option<Remembered>, String> {
+pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option<SavedCluster>, String> {
     let path = file(name, environment)?;
     let text = match files::read_text(&path) {
         Ok(text) => text,
@@ -132,7 +132,7 @@ pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option
 }
 
 /// Saves a cluster, replacing any with the same name.
-pub(crate) fn keep(name: &str, cluster: &Remembered, environment: Environment<'_>) -> anyhow::Result<()> {
+pub(crate) fn save_cluster(name: &str, cluster: &SavedCluster, environment: Environment<'_>) -> anyhow::Result<()> {
     let path = file(name, environment).map_err(anyhow::Error::msg)?;
     if let Some(directory) = path.parent() {
         files::private_dir(directory)?;
@@ -141,7 +141,7 @@ pub(crate) fn keep(name: &str, cluster: &Remembered, environment: Environment<'_
 }
 
 /// Deletes a saved cluster. Returns whether it existed.
-pub(crate) fn forget(name: &str, environment: Environment<'_>) -> anyhow::Result<bool> {
+pub(crate) fn delete_cluster(name: &str, environment: Environment<'_>) -> anyhow::Result<bool> {
     let path = file(name, environment).map_err(anyhow::Error::msg)?;
     let is_there = path.exists();
     if is_there {
@@ -158,22 +158,22 @@ mod tests {
     #[test]
     fn saved_cluster_persists_until_deleted() {
         Home::new(&[("XDG_CONFIG_HOME", "relative")]).with(|environment| {
-            let cluster = Remembered {
+            let cluster = SavedCluster {
                 endpoints: "a:1,b:1".to_owned(),
                 ca: "/it's/ca".into(),
                 aws_profile: Some("billing".to_owned()),
-                ..Remembered::default()
+                ..SavedCluster::default()
             };
             for name in ["prod", "a.b-c_d"] {
-                keep(name, &cluster, environment).unwrap();
+                save_cluster(name, &cluster, environment).unwrap();
                 assert_eq!(find(name, environment).unwrap(), cluster);
             }
             assert_eq!(names(environment), ["a.b-c_d", "prod"]);
             assert!(find("prdo", environment).unwrap_err().contains("did you mean prod?"));
-            assert!(forget("prod", environment).unwrap() && !forget("prod", environment).unwrap());
+            assert!(delete_cluster("prod", environment).unwrap() && !delete_cluster("prod", environment).unwrap());
             assert_eq!(look_up("prod", environment).unwrap(), None);
             for bad in ["", "../prod", ".hidden", "a/b", &"x".repeat(65)] {
-                assert!(keep(bad, &cluster, environment).is_err(), "{bad}");
+                assert!(save_cluster(bad, &cluster, environment).is_err(), "{bad}");
             }
         });
     }

@@ -8,7 +8,7 @@ use serde_json::Value;
 ///
 /// Identifies characters introduced by editors, chat tools and other languages, since the parser only reports what it
 /// expected.
-pub(crate) fn json_fault(text: &str) -> Option<String> {
+pub(crate) fn diagnose_json(text: &str) -> Option<String> {
     let error = serde_json::from_str::<IgnoredAny>(text).err()?;
     // Parsing into a `Value` gives a more specific error for misplaced commas.
     let error = serde_json::from_str::<Value>(text).err().unwrap_or(error);
@@ -22,7 +22,7 @@ pub(crate) fn json_fault(text: &str) -> Option<String> {
     let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
     // The column is a one-based byte offset.
     let at = line.floor_char_boundary(error.column().saturating_sub(1));
-    let found = line.get(at..).and_then(foreign).or_else(|| lookalike_in(line));
+    let found = line.get(at..).and_then(describe_non_json).or_else(|| lookalike_in(line));
     Some(match found {
         Some(what) => format!("line {number} has {what} ({error})"),
         None => format!("it is not JSON: {error}"),
@@ -30,7 +30,7 @@ pub(crate) fn json_fault(text: &str) -> Option<String> {
 }
 
 /// Describes non-JSON syntax at the start of `rest`.
-fn foreign(rest: &str) -> Option<String> {
+fn describe_non_json(rest: &str) -> Option<String> {
     if ["//", "/*", "#"].iter().any(|start| rest.starts_with(start)) {
         return Some("a comment, which JSON does not allow".to_owned());
     }
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn foreign_characters_are_reported_with_line() {
         let text = "{\n  \"Effect\": \"Allow\",\n  \"Sid\": \"read “all”, see https://x/#y\"\n}\n";
-        assert_eq!(json_fault(text), None);
+        assert_eq!(diagnose_json(text), None);
         for (from, to, line, what) in [
             ("\"Effect\"", "“Effect”", 2, "quotation mark, “"),
             ("\"Effect\"", "\"Effect”", 2, "quotation mark, ”"),
@@ -62,17 +62,17 @@ mod tests {
             ("}\n", "}\n```\n", 5, "Markdown"),
         ] {
             let changed = text.replacen(from, to, 1);
-            let fault = json_fault(&changed).unwrap_or_else(|| panic!("{changed}"));
+            let fault = diagnose_json(&changed).unwrap_or_else(|| panic!("{changed}"));
             assert!(fault.starts_with(&format!("line {line} has ")) && fault.contains(what), "{changed}\n{fault}");
         }
     }
 
     #[test]
     fn other_errors_use_parser_message() {
-        assert_eq!(json_fault("-----BEGIN PUBLIC KEY-----\n").as_deref(), Some("it is PEM and not JSON"));
-        assert_eq!(json_fault("\n").as_deref(), Some("it is empty"));
+        assert_eq!(diagnose_json("-----BEGIN PUBLIC KEY-----\n").as_deref(), Some("it is PEM and not JSON"));
+        assert_eq!(diagnose_json("\n").as_deref(), Some("it is empty"));
         for (text, what) in [("{\"a\": 1,}", "trailing comma"), ("{", "EOF"), ("{} {}", "trailing characters")] {
-            let fault = json_fault(text).unwrap();
+            let fault = diagnose_json(text).unwrap();
             assert!(fault.starts_with("it is not JSON: ") && fault.contains(what), "{fault}");
         }
     }

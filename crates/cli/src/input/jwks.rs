@@ -6,7 +6,7 @@ use anyhow::Context;
 use files::read_text;
 use serde_json::Value;
 
-use super::json::json_fault;
+use super::json::diagnose_json;
 use crate::output::warn;
 
 /// Reads a JWKS. A bare array of keys, or a single key, is wrapped into one.
@@ -14,11 +14,12 @@ use crate::output::warn;
 /// # Errors
 /// Fails if the file contains no usable key.
 pub(crate) fn read_jwks(path: &Path) -> anyhow::Result<String> {
-    jwks_in(read_text(path)?).with_context(|| format!("{} contains no usable identity provider keys", path.display()))
+    parse_jwks(read_text(path)?)
+        .with_context(|| format!("{} contains no usable identity provider keys", path.display()))
 }
 
-fn jwks_in(text: String) -> anyhow::Result<String> {
-    if let Some(fault) = json_fault(&text) {
+fn parse_jwks(text: String) -> anyhow::Result<String> {
+    if let Some(fault) = diagnose_json(&text) {
         anyhow::bail!(fault);
     }
     let value: Value = serde_json::from_str(&text)?;
@@ -34,7 +35,7 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
     };
     let keys = value.get("keys").unwrap_or(&value);
     let keys = keys.as_array().map_or(std::slice::from_ref(keys), Vec::as_slice);
-    let faults: Vec<String> = keys.iter().enumerate().filter_map(|(at, key)| key_fault(at + 1, key)).collect();
+    let faults: Vec<String> = keys.iter().enumerate().filter_map(|(at, key)| diagnose_key(at + 1, key)).collect();
     // One usable key is enough.
     anyhow::ensure!(faults.is_empty() || faults.len() < keys.len(), faults.join("; "));
     for fault in faults {
@@ -44,7 +45,7 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
 }
 
 /// Checks a key for mistakes that are easiest to explain with the file in view. The server validates the rest.
-fn key_fault(number: usize, key: &Value) -> Option<String> {
+fn diagnose_key(number: usize, key: &Value) -> Option<String> {
     let Some(kind) = key.get("kty").and_then(Value::as_str) else { return Some(format!("key {number} has no kty")) };
     if !["RSA", "EC", "OKP"].contains(&kind) {
         return Some(format!("key {number} has the kty {kind:?}; expected RSA, EC or OKP"));
@@ -88,12 +89,12 @@ mod tests {
             (KEY.replace("RSA", "rsa"), "key 1 has the kty \"rsa\""),
             (KEY.replace("AQAB-_", "AQ\\nAB"), "key 1 has an \"n\""),
         ] {
-            let refused = jwks_in(text.clone()).unwrap_err().to_string();
+            let refused = parse_jwks(text.clone()).unwrap_err().to_string();
             assert!(refused.contains(why), "{text}\n{refused}");
         }
         let one_is_good = format!("{{\"keys\": [{KEY}, {}]}}", KEY.replace("RSA", "oct"));
-        assert_eq!(jwks_in(one_is_good.clone()).unwrap(), one_is_good);
+        assert_eq!(parse_jwks(one_is_good.clone()).unwrap(), one_is_good);
         // The server decides whether an empty key set is acceptable.
-        assert_eq!(jwks_in("{\"keys\": []}".to_owned()).unwrap(), "{\"keys\": []}");
+        assert_eq!(parse_jwks("{\"keys\": []}".to_owned()).unwrap(), "{\"keys\": []}");
     }
 }

@@ -11,5 +11,5 @@ pub(crate) mod value;
 
 pub(crate) use self::jwks::read_jwks;
 pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};
-pub(crate) use self::policy::{policy_of, read_policy};
+pub(crate) use self::policy::{policy_from_argument, read_policy};
 pub(crate) use self::token::read_token;

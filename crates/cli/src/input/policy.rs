@@ -12,7 +12,7 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use types::limits;
 
-use super::json::json_fault;
+use super::json::diagnose_json;
 use crate::output::warn;
 use crate::prompt;
 
@@ -32,7 +32,7 @@ enum Charset {
 }
 
 /// Reads an IAM policy from an argument: inline JSON, `file://PATH`, a plain path, or `-` for stdin.
-pub(crate) fn policy_of(argument: &str) -> anyhow::Result<String> {
+pub(crate) fn policy_from_argument(argument: &str) -> anyhow::Result<String> {
     let text = argument.trim_start_matches('\u{feff}');
     if text.trim_start().starts_with('{') {
         return checked_policy(text, Charset::Latin1).context("cannot parse the policy");
@@ -53,7 +53,7 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     // A larger policy would not fit in a request.
     let most = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
-        prompt::tell("Reading the policy from the terminal; press Ctrl-D on an empty line to finish")?;
+        prompt::print_hint("Reading the policy from the terminal; press Ctrl-D on an empty line to finish")?;
         let text = read_text_from(io::stdin().lock(), most).and_then(|text| checked_policy(&text, charset));
         return text.context("cannot read the policy from stdin");
     };
@@ -65,7 +65,7 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
 
 /// Extracts the policy, and checks its characters here because server errors have no line numbers.
 fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
-    let policy = policy_in(text)?;
+    let policy = extract_policy(text)?;
     let locate = |c: char| {
         let what = lookalike(c).unwrap_or_else(|| format!("the character U+{:04X}", u32::from(c)));
         match text.lines().position(|line| line.contains(c)) {
@@ -84,17 +84,17 @@ fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
 }
 
 /// Returns the policy in `text`, which is either the document itself or `aws` output that contains it.
-fn policy_in(text: &str) -> anyhow::Result<String> {
-    match json_fault(text) {
+fn extract_policy(text: &str) -> anyhow::Result<String> {
+    match diagnose_json(text) {
         Some(fault) => anyhow::bail!(fault),
-        None => Ok(unwrapped(text).unwrap_or_else(|| text.to_owned())),
+        None => Ok(unwrap_aws_output(text).unwrap_or_else(|| text.to_owned())),
     }
 }
 
 /// Output of `aws` or `conclave` that contains a policy, as an object or a string.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answer<'a> {
+struct AwsOutput<'a> {
     /// Present only in a bare policy document.
     statement: Option<IgnoredAny>,
     /// From `iam get-user-policy` and similar commands.
@@ -129,8 +129,8 @@ struct Role<'a> {
 }
 
 /// Extracts the policy from command output, or returns `None` if `text` is not such output.
-fn unwrapped(text: &str) -> Option<String> {
-    let answer: Answer<'_> = serde_json::from_str(text).ok()?;
+fn unwrap_aws_output(text: &str) -> Option<String> {
+    let answer: AwsOutput<'_> = serde_json::from_str(text).ok()?;
     if answer.statement.is_some() {
         return None;
     }
@@ -157,12 +157,12 @@ mod tests {
             std::fs::write(&path, form).unwrap();
             let plain = path.display().to_string();
             for argument in [format!("file://{plain}"), plain] {
-                assert_eq!(policy_of(&argument).unwrap(), POLICY);
+                assert_eq!(policy_from_argument(&argument).unwrap(), POLICY);
                 assert_eq!(read_policy(Some(Path::new(&argument))).unwrap(), POLICY);
             }
         }
         for argument in [POLICY, &format!("\u{feff}{POLICY}")] {
-            assert_eq!(policy_of(argument).unwrap(), POLICY);
+            assert_eq!(policy_from_argument(argument).unwrap(), POLICY);
         }
     }
 
@@ -175,11 +175,11 @@ mod tests {
             json!({ "ARN": "arn", "Name": "s", "ResourcePolicy": POLICY }).to_string(),
             json!({ "Policy": POLICY, "PolicyName": "default" }).to_string(),
         ] {
-            assert_eq!(policy_in(&answer).unwrap().trim_end(), POLICY.trim_end(), "{answer}");
+            assert_eq!(extract_policy(&answer).unwrap().trim_end(), POLICY.trim_end(), "{answer}");
         }
         // Policy metadata contains no document. The server reports the error.
         let description = "{\"Policy\": {\"PolicyName\": \"p\"}}";
-        assert_eq!(policy_in(description).unwrap(), "{\"PolicyName\": \"p\"}");
+        assert_eq!(extract_policy(description).unwrap(), "{\"PolicyName\": \"p\"}");
     }
 
     #[test]
@@ -189,14 +189,14 @@ mod tests {
         std::fs::write(&path, POLICY.replacen("\"Deny\"", "“Deny”", 1)).unwrap();
         let refused = format!("{:#}", read_policy(Some(&path)).unwrap_err());
         assert!(refused.contains("policy.json: line 2 has a typographic quotation mark"), "{refused}");
-        let refused = policy_of("trust.jsn").unwrap_err().to_string();
+        let refused = policy_from_argument("trust.jsn").unwrap_err().to_string();
         assert!(refused.contains("trust.jsn") && refused.contains("nor a file"), "{refused}");
     }
 
     #[test]
     fn non_latin1_error_reports_line() {
         let wide = POLICY.replace("Deny", "\u{ff24}eny");
-        let error = format!("{:#}", policy_of(&wide).unwrap_err());
+        let error = format!("{:#}", policy_from_argument(&wide).unwrap_err());
         assert!(error.contains("line 2 has a full-width character (U+FF24)"), "{error}");
         assert_eq!(checked_policy(&wide, Charset::Unicode).unwrap(), wide);
     }

@@ -11,11 +11,11 @@ use types::report::Usage;
 use types::{Plaintext, limits};
 use zeroize::Zeroizing;
 
-use crate::commands::secret::args::{Refused, ValueArgs};
+use crate::commands::secret::args::{InlineValueArgs, ValueArgs};
 use crate::output::warn;
 use crate::prompt;
 
-const WHY_NOT: &str = "a value on the command line is refused, because it would be visible in the process list and saved in the shell \
+const VALUE_IN_ARGUMENTS_MESSAGE: &str = "a value on the command line is refused, because it would be visible in the process list and saved in the shell \
      history: pass it on stdin, with --from-file FILE, or at the prompt";
 const UTF16: &str = "the value is UTF-16 text, which few programs expect in a password: save it as UTF-8, or pass --binary to store \
      the bytes as they are";
@@ -34,14 +34,14 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
     let (value, source) = match file {
         Some(path) => {
             let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
-            let value = bounded(file).with_context(|| format!("cannot read the value from {}", path.display()))?;
+            let value = read_bounded(file).with_context(|| format!("cannot read the value from {}", path.display()))?;
             (value, path.display().to_string())
         }
         None if is_typed => {
-            let typed = prompt::hidden("Value (not shown): ", limits::SECRET_VALUE_BYTES + 1)?;
+            let typed = prompt::read_hidden_line("Value (not shown): ", limits::SECRET_VALUE_BYTES + 1)?;
             (Plaintext::copy_from(typed.unwrap_or_default().as_bytes()), "the input".to_owned())
         }
-        None => (bounded(io::stdin().lock()).context("cannot read the value from stdin")?, "stdin".to_owned()),
+        None => (read_bounded(io::stdin().lock()).context("cannot read the value from stdin")?, "stdin".to_owned()),
     };
     let value = if args.trim { Plaintext::copy_from(without_line_end(value.expose_secret())) } else { value };
     anyhow::ensure!(!value.is_empty(), "{source} is empty; a value must have at least one byte");
@@ -49,20 +49,20 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
         if is_utf16(value.expose_secret()) {
             return Err(Usage(UTF16.to_owned()).into());
         }
-        additions(value.expose_secret()).for_each(warn);
+        invisible_byte_warnings(value.expose_secret()).for_each(warn);
     }
     Ok(value)
 }
 
 /// Rejects a value that was passed as a command-line argument.
-pub(crate) fn refuse_on_command_line(refused: &Refused) -> anyhow::Result<()> {
-    if refused.is_there() {
-        return Err(Usage(WHY_NOT.to_owned()).into());
+pub(crate) fn refuse_on_command_line(refused: &InlineValueArgs) -> anyhow::Result<()> {
+    if refused.is_present() {
+        return Err(Usage(VALUE_IN_ARGUMENTS_MESSAGE.to_owned()).into());
     }
     Ok(())
 }
 
-fn bounded(source: impl Read) -> io::Result<Plaintext> {
+fn read_bounded(source: impl Read) -> io::Result<Plaintext> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(READ_BYTES));
     source.take(READ_BYTES as u64).read_to_end(&mut bytes)?;
     Ok(Plaintext::copy_from(&bytes))
@@ -84,7 +84,7 @@ fn is_utf16(value: &[u8]) -> bool {
 }
 
 /// Returns warnings about invisible bytes that the user probably did not intend to store.
-fn additions(value: &[u8]) -> impl Iterator<Item = &'static str> {
+fn invisible_byte_warnings(value: &[u8]) -> impl Iterator<Item = &'static str> {
     let line = without_line_end(value);
     let found = [
         (
@@ -118,14 +118,14 @@ mod tests {
     #[test]
     fn oversized_value_stays_oversized_after_trim() {
         let long = vec![b'x'; limits::SECRET_VALUE_BYTES * 2];
-        assert_eq!(bounded(long.as_slice()).unwrap().len(), READ_BYTES);
+        assert_eq!(read_bounded(long.as_slice()).unwrap().len(), READ_BYTES);
         for at in [0, 1, 64, 100] {
             let mut lines = long.clone();
             lines[limits::SECRET_VALUE_BYTES..=limits::SECRET_VALUE_BYTES + at].fill(b'\n');
-            let read = bounded(lines.as_slice()).unwrap();
+            let read = read_bounded(lines.as_slice()).unwrap();
             assert!(without_line_end(read.expose_secret()).len() > limits::SECRET_VALUE_BYTES, "{at}");
         }
-        assert_eq!(bounded(&b"with a line end\n"[..]).unwrap().expose_secret(), b"with a line end\n");
+        assert_eq!(read_bounded(&b"with a line end\n"[..]).unwrap().expose_secret(), b"with a line end\n");
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
         let path = dir.path().join("value");
         let read = |value: &[u8], trim, binary| {
             std::fs::write(&path, value).unwrap();
-            let args = ValueArgs { from_file: Some(path.clone()), trim, binary, refused: Refused::default() };
+            let args = ValueArgs { from_file: Some(path.clone()), trim, binary, refused: InlineValueArgs::default() };
             read(&args).map(|value| value.expose_secret().to_vec())
         };
         for (value, trimmed) in [
@@ -160,7 +160,8 @@ mod tests {
 
     #[test]
     fn warns_only_about_invisible_bytes() {
-        let warned = |value: &[u8]| additions(value).map(|warning| warning.contains("--trim")).collect::<Vec<_>>();
+        let warned =
+            |value: &[u8]| invisible_byte_warnings(value).map(|warning| warning.contains("--trim")).collect::<Vec<_>>();
         for value in [&b"pw"[..], b"p w", b"-----BEGIN\nkey\n", b"{\n}\n"] {
             assert_eq!(warned(value), [false; 0], "{value:?}");
         }

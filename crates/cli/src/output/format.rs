@@ -35,7 +35,7 @@ pub(crate) fn day(at: SystemTime) -> String {
 }
 
 /// Formats a time to the second, for tables.
-pub(crate) fn date_of_second(at: SystemTime) -> String {
+pub(crate) fn format_seconds(at: SystemTime) -> String {
     let date = date(at);
     date.split_once('.').map_or_else(|| date.clone(), |(second, _)| format!("{second}Z"))
 }
@@ -49,7 +49,7 @@ pub(crate) fn date(at: SystemTime) -> String {
 }
 
 /// Formats a timestamp as RFC 3339, to the second.
-pub(crate) fn told_time(at: Timestamp) -> String {
+pub(crate) fn format_timestamp(at: Timestamp) -> String {
     let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     moment.map(|moment| moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()).unwrap_or_default()
 }

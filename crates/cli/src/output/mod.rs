@@ -16,7 +16,7 @@ use serde::Serialize;
 use types::report::Usage;
 
 /// The environment variable that sets the default output format.
-const VARIABLE: &str = "CONCLAVE_OUTPUT";
+const OUTPUT_VARIABLE: &str = "CONCLAVE_OUTPUT";
 /// The number of spaces between columns.
 const GAP: usize = 2;
 
@@ -39,11 +39,11 @@ impl Output {
     ///
     /// # Errors
     /// Returns [`Usage`] if the variable is invalid, or if CSV is requested and the command does not support it.
-    pub(crate) fn chosen(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
-        let chosen = match (option, env::var(VARIABLE)) {
+    pub(crate) fn resolve(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
+        let chosen = match (option, env::var(OUTPUT_VARIABLE)) {
             (Some(output), _) => Ok(output),
             (None, Ok(name)) if !name.is_empty() => Self::from_str(&name, true)
-                .map_err(|_| Usage(format!("{VARIABLE} is {name:?}, but must be one of text, table, json"))),
+                .map_err(|_| Usage(format!("{OUTPUT_VARIABLE} is {name:?}, but must be one of text, table, json"))),
             (None, _) => Ok(Self::default()),
         };
         match chosen? {
@@ -55,7 +55,7 @@ impl Output {
     }
 
     /// Returns whether to print human-readable output, such as tables with headings.
-    pub(crate) fn is_for_a_person(self) -> bool {
+    pub(crate) fn is_human_readable(self) -> bool {
         self == Self::Table || self == Self::Text && stdio::stdout_is_terminal()
     }
 
@@ -84,13 +84,13 @@ impl Output {
         table: impl FnOnce() -> Table,
         lines: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> anyhow::Result<()> {
-        let is_for_a_person = self.is_for_a_person();
+        let is_for_a_person = self.is_human_readable();
         self.print(json, |out| if is_for_a_person { table().write(out) } else { lines(out) })
     }
 
     /// Prints `json`, a human-readable sentence or a machine-readable line, depending on the format.
     pub(crate) fn print_done(self, json: &impl Serialize, sentence: &str, line: &str) -> anyhow::Result<()> {
-        let text = if self.is_for_a_person() { sentence } else { line };
+        let text = if self.is_human_readable() { sentence } else { line };
         self.print(json, |out| if text.is_empty() { Ok(()) } else { writeln!(out, "{text}") })
     }
 }
@@ -155,15 +155,15 @@ impl Table {
 }
 
 pub fn warn(text: &str) {
-    say("warning: ", text);
+    print_to_stderr("warning: ", text);
 }
 
 /// Prints an informational message to stderr, keeping it out of the command's output.
 pub(crate) fn note(text: &str) {
-    say("", text);
+    print_to_stderr("", text);
 }
 
-fn say(what: &str, text: &str) {
+fn print_to_stderr(what: &str, text: &str) {
     // A closed stderr must not fail the command.
     let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{text}"));
 }

@@ -23,13 +23,13 @@ pub(crate) fn parse() -> Cli {
 }
 
 fn read(words: &[OsString]) -> Result<Cli, Error> {
-    let error = match read_exactly(words) {
+    let error = match parse_strict(words) {
         Ok(cli) => return Ok(cli),
         Err(error) => error,
     };
     match error.kind() {
-        ErrorKind::UnknownArgument => match with_arguments(words) {
-            Some(words) => read_exactly(&words),
+        ErrorKind::UnknownArgument => match options_to_positionals(words) {
+            Some(words) => parse_strict(&words),
             None => Err(error),
         },
         ErrorKind::InvalidSubcommand => Err(with_tip(error, words)),
@@ -37,14 +37,14 @@ fn read(words: &[OsString]) -> Result<Cli, Error> {
     }
 }
 
-fn read_exactly(words: &[OsString]) -> Result<Cli, Error> {
+fn parse_strict(words: &[OsString]) -> Result<Cli, Error> {
     let mut command = help::command();
     let mut matches = command.try_get_matches_from_mut(words)?;
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
 /// Rewrites AWS-style options as positional arguments. Returns `None` if there are none.
-fn with_arguments(words: &[OsString]) -> Option<Vec<OsString>> {
+fn options_to_positionals(words: &[OsString]) -> Option<Vec<OsString>> {
     let command = Cli::command();
     let (mut last, mut end) = (&command, 1);
     for (place, word) in words.iter().enumerate().skip(1) {
@@ -85,7 +85,7 @@ fn take(words: &mut Vec<OsString>, option: &str) -> Option<OsString> {
 fn with_tip(mut error: Error, words: &[OsString]) -> Error {
     let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else { return error };
     let is_first = words.get(1).is_some_and(|word| word.as_os_str() == typed.as_str());
-    if let Some(meant) = meant(typed).filter(|_| is_first) {
+    if let Some(meant) = full_command(typed).filter(|_| is_first) {
         error.remove(ContextKind::SuggestedSubcommand);
         let tip = format!("did you mean `conclave {meant}`?");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
@@ -93,7 +93,7 @@ fn with_tip(mut error: Error, words: &[OsString]) -> Error {
     error
 }
 
-fn meant(typed: &str) -> Option<String> {
+fn full_command(typed: &str) -> Option<String> {
     let name = SYNONYMS.iter().find(|(word, _)| *word == typed).map_or(typed, |(_, name)| *name);
     let command = Cli::command();
     let has_it = |group: &&&str| command.find_subcommand(group).is_some_and(|it| it.find_subcommand(name).is_some());

@@ -248,7 +248,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 
 /// Builds the full command definition, with examples and completers.
 pub(crate) fn command() -> Command {
-    let root = dressed(Cli::command().styles(STYLES), "");
+    let root = decorate(Cli::command().styles(STYLES), "");
     let template = groups::template(&root, &examples_section(""));
     root.help_template(template)
 }
@@ -258,16 +258,16 @@ pub(super) fn examples(words: &str) -> &'static [&'static str] {
     EXAMPLES.iter().find(|(of, _)| *of == words).map_or(&[], |(_, lines)| lines)
 }
 
-fn dressed(command: Command, words: &str) -> Command {
+fn decorate(command: Command, words: &str) -> Command {
     let template = TEMPLATE.replace("{examples}", &examples_section(words));
     // The connection options are the main subject of `login`.
     let command = command.help_template(template).mut_args(|argument| {
-        let argument = completed(argument);
+        let argument = with_completer(argument);
         if words != "login" && is_connection_detail(&argument) { argument.hide_short_help(true) } else { argument }
     });
     command.mut_subcommands(|command| {
         let words = format!("{words} {}", command.get_name());
-        dressed(command, words.trim_start())
+        decorate(command, words.trim_start())
     })
 }
 
@@ -286,10 +286,10 @@ fn is_connection_detail(argument: &Arg) -> bool {
 }
 
 /// Attaches a dynamic completer to arguments whose values come from the cluster or the user's files.
-fn completed(argument: Arg) -> Arg {
+fn with_completer(argument: Arg) -> Arg {
     match argument.get_id().as_str() {
-        "secret_id" => argument.add(ArgValueCompleter::new(names::of_secrets)),
-        "cluster" => argument.add(ArgValueCandidates::new(names::of_clusters)),
+        "secret_id" => argument.add(ArgValueCompleter::new(names::complete_secrets)),
+        "cluster" => argument.add(ArgValueCandidates::new(names::complete_clusters)),
         _ => argument,
     }
 }

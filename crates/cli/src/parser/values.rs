@@ -6,7 +6,7 @@ use types::Timestamp;
 use types::report::Usage;
 
 /// Parses a duration with a unit suffix.
-pub(crate) fn age(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let wrong = || "expected a whole number with a unit, such as 30m, 12h or 7d".to_owned();
     let unit = text.chars().last().ok_or_else(wrong)?;
     let seconds = match unit {
@@ -21,7 +21,7 @@ pub(crate) fn age(text: &str) -> Result<Duration, String> {
 }
 
 /// Parses a timestamp that includes a UTC offset.
-pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse_timestamp(text: &str) -> Result<Timestamp, String> {
     let moment: jiff::Timestamp = text.parse().map_err(|_| "expected a time such as 2026-12-24T02:00Z".to_owned())?;
     u64::try_from(moment.as_millisecond())
         .map(Timestamp::from_millis)
@@ -29,6 +29,6 @@ pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
 }
 
 /// Parses a `KEY=VALUE` argument.
-pub(crate) fn pair(tag: &str) -> anyhow::Result<(&str, &str)> {
+pub(crate) fn parse_key_value(tag: &str) -> anyhow::Result<(&str, &str)> {
     tag.split_once('=').ok_or_else(|| Usage(format!("invalid argument {tag}: expected KEY=VALUE")).into())
 }

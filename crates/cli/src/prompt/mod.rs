@@ -11,36 +11,36 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::output::{stdio, warn};
 
-pub(crate) use self::shares::Shares;
+pub(crate) use self::shares::ShareReader;
 
 const MAX_LINE_BYTES: u64 = 4 << 10;
 /// The byte-order mark.
-const MARK: char = '\u{feff}';
+const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The minimum length of a new passphrase, in bytes. Nodes enforce the same limit.
-const SHORTEST_PASSPHRASE: usize = 12;
+const MIN_PASSPHRASE_BYTES: usize = 12;
 
 /// Reads one line without its line ending, or returns `None` at end of input. On a terminal, shows `prompt` and
 /// disables echo.
 pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     if io::stdin().is_terminal() {
-        return hidden(prompt, usize::try_from(MAX_LINE_BYTES)?);
+        return read_hidden_line(prompt, usize::try_from(MAX_LINE_BYTES)?);
     }
-    from(io::stdin().lock())
+    read_utf8_line(io::stdin().lock())
 }
 
 /// Reads a line of at most `most` bytes from the terminal, with echo disabled.
-pub(crate) fn hidden(prompt: &str, most: usize) -> anyhow::Result<Option<Zeroizing<String>>> {
+pub(crate) fn read_hidden_line(prompt: &str, most: usize) -> anyhow::Result<Option<Zeroizing<String>>> {
     terminal::read_hidden(prompt, most).context("cannot read terminal input")
 }
 
 /// Sets or clears the message to print if a signal interrupts the command during hidden input.
-pub(crate) fn if_interrupted(words: Option<String>) {
-    terminal::if_interrupted(words);
+pub(crate) fn set_interrupt_message(words: Option<String>) {
+    terminal::set_interrupt_message(words);
 }
 
 /// Restores terminal echo when the command finishes.
-pub(crate) fn end() {
-    terminal::show();
+pub(crate) fn restore_terminal() {
+    terminal::restore_echo();
 }
 
 /// Reads the next line, including its line ending. Returns `None` at end of input.
@@ -50,7 +50,7 @@ fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> 
     Ok((read > 0).then_some(bytes))
 }
 
-fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
+fn read_utf8_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
     let Some(mut bytes) = raw_line(source)? else { return Ok(None) };
     let mut line = match String::from_utf8(std::mem::take(&mut *bytes)) {
         Ok(line) => Zeroizing::new(line),
@@ -66,26 +66,26 @@ fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
 
 /// Returns whether stdin, stdout and stderr are all terminals. Scripts are never prompted, including those that run
 /// from a terminal and capture the output.
-pub(crate) fn is_a_person() -> bool {
+pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && stdio::stdout_is_terminal() && stdio::stderr_is_terminal()
 }
 
 /// Asks an interactive user to confirm by typing `word`, and fails on any other input. Non-interactive runs proceed
 /// without asking.
 pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
-    if !is_a_person() {
+    if !is_interactive() {
         return Ok(());
     }
-    terminal::ask(&format!("{question}\nType `{word}` to continue: "))?;
-    let typed = from(io::stdin().lock())?;
+    terminal::write_prompt(&format!("{question}\nType `{word}` to continue: "))?;
+    let typed = read_utf8_line(io::stdin().lock())?;
     anyhow::ensure!(typed.is_some_and(|typed| typed.trim() == word), "nothing was changed");
     Ok(())
 }
 
 /// Prints instructions ahead of a prompt, if stdin is a terminal.
-pub(crate) fn tell(text: &str) -> anyhow::Result<()> {
+pub(crate) fn print_hint(text: &str) -> anyhow::Result<()> {
     if io::stdin().is_terminal() {
-        terminal::ask(&format!("{text}\n"))?;
+        terminal::write_prompt(&format!("{text}\n"))?;
     }
     Ok(())
 }
@@ -94,7 +94,7 @@ pub(crate) fn tell(text: &str) -> anyhow::Result<()> {
 pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let typed = line("Passphrase (not shown): ")?.context("no passphrase on stdin")?;
     anyhow::ensure!(!typed.is_empty(), "the passphrase is empty");
-    if let Some(addition) = invisible_addition(&typed) {
+    if let Some(addition) = invisible_character_warning(&typed) {
         warn(addition);
     }
     Ok(Zeroizing::new(typed.as_bytes().to_vec()))
@@ -102,8 +102,8 @@ pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
 
 /// Returns a warning about invisible characters that an editor may have added. They are never stripped, because that
 /// would change the key.
-fn invisible_addition(passphrase: &str) -> Option<&'static str> {
-    if passphrase.starts_with(MARK) {
+fn invisible_character_warning(passphrase: &str) -> Option<&'static str> {
+    if passphrase.starts_with(BYTE_ORDER_MARK) {
         Some(
             "the passphrase on stdin begins with a byte-order mark, which is treated as part of it: save the file \
              without one",
@@ -119,23 +119,23 @@ fn invisible_addition(passphrase: &str) -> Option<&'static str> {
 
 /// Reads and validates a new passphrase. On a terminal, it must be entered twice.
 pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let prompt = format!("New passphrase, at least {SHORTEST_PASSPHRASE} characters (not shown): ");
+    let prompt = format!("New passphrase, at least {MIN_PASSPHRASE_BYTES} characters (not shown): ");
     let typed = line(&prompt)?.context("no passphrase on stdin")?;
     // Such a passphrase could never be typed in later. NUL bytes indicate UTF-16.
     anyhow::ensure!(
-        !typed.starts_with(MARK) && !typed.contains('\0'),
+        !typed.starts_with(BYTE_ORDER_MARK) && !typed.contains('\0'),
         "stdin is UTF-16 or has a byte-order mark: save the file as UTF-8 without one"
     );
     anyhow::ensure!(
-        typed.len() >= SHORTEST_PASSPHRASE,
-        "the passphrase must be at least {SHORTEST_PASSPHRASE} bytes long; nothing was changed"
+        typed.len() >= MIN_PASSPHRASE_BYTES,
+        "the passphrase must be at least {MIN_PASSPHRASE_BYTES} bytes long; nothing was changed"
     );
     anyhow::ensure!(
         Share::parse(&typed).is_err(),
         "expected the new passphrase but found a share: remove the empty lines between the shares. Nothing was \
          changed"
     );
-    if let Some(addition) = invisible_addition(&typed) {
+    if let Some(addition) = invisible_character_warning(&typed) {
         warn(addition);
     }
     if io::stdin().is_terminal() {
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn line_endings_are_stripped() {
         let mut source = &b"first\r\nsecond\n\nlast"[..];
-        let mut next = || from(&mut source).unwrap().map(|line| line.to_string());
+        let mut next = || read_utf8_line(&mut source).unwrap().map(|line| line.to_string());
         assert_eq!(next().as_deref(), Some("first"));
         assert_eq!(next().as_deref(), Some("second"));
         assert_eq!(next().as_deref(), Some(""));
@@ -169,7 +169,10 @@ mod tests {
     #[test]
     fn invalid_utf8_is_rejected_without_echo() {
         for line in [&b"p\xe4ss\n"[..], b"\xff\xfep\0a\0s\0s\0\n\0"] {
-            assert_eq!(from(line).unwrap_err().to_string(), "stdin is not UTF-8 text: save the file as UTF-8");
+            assert_eq!(
+                read_utf8_line(line).unwrap_err().to_string(),
+                "stdin is not UTF-8 text: save the file as UTF-8"
+            );
         }
     }
 
@@ -177,17 +180,17 @@ mod tests {
     fn minimum_passphrase_length_matches_keyring() {
         let takes = |bytes: usize| {
             let passphrase = Zeroizing::new(vec![b'x'; bytes]);
-            let provider = Passphrase::new(Passphrase::draw_id(), passphrase, PassphraseCost::FLOOR).unwrap();
+            let provider = Passphrase::new(Passphrase::generate_id(), passphrase, PassphraseCost::FLOOR).unwrap();
             Keyring::create(ClusterId([1; 16]), &[&provider], Timestamp::from_millis(1)).is_ok()
         };
-        assert!(takes(SHORTEST_PASSPHRASE) && !takes(SHORTEST_PASSPHRASE - 1));
+        assert!(takes(MIN_PASSPHRASE_BYTES) && !takes(MIN_PASSPHRASE_BYTES - 1));
     }
 
     #[test]
     fn invisible_passphrase_characters_are_reported() {
-        assert_eq!(invisible_addition("correct horse"), None);
+        assert_eq!(invisible_character_warning("correct horse"), None);
         for (passphrase, cause) in [("\u{feff}pass", "byte-order"), ("p\0a\0", "UTF-16"), ("pass ", "space")] {
-            assert!(invisible_addition(passphrase).unwrap().contains(cause), "{passphrase:?}");
+            assert!(invisible_character_warning(passphrase).unwrap().contains(cause), "{passphrase:?}");
         }
     }
 }

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, IsTerminal};
 use key_service::{Share, ShareSet};
 use zeroize::Zeroizing;
 
-use super::{MARK, line, raw_line, terminal};
+use super::{BYTE_ORDER_MARK, line, raw_line, terminal};
 
 /// Consecutive empty lines after which piped input is rejected.
 const MAX_EMPTY_LINES: usize = 100;
@@ -14,10 +14,10 @@ const MAX_EMPTY_LINES: usize = 100;
 ///
 /// On a terminal, each share is validated as it is entered, so a typo means retyping only that share. Piped lines are
 /// passed to the cluster unchecked, until end of input or an empty line after a complete set.
-pub(crate) struct Shares {
+pub(crate) struct ShareReader {
     /// The acceptable share sets, or empty if they are unknown.
     known: Vec<ShareSet>,
-    typed: Vec<Typed>,
+    typed: Vec<EnteredShare>,
     /// The set that each piped share belongs to.
     piped: Vec<ShareSet>,
     /// Whether the piped input has included a complete set or a malformed share. An empty line then ends the input.
@@ -25,16 +25,16 @@ pub(crate) struct Shares {
 }
 
 #[derive(Clone, Copy)]
-struct Typed {
+struct EnteredShare {
     set: ShareSet,
     index: u8,
     threshold: u8,
 }
 
-impl Shares {
+impl ShareReader {
     /// Creates a reader that expects shares for the given provider IDs.
     pub(crate) fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
-        let known = providers.into_iter().filter_map(ShareSet::of_provider_id).collect();
+        let known = providers.into_iter().filter_map(ShareSet::from_provider_id).collect();
         Self { known, typed: Vec::new(), piped: Vec::new(), may_end: false }
     }
 
@@ -45,12 +45,12 @@ impl Shares {
         }
         loop {
             let Some(mut text) = line(&self.prompt())?.filter(|text| !text.trim().is_empty()) else { return Ok(None) };
-            if text.starts_with(MARK) {
+            if text.starts_with(BYTE_ORDER_MARK) {
                 text.remove(0);
             }
-            match self.take(&text) {
+            match self.accept(&text) {
                 Ok(()) => return Ok(Some(text)),
-                Err(why) => terminal::ask(&format!("{why}. Try again\n"))?,
+                Err(why) => terminal::write_prompt(&format!("{why}. Try again\n"))?,
             }
         }
     }
@@ -83,19 +83,20 @@ impl Shares {
 
     /// Returns whether at least `sets` sets are complete. Piped shares are not counted, because piped input ends on its
     /// own.
-    pub(crate) fn are_enough_for(&self, sets: usize) -> bool {
-        let first_of = |(place, typed): &(usize, &Typed)| !self.typed[..*place].iter().any(|one| one.set == typed.set);
+    pub(crate) fn has_complete_sets(&self, sets: usize) -> bool {
+        let first_of =
+            |(place, typed): &(usize, &EnteredShare)| !self.typed[..*place].iter().any(|one| one.set == typed.set);
         let firsts = self.typed.iter().enumerate().filter(first_of);
         firsts.filter(|(_, typed)| self.count(typed.set) >= usize::from(typed.threshold)).count() >= sets
     }
 
     /// Discards the last share after no node accepted it.
-    pub(crate) fn was_refused(&mut self) {
+    pub(crate) fn discard_last(&mut self) {
         self.typed.pop();
     }
 
     /// Validates and records a share. The error is a message for the user.
-    fn take(&mut self, text: &str) -> Result<(), String> {
+    fn accept(&mut self, text: &str) -> Result<(), String> {
         let share = Share::parse(text).map_err(|error| format!("This share {error}"))?;
         if !self.known.is_empty() && !self.known.contains(&share.set()) {
             return Err(format!("This is share {} of a different set", share.index()));
@@ -103,7 +104,7 @@ impl Shares {
         if self.typed.iter().any(|typed| (typed.set, typed.index) == (share.set(), share.index())) {
             return Err(format!("Share {} has already been entered", share.index()));
         }
-        self.typed.push(Typed { set: share.set(), index: share.index(), threshold: share.threshold() });
+        self.typed.push(EnteredShare { set: share.set(), index: share.index(), threshold: share.threshold() });
         Ok(())
     }
 
@@ -112,7 +113,7 @@ impl Shares {
     }
 
     fn prompt(&self) -> String {
-        let incomplete = |typed: &&Typed| self.count(typed.set) < usize::from(typed.threshold);
+        let incomplete = |typed: &&EnteredShare| self.count(typed.set) < usize::from(typed.threshold);
         match self.typed.iter().rev().find(incomplete) {
             Some(typed) => format!("Share {} of {} (not shown): ", self.count(typed.set) + 1, typed.threshold),
             None if self.typed.is_empty() => "Share 1 (not shown): ".to_owned(),
@@ -128,7 +129,7 @@ mod tests {
     use super::*;
 
     fn dealt() -> (Shamir, Vec<Zeroizing<String>>) {
-        let (shamir, shares) = Shamir::deal(2, 3).unwrap();
+        let (shamir, shares) = Shamir::generate(2, 3).unwrap();
         (shamir, shares.iter().map(Share::to_text).collect())
     }
 
@@ -136,29 +137,29 @@ mod tests {
     fn prompts_count_shares_and_report_mistakes() {
         use key_service::RootKeyProvider;
         let ((one, of_one), (_, of_other)) = (dealt(), dealt());
-        let mut shares = Shares::of([one.id(), "keyfile-0011223344556677"]);
+        let mut shares = ShareReader::of([one.id(), "keyfile-0011223344556677"]);
         assert_eq!(shares.prompt(), "Share 1 (not shown): ");
-        assert!(shares.take(&of_other[0]).unwrap_err().contains("not wanted here"));
-        shares.take(&of_one[2]).unwrap();
+        assert!(shares.accept(&of_other[0]).unwrap_err().contains("not wanted here"));
+        shares.accept(&of_one[2]).unwrap();
         assert_eq!(shares.prompt(), "Share 2 of 2 (not shown): ");
-        assert_eq!(shares.take(&of_one[2]).unwrap_err(), "Share 3 was typed already");
-        assert!(shares.take(&of_one[0][1..]).unwrap_err().contains("does not begin with CKS"));
-        assert!(!shares.are_enough_for(1));
-        shares.take(&of_one[0]).unwrap();
-        assert!(shares.are_enough_for(1) && !shares.are_enough_for(2));
+        assert_eq!(shares.accept(&of_one[2]).unwrap_err(), "Share 3 was typed already");
+        assert!(shares.accept(&of_one[0][1..]).unwrap_err().contains("does not begin with CKS"));
+        assert!(!shares.has_complete_sets(1));
+        shares.accept(&of_one[0]).unwrap();
+        assert!(shares.has_complete_sets(1) && !shares.has_complete_sets(2));
     }
 
     #[test]
     fn sets_are_counted_separately() {
         let ((_, of_one), (_, of_other)) = (dealt(), dealt());
-        let mut shares = Shares::of([]);
+        let mut shares = ShareReader::of([]);
         for share in [&of_one[0], &of_other[0], &of_other[1]] {
-            shares.take(share).unwrap();
+            shares.accept(share).unwrap();
         }
-        assert!(shares.are_enough_for(1) && !shares.are_enough_for(2));
+        assert!(shares.has_complete_sets(1) && !shares.has_complete_sets(2));
         assert_eq!(shares.prompt(), "Share 2 of 2 (not shown): ");
-        shares.take(&of_one[1]).unwrap();
-        assert!(shares.are_enough_for(2));
+        shares.accept(&of_one[1]).unwrap();
+        assert!(shares.has_complete_sets(2));
         assert!(shares.prompt().starts_with("Share 1 of another set"));
     }
 
@@ -168,7 +169,7 @@ mod tests {
         let text = format!("\u{feff}\r\n{}\r\n \r\n{}\r\n\r\nnew passphrase", *dealt[0], *dealt[1]);
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for mut source in [text.as_bytes(), &utf16] {
-            let mut shares = Shares::of([]);
+            let mut shares = ShareReader::of([]);
             let read: Vec<_> = std::iter::from_fn(|| shares.next_piped(&mut source).unwrap()).collect();
             assert_eq!(read, dealt[..2]);
             assert!(source.len() >= "new passphrase".len());

@@ -14,16 +14,16 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::output::stdio;
 
 /// The terminal settings from before the first prompt, or `None` while echo is enabled.
-static SHOWN: Mutex<Option<Termios>> = Mutex::new(None);
+static SAVED_SETTINGS: Mutex<Option<Termios>> = Mutex::new(None);
 
 /// The message to print if the command is interrupted.
-static LAST_WORDS: Mutex<Option<String>> = Mutex::new(None);
+static INTERRUPT_MESSAGE: Mutex<Option<String>> = Mutex::new(None);
 
 /// The signals that terminate a command, including Ctrl-C.
-const ENDING: [SignalKind; 4] =
+const TERMINATION_SIGNALS: [SignalKind; 4] =
     [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
 /// By shell convention, a process killed by a signal exits with this value plus the signal number.
-const ENDED_BY_SIGNAL: i32 = 128;
+const SIGNAL_EXIT_BASE: i32 = 128;
 
 const DELETE: u8 = 0x7f;
 const BACKSPACE: u8 = 0x08;
@@ -32,8 +32,8 @@ const END: u8 = 0x04;
 /// Ctrl-U.
 const CLEAR: u8 = 0x15;
 
-/// Disables echo until [`show`] is called or the process exits, including by signal or panic.
-fn hide() -> io::Result<()> {
+/// Disables echo until [`restore_echo`] is called or the process exits, including by signal or panic.
+fn disable_echo() -> io::Result<()> {
     let mut shown = lock();
     if shown.is_some() {
         return Ok(());
@@ -42,32 +42,32 @@ fn hide() -> io::Result<()> {
     watch_signals()?;
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        show();
+        restore_echo();
         default_hook(panic);
     }));
-    tcsetattr(io::stdin(), OptionalActions::Now, &hidden(&before))?;
+    tcsetattr(io::stdin(), OptionalActions::Now, &without_echo(&before))?;
     *shown = Some(before);
     Ok(())
 }
 
 /// Restores the original terminal settings and discards unread input.
-pub(super) fn show() {
+pub(super) fn restore_echo() {
     if let Some(before) = lock().take() {
         // Nothing needs restoring if the terminal is gone.
         let _gone = tcsetattr(io::stdin(), OptionalActions::Flush, &before);
     }
 }
 
-pub(super) fn if_interrupted(words: Option<String>) {
-    *LAST_WORDS.lock().unwrap_or_else(PoisonError::into_inner) = words;
+pub(super) fn set_interrupt_message(words: Option<String>) {
+    *INTERRUPT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner) = words;
 }
 
 fn lock() -> MutexGuard<'static, Option<Termios>> {
-    SHOWN.lock().unwrap_or_else(PoisonError::into_inner)
+    SAVED_SETTINGS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns settings with echo and canonical mode disabled. Canonical mode silently truncates lines at 4095 bytes.
-fn hidden(before: &Termios) -> Termios {
+fn without_echo(before: &Termios) -> Termios {
     let mut hidden = before.clone();
     hidden.local_modes -= LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ICANON;
     hidden.special_codes[SpecialCodeIndex::VMIN] = 1;
@@ -79,7 +79,7 @@ fn hidden(before: &Termios) -> Termios {
 fn watch_signals() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let entered = runtime.enter();
-    let ending = ENDING.map(|kind| signal(kind).map(|signal| (kind, signal)));
+    let ending = TERMINATION_SIGNALS.map(|kind| signal(kind).map(|signal| (kind, signal)));
     let ending = ending.into_iter().collect::<io::Result<Vec<(SignalKind, Signal)>>>()?;
     let mut continued = signal(SignalKind::from_raw(rustix::process::Signal::CONT.as_raw()))?;
     drop(entered);
@@ -88,16 +88,16 @@ fn watch_signals() -> io::Result<()> {
             for (kind, mut signal) in ending {
                 tokio::spawn(async move {
                     signal.recv().await;
-                    show();
-                    if let Some(words) = LAST_WORDS.lock().unwrap_or_else(PoisonError::into_inner).take() {
-                        let _gone = ask(&format!("\n{words}\n"));
+                    restore_echo();
+                    if let Some(words) = INTERRUPT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner).take() {
+                        let _gone = write_prompt(&format!("\n{words}\n"));
                     }
-                    std::process::exit(ENDED_BY_SIGNAL + kind.as_raw_value());
+                    std::process::exit(SIGNAL_EXIT_BASE + kind.as_raw_value());
                 });
             }
             while continued.recv().await.is_some() {
                 if let Some(before) = &*lock() {
-                    let _gone = tcsetattr(io::stdin(), OptionalActions::Now, &hidden(before));
+                    let _gone = tcsetattr(io::stdin(), OptionalActions::Now, &without_echo(before));
                 }
             }
         });
@@ -107,19 +107,19 @@ fn watch_signals() -> io::Result<()> {
 
 /// Prompts for a hidden line of at most `most` bytes. Returns `None` for Ctrl-D on an empty line.
 pub(super) fn read_hidden(prompt: &str, most: usize) -> io::Result<Option<Zeroizing<String>>> {
-    hide()?;
-    ask(prompt)?;
+    disable_echo()?;
+    write_prompt(prompt)?;
     let line = read_line(most, || {
         let mut byte = [0];
         let read = rustix::io::retry_on_intr(|| rustix::io::read(io::stdin(), &mut byte))?;
         Ok((read > 0).then_some(byte[0]))
     });
-    ask("\n")?;
+    write_prompt("\n")?;
     line
 }
 
 /// Writes to the user's terminal, even if stderr is redirected.
-pub(super) fn ask(prompt: &str) -> io::Result<()> {
+pub(super) fn write_prompt(prompt: &str) -> io::Result<()> {
     let mut terminal: Box<dyn Write> = if stdio::stderr_is_terminal() {
         Box::new(stdio::stderr())
     } else {

@@ -54,7 +54,7 @@ pub struct KeyMetadata {
 }
 
 impl KeyMetadata {
-    pub(super) fn of(key: Option<pb::KeyMetadata>) -> Result<Self, Error> {
+    pub(super) fn from_proto(key: Option<pb::KeyMetadata>) -> Result<Self, Error> {
         let key = key.ok_or(Error::Incomplete("key_metadata"))?;
         Ok(Self {
             creation_date: time("creation_date", key.creation_date.as_ref())?,
@@ -99,7 +99,7 @@ pub struct ScheduledDeletion {
 }
 
 impl ScheduledDeletion {
-    pub(super) fn of(answer: pb::ScheduleKeyDeletionResponse) -> Result<Self, Error> {
+    pub(super) fn from_proto(answer: pb::ScheduleKeyDeletionResponse) -> Result<Self, Error> {
         Ok(Self {
             deletion_date: time("deletion_date", answer.deletion_date.as_ref())?,
             key_id: answer.key_id,
@@ -126,7 +126,7 @@ pub struct Alias {
 }
 
 impl Alias {
-    pub(super) fn of(entry: pb::AliasListEntry) -> Self {
+    pub(super) fn from_proto(entry: pb::AliasListEntry) -> Self {
         Self {
             creation_date: optional_time(entry.creation_date.as_ref()),
             last_updated_date: optional_time(entry.last_updated_date.as_ref()),
@@ -154,7 +154,7 @@ pub struct RotationStatus {
 }
 
 impl RotationStatus {
-    pub(super) fn of(answer: pb::GetKeyRotationStatusResponse) -> Self {
+    pub(super) fn from_proto(answer: pb::GetKeyRotationStatusResponse) -> Self {
         Self {
             next_rotation_date: optional_time(answer.next_rotation_date.as_ref()),
             key_id: answer.key_id,
@@ -180,7 +180,7 @@ pub struct KeyRotation {
 }
 
 impl KeyRotation {
-    pub(super) fn of(entry: pb::RotationsListEntry) -> Self {
+    pub(super) fn from_proto(entry: pb::RotationsListEntry) -> Self {
         Self {
             rotation_date: optional_time(entry.rotation_date.as_ref()),
             key_material_id: entry.key_material_id,
@@ -217,7 +217,7 @@ pub struct Decrypted {
 }
 
 impl Decrypted {
-    pub(super) fn of(mut answer: pb::DecryptResponse) -> Self {
+    pub(super) fn from_proto(mut answer: pb::DecryptResponse) -> Self {
         Self {
             plaintext: SecretValue::binary(std::mem::take(&mut answer.plaintext)),
             key_id: std::mem::take(&mut answer.key_id),
@@ -246,7 +246,7 @@ pub struct ReEncrypted {
 }
 
 impl ReEncrypted {
-    pub(super) fn of(answer: pb::ReEncryptResponse) -> Self {
+    pub(super) fn from_proto(answer: pb::ReEncryptResponse) -> Self {
         Self {
             ciphertext_blob: answer.ciphertext_blob,
             source_key_id: answer.source_key_id,
@@ -275,7 +275,7 @@ pub struct DataKey {
 }
 
 impl DataKey {
-    pub(super) fn of(mut answer: pb::GenerateDataKeyResponse) -> Self {
+    pub(super) fn from_proto(mut answer: pb::GenerateDataKeyResponse) -> Self {
         Self {
             plaintext: SecretValue::binary(std::mem::take(&mut answer.plaintext)),
             ciphertext_blob: std::mem::take(&mut answer.ciphertext_blob),
@@ -337,7 +337,7 @@ pub struct Grant {
 }
 
 impl Grant {
-    pub(super) fn of(entry: pb::GrantListEntry) -> Self {
+    pub(super) fn from_proto(entry: pb::GrantListEntry) -> Self {
         let constraints = entry.constraints.unwrap_or_default();
         Self {
             creation_date: optional_time(entry.creation_date.as_ref()),

@@ -63,14 +63,14 @@ impl ListRetirableGrants {
 
 listings! {
     ListKeys, pb::ListKeysRequest: keys by |entry| Ok(key(entry)) => KeyEntry, marker, next_marker;
-    ListAliases, pb::ListAliasesRequest: aliases by |entry| Ok(Alias::of(entry)) => Alias, marker, next_marker;
+    ListAliases, pb::ListAliasesRequest: aliases by |entry| Ok(Alias::from_proto(entry)) => Alias, marker, next_marker;
     ListKeyRotations, pb::ListKeyRotationsRequest:
-        rotations by |entry| Ok(KeyRotation::of(entry)) => KeyRotation, marker, next_marker;
+        rotations by |entry| Ok(KeyRotation::from_proto(entry)) => KeyRotation, marker, next_marker;
     ListResourceTags, pb::ListResourceTagsRequest:
         tags by |tag| Ok((tag.tag_key, tag.tag_value)) => (String, String), marker, next_marker;
-    ListGrants, pb::ListGrantsRequest: grants by |entry| Ok(Grant::of(entry)) => Grant, marker, next_marker;
+    ListGrants, pb::ListGrantsRequest: grants by |entry| Ok(Grant::from_proto(entry)) => Grant, marker, next_marker;
     ListRetirableGrants, pb::ListRetirableGrantsRequest:
-        grants by |entry| Ok(Grant::of(entry)) => Grant, marker, next_marker;
+        grants by |entry| Ok(Grant::from_proto(entry)) => Grant, marker, next_marker;
 }
 
 fn key(entry: pb::KeyListEntry) -> KeyEntry {

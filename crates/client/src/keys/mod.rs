@@ -35,7 +35,7 @@ pub use requests::{CreateGrant, CreateKey, Decrypt, Encrypt, GenerateDataKey, Li
 use crate::client::Client;
 use crate::error::Error;
 use crate::failover::Cluster;
-use crate::fate::Repeat;
+use crate::fate::RetryPolicy;
 use crate::value::SecretValue;
 
 /// Client for KMS operations. Clones are cheap and share the connections of the [`Client`].
@@ -65,8 +65,8 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_key(&self, request: CreateKey) -> Result<KeyMetadata, Error> {
-        let answer = self.cluster.call(Repeat::Never, request.0).await?;
-        KeyMetadata::of(answer.key_metadata)
+        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
+        KeyMetadata::from_proto(answer.key_metadata)
     }
 
     /// Returns a key's metadata.
@@ -75,8 +75,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn describe_key(&self, key_id: impl Into<String>) -> Result<KeyMetadata, Error> {
         let message = pb::DescribeKeyRequest { key_id: key_id.into(), ..Default::default() };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
-        KeyMetadata::of(answer.key_metadata)
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        KeyMetadata::from_proto(answer.key_metadata)
     }
 
     /// Returns one page of keys, starting at `marker`.
@@ -84,7 +84,7 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn list_keys(&self, marker: Option<String>) -> Result<Page<KeyEntry>, Error> {
-        let answer = self.cluster.call(Repeat::Read, pb::ListKeysRequest { limit: None, marker }).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, pb::ListKeysRequest { limit: None, marker }).await?;
         let entry = |pb::KeyListEntry { key_id, key_arn }| KeyEntry { key_id, key_arn };
         Ok(Page {
             entries: answer.keys.into_iter().map(entry).collect(),
@@ -103,7 +103,7 @@ impl Keys {
         description: impl Into<String>,
     ) -> Result<u64, Error> {
         let message = pb::UpdateKeyDescriptionRequest { key_id: key_id.into(), description: Some(description.into()) };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -113,7 +113,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn enable_key(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::EnableKeyRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -124,7 +124,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn disable_key(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DisableKeyRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -139,7 +139,7 @@ impl Keys {
         pending_window_in_days: Option<i64>,
     ) -> Result<ScheduledDeletion, Error> {
         let message = pb::ScheduleKeyDeletionRequest { key_id: key_id.into(), pending_window_in_days };
-        ScheduledDeletion::of(self.cluster.call(Repeat::Never, message).await?)
+        ScheduledDeletion::from_proto(self.cluster.call(RetryPolicy::Never, message).await?)
     }
 
     /// Cancels a scheduled key deletion and leaves the key disabled. Returns the key's ARN.
@@ -148,7 +148,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn cancel_key_deletion(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::CancelKeyDeletionRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.key_id)
     }
 
@@ -163,7 +163,7 @@ impl Keys {
     ) -> Result<u64, Error> {
         let tags = tags.into_iter().map(|(key, value)| pb::Tag { tag_key: key.into(), tag_value: value.into() });
         let message = pb::TagResourceRequest { key_id: key_id.into(), tags: tags.collect() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -178,7 +178,7 @@ impl Keys {
     ) -> Result<u64, Error> {
         let tag_keys = tag_keys.into_iter().map(Into::into).collect();
         let message = pb::UntagResourceRequest { key_id: key_id.into(), tag_keys };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -192,7 +192,7 @@ impl Keys {
         marker: Option<String>,
     ) -> Result<Page<(String, String)>, Error> {
         let message = pb::ListResourceTagsRequest { key_id: key_id.into(), limit: None, marker };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
             entries: answer.tags.into_iter().map(|tag| (tag.tag_key, tag.tag_value)).collect(),
             next_marker: answer.next_marker,
@@ -213,7 +213,7 @@ impl Keys {
         target_key_id: impl Into<String>,
     ) -> Result<u64, Error> {
         let message = pb::CreateAliasRequest { alias_name: alias_name.into(), target_key_id: target_key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -227,7 +227,7 @@ impl Keys {
         target_key_id: impl Into<String>,
     ) -> Result<u64, Error> {
         let message = pb::UpdateAliasRequest { alias_name: alias_name.into(), target_key_id: target_key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -237,7 +237,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn delete_alias(&self, alias_name: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DeleteAliasRequest { alias_name: alias_name.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -247,9 +247,9 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn list_aliases(&self, key_id: Option<String>, marker: Option<String>) -> Result<Page<Alias>, Error> {
         let message = pb::ListAliasesRequest { key_id, limit: None, marker };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.aliases.into_iter().map(Alias::of).collect(),
+            entries: answer.aliases.into_iter().map(Alias::from_proto).collect(),
             next_marker: answer.next_marker,
             applied_index: answer.applied_index,
         })
@@ -269,7 +269,7 @@ impl Keys {
         rotation_period_in_days: Option<i64>,
     ) -> Result<u64, Error> {
         let message = pb::EnableKeyRotationRequest { key_id: key_id.into(), rotation_period_in_days };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -279,7 +279,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn disable_key_rotation(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DisableKeyRotationRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -289,7 +289,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn get_key_rotation_status(&self, key_id: impl Into<String>) -> Result<RotationStatus, Error> {
         let message = pb::GetKeyRotationStatusRequest { key_id: key_id.into() };
-        Ok(RotationStatus::of(self.cluster.call(Repeat::Read, message).await?))
+        Ok(RotationStatus::from_proto(self.cluster.call(RetryPolicy::Read, message).await?))
     }
 
     /// Rotates a key immediately. Data encrypted under older key material can still be decrypted. Returns the key's
@@ -299,7 +299,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn rotate_key_on_demand(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RotateKeyOnDemandRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.key_id)
     }
 
@@ -314,9 +314,9 @@ impl Keys {
     ) -> Result<Page<KeyRotation>, Error> {
         let include_key_material = Some("ALL_KEY_MATERIAL".to_owned());
         let message = pb::ListKeyRotationsRequest { key_id: key_id.into(), include_key_material, limit: None, marker };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.rotations.into_iter().map(KeyRotation::of).collect(),
+            entries: answer.rotations.into_iter().map(KeyRotation::from_proto).collect(),
             next_marker: answer.next_marker,
             applied_index: answer.applied_index,
         })
@@ -330,7 +330,7 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn encrypt(&self, request: Encrypt) -> Result<Encrypted, Error> {
-        let answer = self.cluster.call(Repeat::Read, request.into_message()).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, request.into_message()).await?;
         let pb::EncryptResponse { ciphertext_blob, key_id, applied_index, .. } = answer;
         Ok(Encrypted { ciphertext_blob, key_id, applied_index })
     }
@@ -341,7 +341,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails. Any ciphertext that cannot be decrypted yields
     /// InvalidCiphertextException, without further detail.
     pub async fn decrypt(&self, request: Decrypt) -> Result<Decrypted, Error> {
-        Ok(Decrypted::of(self.cluster.call(Repeat::Read, request.0).await?))
+        Ok(Decrypted::from_proto(self.cluster.call(RetryPolicy::Read, request.0).await?))
     }
 
     /// Re-encrypts a ciphertext under another key or encryption context. The plaintext never leaves the cluster.
@@ -349,7 +349,7 @@ impl Keys {
     /// # Errors
     /// See [`Self::decrypt`].
     pub async fn re_encrypt(&self, request: ReEncrypt) -> Result<ReEncrypted, Error> {
-        Ok(ReEncrypted::of(self.cluster.call(Repeat::Read, request.0).await?))
+        Ok(ReEncrypted::from_proto(self.cluster.call(RetryPolicy::Read, request.0).await?))
     }
 
     /// Generates a data key and returns it in plaintext and encrypted form.
@@ -357,7 +357,7 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn generate_data_key(&self, request: GenerateDataKey) -> Result<DataKey, Error> {
-        Ok(DataKey::of(self.cluster.call(Repeat::Read, request.0).await?))
+        Ok(DataKey::from_proto(self.cluster.call(RetryPolicy::Read, request.0).await?))
     }
 
     /// Generates a data key and returns it in encrypted form only.
@@ -366,7 +366,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn generate_data_key_without_plaintext(&self, request: GenerateDataKey) -> Result<SealedDataKey, Error> {
         let message = request.without_plaintext();
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         let pb::GenerateDataKeyWithoutPlaintextResponse { ciphertext_blob, key_id, key_material_id, applied_index } =
             answer;
         Ok(SealedDataKey { ciphertext_blob, key_id, key_material_id, applied_index })
@@ -378,7 +378,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn generate_random(&self, number_of_bytes: i64) -> Result<SecretValue, Error> {
         let message = pb::GenerateRandomRequest { number_of_bytes: Some(number_of_bytes) };
-        let mut answer = self.cluster.call(Repeat::Read, message).await?;
+        let mut answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(SecretValue::binary(std::mem::take(&mut answer.plaintext)))
     }
 }
@@ -401,7 +401,7 @@ impl Keys {
             policy: policy.into(),
             bypass_policy_lockout_safety_check: bypass_lockout_check,
         };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -411,7 +411,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn get_key_policy(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::GetKeyPolicyRequest { key_id: key_id.into(), policy_name: None };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(answer.policy)
     }
 
@@ -421,7 +421,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn list_key_policies(&self, key_id: impl Into<String>) -> Result<Vec<String>, Error> {
         let message = pb::ListKeyPoliciesRequest { key_id: key_id.into(), ..Default::default() };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(answer.policy_names)
     }
 
@@ -430,7 +430,7 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_grant(&self, request: CreateGrant) -> Result<CreatedGrant, Error> {
-        let answer = self.cluster.call(Repeat::Never, request.0).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
         let pb::CreateGrantResponse { grant_token, grant_id, applied_index } = answer;
         Ok(CreatedGrant { grant_token, grant_id, applied_index })
     }
@@ -440,9 +440,9 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn list_grants(&self, request: impl Into<ListGrants>) -> Result<Page<Grant>, Error> {
-        let answer = self.cluster.call(Repeat::Read, request.into().0).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
         Ok(Page {
-            entries: answer.grants.into_iter().map(Grant::of).collect(),
+            entries: answer.grants.into_iter().map(Grant::from_proto).collect(),
             next_marker: answer.next_marker,
             applied_index: answer.applied_index,
         })
@@ -459,9 +459,9 @@ impl Keys {
     ) -> Result<Page<Grant>, Error> {
         let message =
             pb::ListRetirableGrantsRequest { limit: None, marker, retiring_principal: retiring_principal.into() };
-        let answer = self.cluster.call(Repeat::Read, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.grants.into_iter().map(Grant::of).collect(),
+            entries: answer.grants.into_iter().map(Grant::from_proto).collect(),
             next_marker: answer.next_marker,
             applied_index: answer.applied_index,
         })
@@ -473,7 +473,7 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn revoke_grant(&self, key_id: impl Into<String>, grant_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::RevokeGrantRequest { key_id: key_id.into(), grant_id: grant_id.into(), dry_run: false };
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 
@@ -495,7 +495,7 @@ impl Keys {
     }
 
     async fn retire(&self, message: pb::RetireGrantRequest) -> Result<u64, Error> {
-        let answer = self.cluster.call(Repeat::Never, message).await?;
+        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
         Ok(answer.applied_index)
     }
 }

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::{advance, sleep, timeout};
 
 /// Longer than the longest poll interval.
-const SOON: Duration = Duration::from_secs(10 * 60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 fn text(cached: &Cached) -> Result<String, Error> {
     Ok(cached.current()?.value.expose_str().unwrap().to_owned())
@@ -21,7 +21,7 @@ async fn until(mut holds: impl FnMut() -> bool) {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(SOON, wait).await.expect("it does not come to that");
+    timeout(WAIT_TIMEOUT, wait).await.expect("it does not come to that");
 }
 
 #[tokio::test(start_paused = true)]
@@ -40,7 +40,7 @@ async fn cached_value_is_fetched_once_until_changed() {
     cluster.put("prod/db", "two");
     timeout(Duration::from_secs(1), db.changed()).await.unwrap();
     assert_eq!((text(&db).unwrap().as_str(), cluster.reads()), ("two", 2));
-    assert!(timeout(SOON, db.changed()).await.is_err());
+    assert!(timeout(WAIT_TIMEOUT, db.changed()).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,8 +52,8 @@ async fn every_handle_sees_earlier_change() {
     let other = db.clone();
     cluster.put("prod/db", "two");
     until(|| text(&db).unwrap() == "two").await;
-    timeout(SOON, db.changed()).await.unwrap();
-    timeout(SOON, other.changed()).await.unwrap();
+    timeout(WAIT_TIMEOUT, db.changed()).await.unwrap();
+    timeout(WAIT_TIMEOUT, other.changed()).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,7 +65,7 @@ async fn rejected_value_is_not_served_during_outage() {
     until(|| text(&db).is_err()).await;
     assert_eq!(db.current().unwrap_err().code(), Some(ErrorCode::ResourceNotFound));
     cluster.fail(Some(ErrorCode::ServiceUnavailable));
-    sleep(SOON).await;
+    sleep(WAIT_TIMEOUT).await;
     assert_eq!(db.current().unwrap_err().code(), Some(ErrorCode::ResourceNotFound));
 
     cluster.put("prod/db", "two");

@@ -6,7 +6,7 @@ use std::path::Path;
 use client::{Client, Error, PutSecretValue, Why};
 
 use crate::pki::Pki;
-use crate::server::{Node, Say};
+use crate::server::{Node, Reaction};
 
 /// Writes a certificate and its key, and returns a client with these files.
 fn client(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32, nodes: &[&Node]) -> Client {
@@ -17,7 +17,7 @@ fn client(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32, nodes: &[&Nod
 }
 
 fn write(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32) {
-    let (certificate, key) = pki.identity_of(uris, last_year);
+    let (certificate, key) = pki.identity_with_uris(uris, last_year);
     fs::write(folder.join("client.pem"), certificate).unwrap();
     fs::write(folder.join("client.key"), key).unwrap();
 }
@@ -29,7 +29,7 @@ async fn new_connection_uses_renewed_certificate() {
     let client = client(&pki, folder.path(), &["spiffe://corp/old"], 4096, &[&first, &second]);
     client.get_secret_value("prod/db").await.unwrap();
     write(&pki, folder.path(), &["spiffe://corp/new"], 4096);
-    first.then(Say::Die);
+    first.push_reaction(Reaction::Crash);
     client.get_secret_value("prod/db").await.unwrap();
     assert_eq!(
         (first.callers(), second.callers()),

@@ -6,13 +6,13 @@ use client::{Client, CreateSecret, Error, ErrorCode, PutSecretValue, SecretValue
 use tonic::Code;
 
 use crate::pki::Pki;
-use crate::server::{Link, Node, Say, dead};
+use crate::server::{BlackholeProxy, Node, Reaction, dead_address};
 
-const UNAVAILABLE: Say = Say::Error(ErrorCode::ServiceUnavailable);
-const THROTTLED: Say = Say::Error(ErrorCode::Throttling);
-const UNKNOWN: Say = Say::Error(ErrorCode::OutcomeUnknown);
+const UNAVAILABLE: Reaction = Reaction::Error(ErrorCode::ServiceUnavailable);
+const THROTTLED: Reaction = Reaction::Error(ErrorCode::Throttling);
+const UNKNOWN: Reaction = Reaction::Error(ErrorCode::OutcomeUnknown);
 /// Much longer than any response takes.
-const SOON: Duration = Duration::from_secs(1);
+const SHORT_DEADLINE: Duration = Duration::from_secs(1);
 
 fn put() -> PutSecretValue {
     PutSecretValue::new("prod/db", SecretValue::string("hunter2"))
@@ -22,7 +22,7 @@ fn put() -> PutSecretValue {
 async fn dead_endpoint_is_skipped() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
-    let client = pki.client(&[dead(), node.address]).connect().unwrap();
+    let client = pki.client(&[dead_address(), node.address]).connect().unwrap();
     assert_eq!(client.get_secret_value("prod/db").await.unwrap().value.expose_str(), Some("hunter2"));
     client.put_secret_value(put()).await.unwrap();
     client.delete_secret("prod/db").await.unwrap();
@@ -43,7 +43,7 @@ async fn last_successful_endpoint_is_preferred() {
 #[tokio::test]
 async fn read_is_retried_when_unavailable() {
     let pki = Pki::new();
-    let node = Node::start(&pki, [UNAVAILABLE, Say::Bare(Code::Unavailable), UNAVAILABLE]).await;
+    let node = Node::start(&pki, [UNAVAILABLE, Reaction::Bare(Code::Unavailable), UNAVAILABLE]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     client.get_secret_value("prod/db").await.unwrap();
     assert_eq!(node.calls().len(), 4);
@@ -63,7 +63,7 @@ async fn retried_write_reuses_token_and_value() {
     }
     assert_eq!(version.version_id.len(), 36);
 
-    let node = Node::start(&pki, [UNKNOWN, Say::Bare(Code::Unknown)]).await;
+    let node = Node::start(&pki, [UNKNOWN, Reaction::Bare(Code::Unknown)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     let created = client.create_secret(CreateSecret::new("prod/new").secret_string("hunter2")).await.unwrap();
     let tokens: Vec<_> = node.calls().into_iter().map(|call| Some(call.token)).collect();
@@ -101,7 +101,7 @@ async fn each_write_gets_its_own_token() {
 #[tokio::test]
 async fn tokenless_write_stops_on_unknown_outcome() {
     let pki = Pki::new();
-    for say in [UNKNOWN, Say::Bare(Code::Unavailable), Say::Die] {
+    for say in [UNKNOWN, Reaction::Bare(Code::Unavailable), Reaction::Crash] {
         let (first, second) = (Node::start(&pki, [UNAVAILABLE, say]).await, Node::start(&pki, [UNAVAILABLE]).await);
         let client = pki.client(&[first.address, second.address]).connect().unwrap();
         let error = client.delete_secret("prod/db").await.unwrap_err();
@@ -119,7 +119,8 @@ async fn rejection_is_not_retried() {
         use ErrorCode::{KeyUnavailable, OutcomeUnknown, RequestTimeout, ServiceUnavailable, Throttling};
         !matches!(code, ServiceUnavailable | KeyUnavailable | OutcomeUnknown | RequestTimeout | Throttling)
     });
-    let (first, second) = (Node::start(&pki, unrepeated.clone().map(Say::Error)).await, Node::start(&pki, []).await);
+    let (first, second) =
+        (Node::start(&pki, unrepeated.clone().map(Reaction::Error)).await, Node::start(&pki, []).await);
     let client = pki.client(&[first.address, second.address]).connect().unwrap();
     for (position, code) in unrepeated.enumerate() {
         let error = client.put_secret_value(put()).await.unwrap_err();
@@ -130,7 +131,7 @@ async fn rejection_is_not_retried() {
     }
     assert_eq!(second.calls().len(), 0);
 
-    let third = Node::start(&pki, [Say::Error(ErrorCode::ResourceNotFound)]).await;
+    let third = Node::start(&pki, [Reaction::Error(ErrorCode::ResourceNotFound)]).await;
     let client = pki.client(&[third.address, second.address]).connect().unwrap();
     let error = client.get_secret_value("prod/db").await.unwrap_err();
     assert_eq!(
@@ -163,7 +164,7 @@ async fn throttling_is_retried_then_reported() {
 #[tokio::test]
 async fn rejection_does_not_mask_unknown_outcome() {
     let pki = Pki::new();
-    let node = Node::start(&pki, [UNKNOWN, Say::Error(ErrorCode::AccessDenied)]).await;
+    let node = Node::start(&pki, [UNKNOWN, Reaction::Error(ErrorCode::AccessDenied)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     let error = client.put_secret_value(put()).await.unwrap_err();
     assert!(error.is_outcome_unknown(), "{error:?}");
@@ -175,7 +176,7 @@ async fn attempts_are_bounded() {
     let pki = Pki::new();
     let node = Node::start(&pki, std::iter::repeat_n(UNAVAILABLE, 100)).await;
     // Use one endpoint per attempt, because the first attempt at an endpoint has no backoff.
-    let endpoints: Vec<_> = [node.address, dead(), dead()].into_iter().cycle().take(10).collect();
+    let endpoints: Vec<_> = [node.address, dead_address(), dead_address()].into_iter().cycle().take(10).collect();
     let client = pki.client(&endpoints).connect().unwrap();
     let error = client.put_secret_value(put()).await.unwrap_err();
     assert!(matches!(error, Error::Unavailable(_)), "{error:?}");
@@ -187,7 +188,7 @@ async fn attempts_are_bounded() {
 async fn idempotent_calls_survive_node_crash() {
     let pki = Pki::new();
     for _ in 0..2 {
-        let (first, second) = (Node::start(&pki, [Say::Die]).await, Node::start(&pki, [Say::Die]).await);
+        let (first, second) = (Node::start(&pki, [Reaction::Crash]).await, Node::start(&pki, [Reaction::Crash]).await);
         let third = Node::start(&pki, []).await;
         let client = pki.client(&[first.address, second.address, third.address]).connect().unwrap();
         client.get_secret_value("prod/db").await.unwrap();
@@ -199,8 +200,8 @@ async fn idempotent_calls_survive_node_crash() {
 #[tokio::test]
 async fn deadline_fails_read_and_leaves_write_unknown() {
     let pki = Pki::new();
-    let node = Node::start(&pki, std::iter::repeat_n(Say::Nothing, 3)).await;
-    let client = pki.client(&[node.address]).deadline(SOON).connect().unwrap();
+    let node = Node::start(&pki, std::iter::repeat_n(Reaction::Hang, 3)).await;
+    let client = pki.client(&[node.address]).deadline(SHORT_DEADLINE).connect().unwrap();
     let (read, put, deleted) = tokio::join!(
         client.get_secret_value("prod/db"),
         client.put_secret_value(put()),
@@ -219,7 +220,7 @@ async fn deadline_fails_read_and_leaves_write_unknown() {
 async fn keepalive_detects_unresponsive_node() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
-    let link = Link::to(&first).await;
+    let link = BlackholeProxy::to(&first).await;
     let client = pki.client(&[link.address, second.address]).connect().unwrap();
     client.get_secret_value("prod/db").await.unwrap();
     link.cut();
@@ -242,7 +243,7 @@ async fn untrusted_server_receives_no_request() {
 #[tokio::test]
 async fn errors_contain_no_secret_value() {
     let pki = Pki::new();
-    let node = Node::start(&pki, [Say::Error(ErrorCode::AccessDenied)]).await;
+    let node = Node::start(&pki, [Reaction::Error(ErrorCode::AccessDenied)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     let refused = client.put_secret_value(put()).await.unwrap_err();
     assert!(!format!("{refused:?} {refused} {:?}", put()).contains("hunter2"));
@@ -262,7 +263,7 @@ async fn node_response_outranks_connection_error() {
     let pki = Pki::new();
     let node = Node::start(&pki, [UNAVAILABLE, UNAVAILABLE]).await;
     // Ten endpoints use up the attempts, so that each call ends at a dead one.
-    let endpoints: Vec<_> = [node.address].into_iter().chain((0..9).map(|_| dead())).collect();
+    let endpoints: Vec<_> = [node.address].into_iter().chain((0..9).map(|_| dead_address())).collect();
     let client = || pki.client(&endpoints).connect().unwrap();
     let errors =
         [client().get_secret_value("prod/db").await.unwrap_err(), client().put_secret_value(put()).await.unwrap_err()];
@@ -276,7 +277,7 @@ async fn node_response_outranks_connection_error() {
 async fn unknown_outcome_outranks_later_rejection() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, [UNKNOWN]).await, Node::start(&pki, [UNAVAILABLE]).await);
-    let endpoints: Vec<_> = [first.address, second.address].into_iter().chain((0..8).map(|_| dead())).collect();
+    let endpoints: Vec<_> = [first.address, second.address].into_iter().chain((0..8).map(|_| dead_address())).collect();
     let error = pki.client(&endpoints).connect().unwrap().put_secret_value(put()).await.unwrap_err();
     let Error::OutcomeUnknown(reported) = &error else { panic!("{error:?}") };
     assert_eq!(reported.endpoint, first.address.to_string());

@@ -8,7 +8,7 @@ use client::{
 };
 
 use crate::pki::Pki;
-use crate::server::{ARN, Node, Say};
+use crate::server::{ARN, Node, Reaction};
 
 fn created() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(1_727_176_691_830)
@@ -45,7 +45,7 @@ async fn region_is_sent_only_if_configured() {
 #[tokio::test]
 async fn call_can_override_region_and_deadline() {
     let pki = Pki::new();
-    let node = Node::start(&pki, [Say::Nothing]).await;
+    let node = Node::start(&pki, [Reaction::Hang]).await;
     let client = pki.client(&[node.address]).region("eu-west-1").connect().unwrap();
     let error = client.with_deadline(Duration::from_millis(100)).get_secret_value("prod/db").await.unwrap_err();
     assert!(matches!(error, Error::DeadlineExceeded(_)), "{error:?}");
@@ -87,7 +87,7 @@ async fn listing_fetches_all_pages() {
     let names: Vec<_> = secrets.all().await.unwrap().into_iter().map(|secret| secret.name).collect();
     assert_eq!((names.as_slice(), node.calls().len()), (&["b", "a", "b", "a", "b"].map(str::to_owned)[..], 3));
 
-    let node = Node::start(&pki, [Say::Error(ErrorCode::AccessDenied)]).await;
+    let node = Node::start(&pki, [Reaction::Error(ErrorCode::AccessDenied)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     let mut secrets = client.list(three_pages());
     assert_eq!(secrets.next().await.unwrap().unwrap_err().code(), Some(ErrorCode::AccessDenied));

@@ -27,11 +27,11 @@ impl Pki {
 
     /// Returns a PEM-encoded certificate and key.
     fn identity(&self) -> (String, String) {
-        self.identity_of(&["spiffe://corp/billing"], 4096)
+        self.identity_with_uris(&["spiffe://corp/billing"], 4096)
     }
 
     /// Returns a certificate and key with the given URIs. The certificate expires at the end of `last_year`.
-    pub(crate) fn identity_of(&self, uris: &[&str], last_year: i32) -> (String, String) {
+    pub(crate) fn identity_with_uris(&self, uris: &[&str], last_year: i32) -> (String, String) {
         let mut leaf = CertificateParams::new(Vec::<String>::new()).unwrap();
         leaf.subject_alt_names = vec![SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST))];
         leaf.subject_alt_names.extend(uris.iter().map(|uri| SanType::URI((*uri).try_into().unwrap())));

@@ -8,18 +8,18 @@ use client::testing::TestCluster;
 use client::{Client, CreateSecret, ErrorCode, ListSecrets, WatchEvent, WatchSecrets};
 
 /// Strips the indentation from each line.
-fn plain(text: &str) -> String {
+fn strip_indentation(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn readme_examples_match_this_file() {
-    let (page, here) = (include_str!("../../README.md"), plain(include_str!("readme.rs")));
+    let (page, here) = (include_str!("../../README.md"), strip_indentation(include_str!("readme.rs")));
     let blocks = page.split("```").skip(1).step_by(2);
     let examples: Vec<&str> = blocks.filter_map(|block| block.strip_prefix("rust\n")).collect();
     assert!(examples.len() > 7, "the examples were not found");
     for example in examples {
-        assert!(here.contains(plain(example).trim_end()), "this example is another one:\n{example}");
+        assert!(here.contains(strip_indentation(example).trim_end()), "this example is another one:\n{example}");
     }
 }
 

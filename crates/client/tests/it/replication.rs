@@ -6,9 +6,9 @@ use client::ReplicateSecretToRegions;
 use types::ErrorCode;
 
 use crate::pki::Pki;
-use crate::server::{ARN, Node, Say};
+use crate::server::{ARN, Node, Reaction};
 
-const UNKNOWN: Say = Say::Error(ErrorCode::OutcomeUnknown);
+const UNKNOWN: Reaction = Reaction::Error(ErrorCode::OutcomeUnknown);
 
 #[tokio::test]
 async fn replica_regions_round_trip() {
@@ -59,7 +59,7 @@ async fn only_idempotent_replication_is_retried() {
 #[tokio::test]
 async fn rejection_carries_error_code() {
     let pki = Pki::new();
-    let node = Node::start(&pki, [Say::Error(ErrorCode::InvalidParameter)]).await;
+    let node = Node::start(&pki, [Reaction::Error(ErrorCode::InvalidParameter)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     let error = client.stop_replication_to_replica("prod/db").await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::InvalidParameter));

@@ -32,7 +32,7 @@ pub(crate) const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secr
 pub(crate) const CREATED: Timestamp = Timestamp { seconds: 1_727_176_691, nanos: 830_000_000 };
 
 /// Returns an address without a listener. The port stays bound, so that no other test can listen on it.
-pub(crate) fn dead() -> SocketAddr {
+pub(crate) fn dead_address() -> SocketAddr {
     static TAKEN: Mutex<Vec<TcpSocket>> = Mutex::new(Vec::new());
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
@@ -42,13 +42,13 @@ pub(crate) fn dead() -> SocketAddr {
 }
 
 /// A proxy that can silently drop all traffic to a node, as a firewall or a suspended process would.
-pub(crate) struct Link {
+pub(crate) struct BlackholeProxy {
     pub(crate) address: SocketAddr,
     cut: watch::Sender<bool>,
     _task: JoinSet<()>,
 }
 
-impl Link {
+impl BlackholeProxy {
     pub(crate) async fn to(node: &Node) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let (address, node) = (listener.local_addr().unwrap(), node.address);
@@ -80,38 +80,38 @@ impl Link {
 
 /// A node's scripted reaction to a call.
 #[derive(Clone, Debug)]
-pub(crate) enum Say {
+pub(crate) enum Reaction {
     /// Return a Conclave error.
     Error(ErrorCode),
     /// Return a gRPC status without details.
     Bare(Code),
     /// Never respond.
-    Nothing,
+    Hang,
     /// Simulate a crash.
-    Die,
+    Crash,
 }
 
 /// A mock node that plays its scripted reactions in order, then responds normally.
 pub(crate) struct Node {
     pub(crate) address: SocketAddr,
     script: Script,
-    watches: tokio::sync::Mutex<mpsc::UnboundedReceiver<Watching>>,
+    watches: tokio::sync::Mutex<mpsc::UnboundedReceiver<ServedWatch>>,
     _tasks: JoinSet<()>,
 }
 
 /// The server side of a watch, which stays open until `tell` is dropped.
-pub(crate) struct Watching {
+pub(crate) struct ServedWatch {
     pub(crate) request: pb::WatchSecretsRequest,
     pub(crate) tell: mpsc::UnboundedSender<Result<pb::WatchSecretsResponse, Status>>,
 }
 
 #[derive(Clone)]
 struct Script {
-    left: Arc<Mutex<VecDeque<Say>>>,
+    left: Arc<Mutex<VecDeque<Reaction>>>,
     calls: Arc<Mutex<Vec<Call>>>,
     /// The URI in each connection's client certificate.
     callers: Arc<Mutex<Vec<String>>>,
-    watches: mpsc::UnboundedSender<Watching>,
+    watches: mpsc::UnboundedSender<ServedWatch>,
     alive: watch::Sender<bool>,
 }
 
@@ -125,7 +125,7 @@ pub(crate) struct Call {
 }
 
 impl Node {
-    pub(crate) async fn start(pki: &Pki, script: impl IntoIterator<Item = Say>) -> Self {
+    pub(crate) async fn start(pki: &Pki, script: impl IntoIterator<Item = Reaction>) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(pki.server_config()));
@@ -165,7 +165,7 @@ impl Node {
     }
 
     /// Appends a reaction to the script.
-    pub(crate) fn then(&self, say: Say) {
+    pub(crate) fn push_reaction(&self, say: Reaction) {
         self.script.left.lock().unwrap().push_back(say);
     }
 
@@ -175,7 +175,7 @@ impl Node {
     }
 
     /// Waits for the next watch on this node.
-    pub(crate) async fn watched(&self) -> Watching {
+    pub(crate) async fn next_watch(&self) -> ServedWatch {
         self.watches.lock().await.recv().await.unwrap()
     }
 
@@ -196,10 +196,10 @@ impl Script {
         let say = self.left.lock().unwrap().pop_front();
         match say {
             None => Ok(()),
-            Some(Say::Error(code)) => Err(to_wire_error(&code.into(), &id)),
-            Some(Say::Bare(code)) => Err(Status::new(code, "not from the cluster")),
-            Some(Say::Nothing) => std::future::pending().await,
-            Some(Say::Die) => {
+            Some(Reaction::Error(code)) => Err(to_wire_error(&code.into(), &id)),
+            Some(Reaction::Bare(code)) => Err(Status::new(code, "not from the cluster")),
+            Some(Reaction::Hang) => std::future::pending().await,
+            Some(Reaction::Crash) => {
                 self.alive.send_replace(false);
                 std::future::pending().await
             }
@@ -236,7 +236,7 @@ impl Secrets for Script {
     ) -> Result<Response<Self::WatchSecretsStream>, Status> {
         self.next(&request, Call::default()).await?;
         let (tell, mut told) = mpsc::unbounded_channel();
-        self.watches.send(Watching { request: request.into_inner(), tell }).unwrap();
+        self.watches.send(ServedWatch { request: request.into_inner(), tell }).unwrap();
         Ok(Response::new(Box::pin(poll_fn(move |cx| told.poll_recv(cx)))))
     }
 

@@ -5,10 +5,10 @@ use proto::secrets::v1 as pb;
 use proto::secrets::v1::watch_secrets_response::Event;
 
 use crate::pki::Pki;
-use crate::server::{ARN, CREATED, Node, Say, Watching, dead};
+use crate::server::{ARN, CREATED, Node, Reaction, ServedWatch, dead_address};
 
-impl Watching {
-    fn tell(&self, index: u64, event: Event) {
+impl ServedWatch {
+    fn send_event(&self, index: u64, event: Event) {
         let message = pb::WatchSecretsResponse { index, history: b"h".to_vec(), event: Some(event) };
         self.tell.send(Ok(message)).unwrap();
     }
@@ -44,8 +44,8 @@ async fn watch_resumes_on_another_node() {
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
     let (told, watching) = tokio::join!(version(&mut watch), async {
-        let watching = first.watched().await;
-        watching.tell(5, changed("v-1"));
+        let watching = first.next_watch().await;
+        watching.send_event(5, changed("v-1"));
         watching
     });
     assert_eq!((told.as_str(), &watching.request.secret_ids[..]), ("v-1", &["prod/db".to_owned()][..]));
@@ -55,8 +55,8 @@ async fn watch_resumes_on_another_node() {
     // The node shuts down.
     drop(watching);
     let (told, watching) = tokio::join!(version(&mut watch), async {
-        let watching = second.watched().await;
-        watching.tell(8, changed("v-2"));
+        let watching = second.next_watch().await;
+        watching.send_event(8, changed("v-2"));
         watching
     });
     assert_eq!((told.as_str(), watching.request.after_index), ("v-2", Some(5)));
@@ -65,8 +65,8 @@ async fn watch_resumes_on_another_node() {
     // A rejection after the first message, such as an expired session, is not final. The next stream decides.
     watching.tell.send(Err(proto::to_wire_error(&ErrorCode::ExpiredToken.into(), "r"))).unwrap();
     let (told, _watching) = tokio::join!(version(&mut watch), async {
-        let watching = first.watched().await;
-        watching.tell(9, changed("v-3"));
+        let watching = first.next_watch().await;
+        watching.send_event(9, changed("v-3"));
         watching
     });
     assert_eq!(told, "v-3");
@@ -75,13 +75,13 @@ async fn watch_resumes_on_another_node() {
 #[tokio::test]
 async fn watch_ends_on_rejection_but_survives_outage() {
     let pki = Pki::new();
-    let node = Node::start(&pki, [Say::Error(ErrorCode::AccessDenied)]).await;
+    let node = Node::start(&pki, [Reaction::Error(ErrorCode::AccessDenied)]).await;
     let mut watch = client(&pki, &[&node]).watch(WatchSecrets::default().prefix("prod/"));
     let refused = watch.next().await.unwrap().unwrap_err();
     assert_eq!(refused.code(), Some(ErrorCode::AccessDenied));
     assert!(watch.next().await.is_none());
 
-    let mut watch = pki.client(&[dead()]).connect().unwrap().watch("prod/db");
+    let mut watch = pki.client(&[dead_address()]).connect().unwrap().watch("prod/db");
     let interrupted = watch.next().await;
     assert!(matches!(interrupted, Some(Ok(WatchEvent::Interrupted(_)))), "{interrupted:?}");
 }
@@ -89,12 +89,12 @@ async fn watch_ends_on_rejection_but_survives_outage() {
 #[tokio::test]
 async fn nodes_without_watch_support_are_skipped() {
     let pki = Pki::new();
-    let old = || Say::Error(ErrorCode::UnknownOperation);
+    let old = || Reaction::Error(ErrorCode::UnknownOperation);
     let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, []).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
     let (told, _watching) = tokio::join!(version(&mut watch), async {
-        let watching = second.watched().await;
-        watching.tell(5, changed("v-1"));
+        let watching = second.next_watch().await;
+        watching.send_event(5, changed("v-1"));
         watching
     });
     assert_eq!(told, "v-1");

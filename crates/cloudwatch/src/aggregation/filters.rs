@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use audit::Located;
+use audit::LocatedRecord;
 use serde_json::Value;
 use state::{Dimension, Metric, MetricFilter, Point, State};
 use types::{AccountId, Decimal, Namespace, Steps, Timestamp};
@@ -96,12 +96,12 @@ impl<'a> Filters<'a> {
     pub(super) fn apply(
         &mut self,
         filters: &[Filter],
-        located: &Located,
+        located: &LocatedRecord,
         at: Timestamp,
         results: &mut Filtered,
     ) -> usize {
         let Some(account) = filters.first().map(|filter| filter.stored.home.account) else { return 0 };
-        let (record, text, mut bytes) = (&located.record, Text::of_record(located), 0);
+        let (record, text, mut bytes) = (&located.record, Text::from_record(located), 0);
         let steps = Steps::new(self.budgets.reserve(account, record.time).steps + RECORD_STEPS);
         for filter in filters.iter().filter(|filter| filter.stored.created <= record.time) {
             let added = filter.point_of(&text, &steps).map_err(Dropped::from).and_then(|found| {

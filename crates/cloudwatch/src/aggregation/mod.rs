@@ -7,7 +7,7 @@ mod filters;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use audit::{ActorKind, IN_BATCH, Kind, Located, Record};
+use audit::{ActorKind, IN_BATCH, Kind, LocatedRecord, Record};
 use state::{CountRecords, CountedCalls, Datum, Dimension, Metric, Point, SeriesKind, State, UsageGroup};
 use types::{AccountId, Decimal, ErrorCode, Month, Namespace, NodeId, Region, SecretArn, Timestamp};
 
@@ -35,7 +35,7 @@ pub(crate) const SERVICES: [(&str, &str); 8] = [
     ("logs", "Logs"),
 ];
 /// Error codes that indicate failed authentication.
-const UNPROVED: [ErrorCode; 6] = [
+const AUTHENTICATION_ERRORS: [ErrorCode; 6] = [
     ErrorCode::UnrecognizedClient,
     ErrorCode::InvalidSignature,
     ErrorCode::IncompleteSignature,
@@ -44,7 +44,7 @@ const UNPROVED: [ErrorCode; 6] = [
     ErrorCode::InvalidIdentityToken,
 ];
 /// Error codes of calls that are not billed.
-const FREE: [ErrorCode; 4] =
+const UNBILLED_ERRORS: [ErrorCode; 4] =
     [ErrorCode::Throttling, ErrorCode::ServiceUnavailable, ErrorCode::InternalService, ErrorCode::KeyUnavailable];
 
 /// Aggregates over a range of one node's audit records.
@@ -100,7 +100,7 @@ impl<'a> Tally<'a> {
     ///
     /// A rejected request can name any region, so only served regions become keys. A request for any other region
     /// counts only towards the default region's security events.
-    pub fn add(&mut self, located: &Located) {
+    pub fn add(&mut self, located: &LocatedRecord) {
         let (record, state) = (&located.record, self.state);
         let served = self.regions.iter().find(|region| region.as_str() == record.region);
         let (Some(account), Some(region)) = (record.account, served.or(self.regions.first())) else { return };
@@ -163,7 +163,7 @@ impl Minute {
         let (name, known) = (record.name(), self.events.len());
         let (code, message) = record.failure.as_ref().map_or(("", ""), |failure| (&failure.code, &failure.message));
         let is_change = record.kind == Kind::Call && !record.read_only && record.failure.is_none();
-        let is_unproved = !code.is_empty() && UNPROVED.iter().any(|known| known.aws_name() == code);
+        let is_unproved = !code.is_empty() && AUTHENTICATION_ERRORS.iter().any(|known| known.aws_name() == code);
         let events = [
             ("AccessDenied", code == "AccessDenied"),
             ("FailedAuthentication", is_unproved || record.is_failed_sign_in()),
@@ -232,7 +232,7 @@ impl Minute {
 /// Returns whether a call is billable: an authenticated Secrets Manager call that was not throttled and did not fail
 /// because of the cluster.
 fn is_charged(record: &Record) -> bool {
-    let is_free = |code: &str| FREE.iter().any(|free| free.aws_name() == code);
+    let is_free = |code: &str| UNBILLED_ERRORS.iter().any(|free| free.aws_name() == code);
     record.action.starts_with("secretsmanager:")
         && record.actor.kind != ActorKind::Unknown
         && !record.failure.as_ref().is_some_and(|failure| is_free(&failure.code))

@@ -53,7 +53,7 @@ impl Pattern {
     pub fn check_against_records(&self) -> Result<(), String> {
         match &self.0 {
             Form::Json(condition) => condition.check_against_records(),
-            Form::Words { .. } => Ok(()),
+            Form::Terms { .. } => Ok(()),
         }
     }
 
@@ -66,7 +66,7 @@ impl Pattern {
                     selector.0.join(".")
                 )
             }),
-            Form::Words { all, none, .. } => {
+            Form::Terms { all, none, .. } => {
                 let is_required = |term: &&String| term.is_empty() || all.iter().any(|one| one.contains(term.as_str()));
                 let term = none.iter().find(is_required)?;
                 Some(format!("The filter pattern can never match: it both requires and excludes \"{term}\"."))

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::cmp::Ordering;
 
-use audit::{Located, cloudtrail};
+use audit::{LocatedRecord, cloudtrail};
 use serde_json::Value;
 use types::Steps;
 
@@ -29,7 +29,7 @@ pub struct Pattern(Form);
 enum Form {
     /// Matches text that contains every term in `all`, no term in `none`, and at least one term in `any` unless `any`
     /// is empty.
-    Words {
+    Terms {
         all: Vec<String>,
         none: Vec<String>,
         any: Vec<String>,
@@ -64,13 +64,13 @@ pub struct Selector(Vec<String>);
 /// conversion costs ten times as much as all other processing of the record.
 #[derive(Debug)]
 pub struct Text<'a> {
-    record: Option<&'a Located>,
+    record: Option<&'a LocatedRecord>,
     text: OnceCell<Cow<'a, str>>,
     json: OnceCell<Option<Value>>,
 }
 
 impl<'a> Text<'a> {
-    pub const fn of_record(record: &'a Located) -> Self {
+    pub const fn from_record(record: &'a LocatedRecord) -> Self {
         Self { record: Some(record), text: OnceCell::new(), json: OnceCell::new() }
     }
 
@@ -99,7 +99,7 @@ impl<'a> Text<'a> {
         steps: &Steps,
         predicate: &mut Predicate<'t, '_>,
     ) -> Result<bool, OverBudget> {
-        if let Some(known) = self.common_member(selector) {
+        if let Some(known) = self.common_field(selector) {
             charge(steps, TEST_STEPS)?;
             return try_any(known, |text| predicate(Cow::Owned(text.into())));
         }
@@ -116,7 +116,7 @@ impl<'a> Text<'a> {
 
     /// Reads a common field of an audit record without converting it to JSON. Returns `None` if the selector needs the
     /// JSON, and `Some(None)` if this record lacks the field.
-    fn common_member(&self, selector: &Selector) -> Option<Option<String>> {
+    fn common_field(&self, selector: &Selector) -> Option<Option<String>> {
         let (record, [name]) = (&self.record?.record, &selector.0[..]) else { return None };
         let failure = record.failure.as_ref();
         let text = match name.as_str() {
@@ -157,7 +157,7 @@ impl Pattern {
             Form::Json(condition) => {
                 Ok((text.record.is_some() || text.json(steps)?.is_some()) && condition.holds(text, steps)?)
             }
-            Form::Words { all, none, any } => {
+            Form::Terms { all, none, any } => {
                 let has = |word: &String| {
                     charge(steps, TEST_STEPS + word.len() + text.as_str().len())?;
                     Ok(text.as_str().contains(word.as_str()))
@@ -195,9 +195,9 @@ impl Test {
 
     fn passes(&self, member: &Value) -> bool {
         match (self, member) {
-            (Self::Like(pattern, wanted), Value::String(text)) => is_like(text, pattern) == *wanted,
+            (Self::Like(pattern, wanted), Value::String(text)) => matches_wildcard(text, pattern) == *wanted,
             (Self::Like(pattern, wanted), Value::Bool(_) | Value::Number(_)) => {
-                is_like(&member.to_string(), pattern) == *wanted
+                matches_wildcard(&member.to_string(), pattern) == *wanted
             }
             (Self::Compared(number, [less, equal, greater]), _) => {
                 let given = member.as_f64().or_else(|| member.as_str()?.parse().ok());
@@ -213,7 +213,7 @@ impl Test {
     }
 }
 
-fn is_like(text: &str, pattern: &str) -> bool {
+fn matches_wildcard(text: &str, pattern: &str) -> bool {
     let Some((first, later)) = pattern.split_once('*') else { return text == pattern };
     let (middle, last) = later.rsplit_once('*').unwrap_or(("", later));
     let between = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
@@ -224,7 +224,7 @@ fn is_like(text: &str, pattern: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use audit::{Failure, Kind, Place, Record};
+    use audit::{Failure, Kind, Record, RecordPosition};
     use proptest::prelude::*;
     use types::Timestamp;
 
@@ -360,9 +360,9 @@ mod tests {
         ] {
             let mut record = Record::new(Timestamp::ZERO, Kind::Call, action.to_owned());
             record.failure = failure.map(|(code, text)| Failure { code: code.to_owned(), message: text.to_owned() });
-            let place = Place { time: record.time, node: 1, sequence: 1 };
-            let located = Located { place, event_id: String::new(), record };
-            let (json, record) = (cloudtrail(&located), Text::of_record(&located));
+            let place = RecordPosition { time: record.time, node: 1, sequence: 1 };
+            let located = LocatedRecord { place, event_id: String::new(), record };
+            let (json, record) = (cloudtrail(&located), Text::from_record(&located));
             for name in ["eventName", "eventSource", "eventType", "errorCode", "errorMessage"] {
                 let selector = Selector::parse(&format!("$.{name}")).unwrap();
                 let steps = Steps::default();

@@ -5,9 +5,9 @@ use serde_json::Value;
 use super::{Condition, Form, Pattern, Selector, Test};
 
 /// Maximum nesting depth of parentheses.
-const DEPTH: usize = 32;
+const MAX_DEPTH: usize = 32;
 /// Comparison operators, longest first, with the orderings that each accepts: less, equal, greater.
-const SIGNS: [(&str, [bool; 3]); 6] = [
+const COMPARISON_OPERATORS: [(&str, [bool; 3]); 6] = [
     ("!=", [true, false, true]),
     ("<=", [true, true, false]),
     (">=", [false, true, true]),
@@ -159,7 +159,7 @@ impl<'a> Parser<'a> {
         if all == [" "] {
             all.clear();
         }
-        Some(Form::Words { all, none, any })
+        Some(Form::Terms { all, none, any })
     }
 
     fn any(&mut self, depth: usize) -> Option<Condition> {
@@ -180,7 +180,7 @@ impl<'a> Parser<'a> {
     }
 
     fn one(&mut self, depth: usize) -> Option<Condition> {
-        if depth < DEPTH && self.take("(") {
+        if depth < MAX_DEPTH && self.take("(") {
             return self.any(depth + 1).filter(|_| self.take(")"));
         }
         Some(Condition::Of(self.selector()?, self.test()?))
@@ -214,7 +214,7 @@ impl<'a> Parser<'a> {
 
     fn test(&mut self) -> Option<Test> {
         let at = self.rest;
-        if let Some((sign, wanted)) = SIGNS.into_iter().find(|(sign, _)| self.take(sign)) {
+        if let Some((sign, wanted)) = COMPARISON_OPERATORS.into_iter().find(|(sign, _)| self.take(sign)) {
             return self.comparison(sign, wanted);
         }
         let values = [("NULL", Value::Null), ("TRUE", true.into()), ("FALSE", false.into())];

@@ -12,7 +12,7 @@ use types::{AccountId, NodeId};
 use super::layout::Layout;
 
 /// How long before expiry a certificate is renewed.
-const RENEWED_BEFORE_ITS_END: Duration = Duration::from_hours(30 * 24);
+const RENEWAL_WINDOW: Duration = Duration::from_hours(30 * 24);
 
 /// Renews the root and node certificates that have expired or will expire soon.
 pub(super) fn renew(
@@ -22,15 +22,15 @@ pub(super) fn renew(
     now: SystemTime,
 ) -> anyhow::Result<()> {
     let operator = layout.operator();
-    if ends_soon(&operator.root_certificate(), now)? {
-        let made = layout.unfinished();
+    if expires_soon(&operator.root_certificate(), now)? {
+        let made = layout.staging_dir();
         let issue = || operator::issue_root(&operator, account, &made);
         replace(issue, &made, &made, &operator.0, &["root"]).context("cannot renew the root certificate")?;
     }
     for id in nodes {
         let tls = layout.node(id).join("tls");
-        if ends_soon(&tls.join("node.pem"), now)? || ends_soon(&tls.join("server.pem"), now)? {
-            let made = layout.unfinished();
+        if expires_soon(&tls.join("node.pem"), now)? || expires_soon(&tls.join("server.pem"), now)? {
+            let made = layout.staging_dir();
             let issue = || operator::reissue_node(&operator, &made, id, Vec::new()).map(drop);
             let renewed = replace(issue, &made, &made.join("tls"), &tls, &["node", "server"]);
             renewed.with_context(|| format!("cannot renew the certificates of node {id}"))?;
@@ -39,9 +39,9 @@ pub(super) fn renew(
     Ok(())
 }
 
-fn ends_soon(certificate: &Path, now: SystemTime) -> anyhow::Result<bool> {
+fn expires_soon(certificate: &Path, now: SystemTime) -> anyhow::Result<bool> {
     let validities = pki::validities(&read_text(certificate)?).with_context(|| certificate.display().to_string())?;
-    Ok(validities.first().is_none_or(|valid| *valid.end() < now + RENEWED_BEFORE_ITS_END))
+    Ok(validities.first().is_none_or(|valid| *valid.end() < now + RENEWAL_WINDOW))
 }
 
 /// Issues certificates in the directory `made` and moves them from `from` to `to`. Keys move first, so that after a
@@ -79,7 +79,7 @@ mod tests {
         let account: AccountId = "123456789012".parse().unwrap();
         let regions = vec![types::Region::parse("us-east-1").unwrap()];
         let options =
-            InitOptions { account, regions, credentials: Credentials::draw(), provider: InitProvider::Keyfile };
+            InitOptions { account, regions, credentials: Credentials::generate(), provider: InitProvider::Keyfile };
         operator::init(&layout.operator(), options).unwrap();
         let id = NodeId(2);
         files::private_dir(&layout.nodes()).unwrap();
@@ -114,6 +114,6 @@ mod tests {
         renew(&layout, account, [id], now + Duration::from_hours(340 * 24)).unwrap();
         assert!(files().iter().zip(&before).all(|(new, old)| new != old));
         assert_eq!(std::fs::read(layout.node(id).join("data/keyring")).unwrap(), keyring);
-        assert!(!layout.unfinished().exists());
+        assert!(!layout.staging_dir().exists());
     }
 }

@@ -13,25 +13,25 @@ use types::NodeId;
 use types::shell::{path_text, quoted};
 
 use super::layout::{Layout, NodeEntry};
-use super::options::{DevOptions, Ports, Remembered};
+use super::options::{DevOptions, Ports, SavedOptions};
 use super::ports::PortReservations;
 use super::{certificates, env, node};
 
 /// The node that bootstraps the cluster.
-const FIRST: NodeId = NodeId(1);
+const FIRST_NODE: NodeId = NodeId(1);
 /// The timeout for each startup phase, the last of which ends when every node serves a linearizable request.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The retry interval while waiting for the cluster to become ready.
-const READY_PAUSE: Duration = Duration::from_millis(50);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a node may take to exit after SIGTERM. Longer than its request drain period.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often to check for exited nodes.
-const WATCH_PAUSE: Duration = Duration::from_millis(200);
+const WATCH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A dev cluster and the node processes that this process has started.
 pub(crate) struct DevCluster {
     layout: Layout,
-    remembered: Remembered,
+    remembered: SavedOptions,
     credentials: Credentials,
     reserved: PortReservations,
     children: Vec<(NodeId, Child)>,
@@ -40,7 +40,7 @@ pub(crate) struct DevCluster {
 impl DevCluster {
     /// Creates the cluster's files, or loads those of an earlier run.
     pub(crate) async fn open(layout: Layout, options: DevOptions) -> anyhow::Result<Self> {
-        let mut remembered = Remembered::read(&layout)?;
+        let mut remembered = SavedOptions::read(&layout)?;
         if remembered.as_ref().is_some_and(|remembered| remembered.unfinished) {
             discard(&layout).await.context("cannot remove a cluster that never became ready")?;
             remembered = None;
@@ -48,13 +48,13 @@ impl DevCluster {
         let mut reserved = PortReservations::default();
         let (remembered, credentials) = match remembered {
             Some(remembered) => {
-                let credentials = env::remembered(&layout)?;
-                options.must_fit(&remembered, &credentials)?;
+                let credentials = env::load_credentials(&layout)?;
+                options.ensure_compatible(&remembered, &credentials)?;
                 let account = operator::account(&remembered.account_id)?;
                 certificates::renew(&layout, account, remembered.nodes().map(|(id, _)| id), SystemTime::now())?;
                 (remembered, credentials)
             }
-            None => make(&layout, options, &mut reserved).context("cannot create the cluster")?,
+            None => create_cluster(&layout, options, &mut reserved).context("cannot create the cluster")?,
         };
         remembered.ports.iter().flat_map(|ports| [ports.client, ports.peer]).for_each(|port| reserved.hold(port));
         Ok(Self { layout, remembered, credentials, reserved, children: Vec::new() })
@@ -71,9 +71,9 @@ impl DevCluster {
     /// Starts every node that is not running, waits until all are ready, and writes `env`.
     pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
         self.start_processes().await?;
-        self.first_node_leads().await?;
+        self.wait_for_bootstrap().await?;
         self.join_nodes().await?;
-        self.every_node_serves().await?;
+        self.wait_until_ready().await?;
         env::write(&self.layout, &self.remembered, &self.credentials)?;
         if std::mem::replace(&mut self.remembered.unfinished, false) {
             self.remembered.write(&self.layout)?;
@@ -94,7 +94,7 @@ impl DevCluster {
                 continue;
             }
             if let Some(at) = known {
-                node::until_its_threads_are_gone(nodes[at].pid).await?;
+                node::wait_for_thread_exit(nodes[at].pid).await?;
             }
             let mut entry = entry(&self.layout, id, ports);
             entry.console_addr = Some(self.reserved.console_addr(known.and_then(|at| nodes[at].console_addr))?);
@@ -114,7 +114,7 @@ impl DevCluster {
         drop(lock);
         for (id, child) in &mut self.children {
             if let Some(entry) = nodes.iter().find(|entry| entry.id == id.0) {
-                node::listens(entry, child).await?;
+                node::wait_until_listening(entry, child).await?;
             }
         }
         Ok(())
@@ -122,11 +122,11 @@ impl DevCluster {
 
     /// Waits until the first node has bootstrapped a new cluster and removed its bootstrap file. Until then it rejects
     /// every caller, and each rejection increases the client's backoff.
-    async fn first_node_leads(&self) -> anyhow::Result<()> {
-        let (deadline, bootstrap) = (Instant::now() + READY_TIMEOUT, self.layout.bootstrap(FIRST));
+    async fn wait_for_bootstrap(&self) -> anyhow::Result<()> {
+        let (deadline, bootstrap) = (Instant::now() + READY_TIMEOUT, self.layout.bootstrap(FIRST_NODE));
         while bootstrap.exists() {
-            anyhow::ensure!(Instant::now() < deadline, "node {FIRST} did not bootstrap the cluster: see its log");
-            tokio::time::sleep(READY_PAUSE).await;
+            anyhow::ensure!(Instant::now() < deadline, "node {FIRST_NODE} did not bootstrap the cluster: see its log");
+            tokio::time::sleep(READY_POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -139,20 +139,20 @@ impl DevCluster {
             let (peer, address) = (ports.peer_addr().to_string(), ports.client_addr().to_string());
             while let Err(error) = client.add_node(id.0, &peer, &address).await {
                 anyhow::ensure!(Instant::now() < deadline, "cannot add node {id}: {error}");
-                tokio::time::sleep(READY_PAUSE).await;
+                tokio::time::sleep(READY_POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
     /// Waits until every node serves a linearizable request from the root principal.
-    async fn every_node_serves(&self) -> anyhow::Result<()> {
+    async fn wait_until_ready(&self) -> anyhow::Result<()> {
         let deadline = Instant::now() + READY_TIMEOUT;
         for (id, ports) in self.remembered.nodes() {
             let client = self.client([ports])?;
             while let Err(error) = client.list_secrets(client::ListSecrets::default().max_results(1)).await {
                 anyhow::ensure!(Instant::now() < deadline, "node {id} did not become ready: {error}");
-                tokio::time::sleep(READY_PAUSE).await;
+                tokio::time::sleep(READY_POLL_INTERVAL).await;
             }
         }
         Ok(())
@@ -178,7 +178,7 @@ impl DevCluster {
             self.children.retain_mut(|(id, child)| match child.try_wait() {
                 Ok(Some(status)) => {
                     seen.insert(id.0, (child.id(), false));
-                    say_ended(&self.layout, id.0, &format!(": {status}"));
+                    report_exit(&self.layout, id.0, &format!(": {status}"));
                     false
                 }
                 Ok(None) | Err(_) => true,
@@ -189,14 +189,14 @@ impl DevCluster {
                 let is_child = |pid| self.children.iter().any(|(_, child)| child.id() == pid);
                 let (pid, lived) = seen.insert(entry.id, (entry.pid, lives)).unwrap_or((entry.pid, lives));
                 if lived && (pid != entry.pid || !lives) && !is_child(pid) {
-                    say_ended(&self.layout, entry.id, "");
+                    report_exit(&self.layout, entry.id, "");
                 }
                 // The node started and exited between two polls.
                 if pid != entry.pid && !lives && !is_child(entry.pid) {
-                    say_ended(&self.layout, entry.id, "");
+                    report_exit(&self.layout, entry.id, "");
                 }
             }
-            tokio::time::sleep(WATCH_PAUSE).await;
+            tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
 
@@ -208,7 +208,7 @@ impl DevCluster {
             node::signal(&self.layout, entry, Signal::TERM);
         }
         for entry in &nodes {
-            if !node::gone(&self.layout, entry, STOP_TIMEOUT).await {
+            if !node::wait_for_exit(&self.layout, entry, STOP_TIMEOUT).await {
                 report(&format!("node {} did not stop in time; killing it", entry.id));
                 node::signal(&self.layout, entry, Signal::KILL);
             }
@@ -233,7 +233,7 @@ fn entry(layout: &Layout, id: NodeId, ports: Ports) -> NodeEntry {
     }
 }
 
-fn say_ended(layout: &Layout, id: u64, how: &str) {
+fn report_exit(layout: &Layout, id: u64, how: &str) {
     let dir = quoted(&path_text(layout.dir()));
     report(&format!("node {id} has exited{how}; restart it with `conclave dev --data-dir {dir} restart-node {id}`"));
 }
@@ -244,10 +244,10 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
     let _lock = layout.lock_nodes()?;
     for entry in layout.read_nodes()? {
         node::signal(layout, &entry, Signal::KILL);
-        anyhow::ensure!(node::gone(layout, &entry, STOP_TIMEOUT).await, "node {} did not exit", entry.id);
-        node::until_its_threads_are_gone(entry.pid).await?;
+        anyhow::ensure!(node::wait_for_exit(layout, &entry, STOP_TIMEOUT).await, "node {} did not exit", entry.id);
+        node::wait_for_thread_exit(entry.pid).await?;
     }
-    for made in [layout.unfinished(), layout.nodes(), layout.operator().0] {
+    for made in [layout.staging_dir(), layout.nodes(), layout.operator().0] {
         if made.exists() {
             std::fs::remove_dir_all(&made).with_context(|| format!("cannot remove {}", made.display()))?;
         }
@@ -265,13 +265,13 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
 
 /// Runs the equivalent of `operator init` and `issue-node` for all nodes. The files are created in a staging directory
 /// and then moved into place. An interrupted run starts over.
-fn make(
+fn create_cluster(
     layout: &Layout,
     options: DevOptions,
     reserved: &mut PortReservations,
-) -> anyhow::Result<(Remembered, Credentials)> {
+) -> anyhow::Result<(SavedOptions, Credentials)> {
     let (operator, nodes) = (layout.operator(), layout.nodes());
-    let unfinished = layout.unfinished();
+    let unfinished = layout.staging_dir();
     if unfinished.exists() {
         std::fs::remove_dir_all(&unfinished)?;
     }
@@ -294,7 +294,7 @@ fn make(
     }
     // Written before the files move into place, to mark them as belonging to an unfinished dev cluster.
     remembered.write(layout)?;
-    env::remember(layout, &made.credentials)?;
+    env::save_credentials(layout, &made.credentials)?;
     std::fs::rename(&made_nodes, &nodes)?;
     std::fs::rename(&made_operator.0, &operator.0)?;
     std::fs::remove_dir(&unfinished)?;
@@ -311,7 +311,7 @@ fn node_options(layout: &Layout, id: NodeId, ports: Ports) -> NodeOptions {
             peer_listen: ports.peer_addr(),
             peer_advertise: ports.peer_addr().to_string(),
         },
-        first: id == FIRST,
+        first: id == FIRST_NODE,
         install_dir: layout.node(id),
         data_dir: layout.node(id).join("data"),
         tuning: Tuning::Shared,

@@ -8,7 +8,7 @@ use types::shell::path_text;
 use zeroize::Zeroizing;
 
 use super::layout::Layout;
-use super::options::Remembered;
+use super::options::SavedOptions;
 
 /// Where Linux distributions keep the system's root certificates.
 const SYSTEM_ROOTS: [&str; 4] = [
@@ -19,7 +19,7 @@ const SYSTEM_ROOTS: [&str; 4] = [
 ];
 
 /// Writes `env` and the root certificate bundle.
-pub(crate) fn write(layout: &Layout, remembered: &Remembered, credentials: &Credentials) -> anyhow::Result<()> {
+pub(crate) fn write(layout: &Layout, remembered: &SavedOptions, credentials: &Credentials) -> anyhow::Result<()> {
     let operator = layout.operator();
     let client_ca = files::read_text(&operator.client_ca())?;
     files::replace(&layout.roots_file(), Access::Public, roots(&client_ca).as_bytes())?;
@@ -47,12 +47,12 @@ pub(crate) fn write(layout: &Layout, remembered: &Remembered, credentials: &Cred
 }
 
 /// Saves the root access key.
-pub(crate) fn remember(layout: &Layout, credentials: &Credentials) -> anyhow::Result<()> {
+pub(crate) fn save_credentials(layout: &Layout, credentials: &Credentials) -> anyhow::Result<()> {
     files::replace(&layout.credentials_file(), Access::Private, key_lines(credentials).as_bytes())
 }
 
 /// Loads the root access key of an earlier run. Clusters created by older versions have it only in `env`.
-pub(crate) fn remembered(layout: &Layout) -> anyhow::Result<Credentials> {
+pub(crate) fn load_credentials(layout: &Layout) -> anyhow::Result<Credentials> {
     let files = [layout.credentials_file(), layout.env_file()];
     let found = files.iter().find_map(|path| read_key(&Zeroizing::new(std::fs::read_to_string(path).ok()?)));
     found.with_context(|| format!("{} no longer contains the root access key", files[0].display()))
@@ -73,14 +73,14 @@ mod tests {
     fn root_access_key_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path()).unwrap();
-        assert!(remembered(&layout).is_err());
+        assert!(load_credentials(&layout).is_err());
         for secret in ["plain", "a b$c\"d", "x/+="] {
             let credentials = Credentials {
                 access_key_id: AccessKeyId::parse("test1").unwrap(),
                 secret_access_key: Zeroizing::new(secret.to_owned()),
             };
-            remember(&layout, &credentials).unwrap();
-            let read = remembered(&layout).unwrap();
+            save_credentials(&layout, &credentials).unwrap();
+            let read = load_credentials(&layout).unwrap();
             assert_eq!(read.access_key_id.as_str(), "test1");
             assert_eq!(*read.secret_access_key, secret);
         }

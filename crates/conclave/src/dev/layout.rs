@@ -46,7 +46,7 @@ impl Layout {
 
     /// Rejects a directory in which an unrelated file has one of the dev cluster's names, such as `env` in a Python
     /// project.
-    pub(crate) fn must_be_free(&self) -> anyhow::Result<()> {
+    pub(crate) fn ensure_no_conflicts(&self) -> anyhow::Result<()> {
         if self.options_file().exists() {
             return Ok(());
         }
@@ -95,7 +95,7 @@ impl Layout {
     }
 
     /// Returns the staging directory, in which files are created before they move into place.
-    pub(crate) fn unfinished(&self) -> PathBuf {
+    pub(crate) fn staging_dir(&self) -> PathBuf {
         self.dir.join(".unfinished")
     }
 
@@ -179,12 +179,12 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let layout = Layout::open(dir.path()).unwrap();
             std::fs::write(dir.path().join("notes.txt"), "").unwrap();
-            layout.must_be_free().unwrap();
+            layout.ensure_no_conflicts().unwrap();
             std::fs::create_dir(dir.path().join(taken)).unwrap();
-            let refused = layout.must_be_free().unwrap_err();
+            let refused = layout.ensure_no_conflicts().unwrap_err();
             assert!(refused.is::<Usage>() && refused.to_string().contains(taken), "{refused}");
             std::fs::write(layout.options_file(), "").unwrap();
-            layout.must_be_free().unwrap();
+            layout.ensure_no_conflicts().unwrap();
         }
     }
 }

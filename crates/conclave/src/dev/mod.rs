@@ -81,7 +81,7 @@ async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
     };
     let dir = args.data_dir.clone().unwrap_or_else(|| temporary.as_ref().map(|t| t.path().into()).unwrap_or_default());
     let layout = Layout::open(&dir)?;
-    layout.must_be_free()?;
+    layout.ensure_no_conflicts()?;
     let _running = layout.lock_dev()?;
     let options = DevOptions::from_args(&args)?;
     let mut cluster = DevCluster::open(layout, options).await?;
@@ -95,7 +95,7 @@ async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
         stop(cluster).await?;
         return Err(error);
     }
-    say_ready(&cluster);
+    print_ready(&cluster);
     tokio::select! {
         () = cluster.watch() => {}
         _ = interrupt.recv() => {}
@@ -108,7 +108,7 @@ async fn stop(cluster: DevCluster) -> anyhow::Result<()> {
     cluster.stop().await.context("cannot stop all nodes")
 }
 
-fn say_ready(cluster: &DevCluster) {
+fn print_ready(cluster: &DevCluster) {
     let (dir, env) = (cluster.layout().dir().display(), path_text(&cluster.layout().env_file()));
     let address = cluster.layout().read_nodes().unwrap_or_default().into_iter().find_map(|node| node.console_addr);
     let console = address.map(|address| format!("console: http://{address} (`conclave console` signs you in)\n"));

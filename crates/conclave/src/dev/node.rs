@@ -21,7 +21,7 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a killed process may take to release its resources.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval for polling a process or a port.
-const LOOK_PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The number of log lines shown when a node exits during startup.
 const LOG_TAIL_LINES: usize = 5;
 
@@ -83,23 +83,23 @@ pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result
     if is_alive(layout, entry) {
         return Ok((entry.clone(), false));
     }
-    until_its_threads_are_gone(entry.pid).await?;
+    wait_for_thread_exit(entry.pid).await?;
     let mut child = spawn(layout, entry)?;
     entry.pid = child.id();
     let entry = entry.clone();
     layout.write_nodes(&nodes)?;
     drop(lock);
-    listens(&entry, &mut child).await?;
+    wait_until_listening(&entry, &mut child).await?;
     Ok((entry, true))
 }
 
 /// Waits until all threads of a killed process have exited. They hold its ports and locks even after the main thread
 /// has become a zombie.
-pub(crate) async fn until_its_threads_are_gone(pid: u32) -> anyhow::Result<()> {
+pub(crate) async fn wait_for_thread_exit(pid: u32) -> anyhow::Result<()> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     while is_zombie(format!("/proc/{pid}/stat")) && has_live_threads(pid) {
         anyhow::ensure!(Instant::now() < deadline, "process {pid} was killed but has not exited");
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -116,7 +116,7 @@ fn is_zombie(stat: impl AsRef<Path>) -> bool {
 }
 
 /// Waits until the node accepts connections on both ports.
-pub(crate) async fn listens(entry: &NodeEntry, child: &mut Child) -> anyhow::Result<()> {
+pub(crate) async fn wait_until_listening(entry: &NodeEntry, child: &mut Child) -> anyhow::Result<()> {
     let deadline = Instant::now() + LISTEN_TIMEOUT;
     for address in [&entry.peer_addr, &entry.client_addr] {
         while TcpStream::connect(address).await.is_err() {
@@ -124,7 +124,7 @@ pub(crate) async fn listens(entry: &NodeEntry, child: &mut Child) -> anyhow::Res
                 anyhow::bail!("node {} exited during startup, {status}:\n{}", entry.id, tail(&entry.log));
             }
             anyhow::ensure!(Instant::now() < deadline, "node {} did not start listening on {address}", entry.id);
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     match child.try_wait()? {
@@ -134,13 +134,13 @@ pub(crate) async fn listens(entry: &NodeEntry, child: &mut Child) -> anyhow::Res
 }
 
 /// Waits for the process to exit. Returns `false` on timeout.
-pub(crate) async fn gone(layout: &Layout, entry: &NodeEntry, within: Duration) -> bool {
+pub(crate) async fn wait_for_exit(layout: &Layout, entry: &NodeEntry, within: Duration) -> bool {
     let deadline = Instant::now() + within;
     while is_alive(layout, entry) {
         if Instant::now() >= deadline {
             return false;
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     true
 }

@@ -46,7 +46,7 @@ impl DevOptions {
     }
 
     /// Applies the defaults and allocates ports for a new cluster.
-    pub(crate) fn into_new(self, reserved: &mut PortReservations) -> anyhow::Result<(NewCluster, Remembered)> {
+    pub(crate) fn into_new(self, reserved: &mut PortReservations) -> anyhow::Result<(NewCluster, SavedOptions)> {
         let account = match self.account {
             Some(account) => account,
             None => operator::account(DEFAULT_ACCOUNT)?,
@@ -56,18 +56,18 @@ impl DevOptions {
             None => operator::regions(&DEFAULT_REGIONS.map(str::to_owned))?,
         };
         let ports = ports(self.nodes.unwrap_or(DEFAULT_NODES), self.base_port, reserved)?;
-        let remembered = Remembered {
+        let remembered = SavedOptions {
             account_id: account.to_string(),
             regions: regions.iter().map(|region| region.as_str().to_owned()).collect(),
             ports,
             unfinished: true,
         };
-        let credentials = self.credentials.unwrap_or_else(Credentials::draw);
+        let credentials = self.credentials.unwrap_or_else(Credentials::generate);
         Ok((NewCluster { account, regions, credentials }, remembered))
     }
 
     /// Rejects options that conflict with those of the cluster being resumed.
-    pub(crate) fn must_fit(&self, remembered: &Remembered, known: &Credentials) -> anyhow::Result<()> {
+    pub(crate) fn ensure_compatible(&self, remembered: &SavedOptions, known: &Credentials) -> anyhow::Result<()> {
         let nodes = self.nodes.is_none_or(|nodes| nodes == remembered.ports.len() as u64);
         let account = self.account.is_none_or(|account| account.to_string() == remembered.account_id);
         let regions = self
@@ -132,7 +132,7 @@ impl Ports {
 /// The contents of `dev.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Remembered {
+pub(crate) struct SavedOptions {
     pub(crate) account_id: String,
     pub(crate) regions: Vec<String>,
     /// In node ID order, starting with node 1.
@@ -142,7 +142,7 @@ pub(crate) struct Remembered {
     pub(crate) unfinished: bool,
 }
 
-impl Remembered {
+impl SavedOptions {
     pub(crate) fn read(layout: &Layout) -> anyhow::Result<Option<Self>> {
         let path = layout.options_file();
         if !path.exists() {
@@ -214,7 +214,7 @@ mod tests {
         };
         let known = credentials("test1", "secret");
         let (_, remembered) = options(None).into_new(&mut PortReservations::default()).unwrap();
-        let fits = |given| options(given).must_fit(&remembered, &known).map_err(|error| error.to_string());
+        let fits = |given| options(given).ensure_compatible(&remembered, &known).map_err(|error| error.to_string());
         fits(None).unwrap();
         fits(Some(credentials("test1", "secret"))).unwrap();
         let other_id = fits(Some(credentials("test2", "secret"))).unwrap_err();

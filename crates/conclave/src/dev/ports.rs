@@ -31,7 +31,7 @@ impl PortReservations {
     ///
     /// The port is outside the ephemeral range, because an outgoing connection could take it while its node is down.
     pub(crate) fn allocate(&mut self) -> anyhow::Result<u16> {
-        let port = drawn_ports().find(|port| self.try_allocate(*port));
+        let port = random_ports().find(|port| self.try_allocate(*port));
         port.ok_or_else(|| {
             anyhow::anyhow!("no free port found in {:?}; choose one with --base-port", listening_ports())
         })
@@ -94,7 +94,7 @@ fn is_free(port: u16) -> bool {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
-fn drawn_ports() -> impl Iterator<Item = u16> {
+fn random_ports() -> impl Iterator<Item = u16> {
     let range = listening_ports();
     (0..PORT_ATTEMPTS).map(move |_| range.start + u16::from_le_bytes(key_service::random()) % (range.end - range.start))
 }

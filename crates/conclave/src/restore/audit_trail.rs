@@ -11,16 +11,16 @@ use std::sync::Arc;
 use anyhow::Context;
 use audit::backup::{Chunk, Inventory, MAX_FILE_BYTES, ManifestName, RestoredTrail, Segment, Series};
 use audit::{Kind, MissingRange, Record, Value};
-use backup_store::Place;
+use backup_store::BackupDestination;
 use cli::RestoreArgs;
 use key_service::Barrier;
 use serde_json::json;
-use server::{FOLDER, anchors};
+use server::{AUDIT_DIR, anchors};
 use state::State;
 use tokio::runtime::Handle;
 use types::{NodeId, Timestamp};
 
-use super::decrypt::States;
+use super::decrypt::RestoreInputs;
 
 /// The default retention period, which applies to a restored node until its settings are copied.
 const DEFAULT_DAYS: u32 = 90;
@@ -42,7 +42,7 @@ pub(super) struct AuditRestore {
 }
 
 struct Source {
-    place: Place,
+    place: BackupDestination,
     series: Series,
     /// The segments that could be read.
     segments: Vec<Segment>,
@@ -50,7 +50,7 @@ struct Source {
 
 impl AuditRestore {
     /// Describes a copy under a new cluster ID, whose trail starts empty.
-    pub(super) fn of_new_cluster(states: &States, now: Timestamp) -> Self {
+    pub(super) fn for_new_cluster(states: &RestoreInputs, now: Timestamp) -> Self {
         Self { details: details(states), is_new_cluster: true, now, ..Self::default() }
     }
 
@@ -59,13 +59,13 @@ impl AuditRestore {
     /// # Errors
     /// Fails on an unreadable file unless `--skip-unreadable` is set.
     pub(super) async fn read(
-        place: &Place,
-        states: &States,
+        place: &BackupDestination,
+        states: &RestoreInputs,
         args: &RestoreArgs,
         now: Timestamp,
     ) -> anyhow::Result<Self> {
         if args.as_new_cluster {
-            return Ok(Self::of_new_cluster(states, now));
+            return Ok(Self::for_new_cluster(states, now));
         }
         let skip_unreadable = args.skip_unreadable;
         let mut reader = Reader { place, skip_unreadable, skipped: Vec::new(), inventory: Inventory::default() };
@@ -73,7 +73,7 @@ impl AuditRestore {
         let days = source.as_ref().map_or(0, |source| source.series.days()).max(DEFAULT_DAYS);
         let mut anchors = anchors(&states.newest().state);
         anchors.retain(|anchor| anchor.time.plus_days(days) >= now);
-        let remains = consensus::Remains::of(&states.newest().head)?;
+        let remains = consensus::PriorMembership::from_head(&states.newest().head)?;
         let missing = reader.inventory.missing(&anchors, remains.members().map(|(id, _)| id));
         let (records, skipped) = (reader.inventory.records(), reader.skipped);
         Ok(Self { source, records, missing, skipped, details: details(states), is_new_cluster: false, now })
@@ -123,7 +123,7 @@ impl AuditRestore {
     ) -> anyhow::Result<()> {
         let runtime = Handle::current();
         let write = || -> anyhow::Result<()> {
-            let mut trail = RestoredTrail::create(&data_dir.join(FOLDER), node, barrier.clone())?;
+            let mut trail = RestoredTrail::create(&data_dir.join(AUDIT_DIR), node, barrier.clone())?;
             if let Some(Source { place, series, segments }) = &self.source {
                 for segment in segments {
                     let chunk = runtime.block_on(Box::pin(read_segment(place, series, segment)));
@@ -148,8 +148,8 @@ impl AuditRestore {
             ..Record::new(self.now, Kind::Service, action.to_owned())
         };
         let mut details = self.details.clone();
-        details.push(("restoredAuditRecords".to_owned(), Value::Whole(self.records.cast_signed())));
-        details.push(("skippedAuditFiles".to_owned(), Value::Whole((self.skipped.len() as u64).cast_signed())));
+        details.push(("restoredAuditRecords".to_owned(), Value::Integer(self.records.cast_signed())));
+        details.push(("skippedAuditFiles".to_owned(), Value::Integer((self.skipped.len() as u64).cast_signed())));
         let mut records = vec![record("conclave:RestoreCluster", details)];
         if !self.missing.is_empty() {
             let mut details = vec![("reason".to_owned(), Value::Text("restore".to_owned()))];
@@ -169,14 +169,14 @@ impl AuditRestore {
 
 /// The first pass over the files.
 struct Reader<'a> {
-    place: &'a Place,
+    place: &'a BackupDestination,
     skip_unreadable: bool,
     skipped: Vec<String>,
     inventory: Inventory,
 }
 
 impl Reader<'_> {
-    async fn read(&mut self, states: &States, now: Timestamp) -> anyhow::Result<Option<Source>> {
+    async fn read(&mut self, states: &RestoreInputs, now: Timestamp) -> anyhow::Result<Option<Source>> {
         let listed = self.place.audit_files().await.map_err(anyhow::Error::from);
         let Some(files) = self.accept("", listed)? else { return Ok(None) };
         let Some(series) = self.newest_series(states, files.keys()).await? else { return Ok(None) };
@@ -199,7 +199,7 @@ impl Reader<'_> {
 
     async fn newest_series(
         &mut self,
-        states: &States,
+        states: &RestoreInputs,
         files: impl Iterator<Item = &String>,
     ) -> anyhow::Result<Option<Series>> {
         let (header, barrier) = (&states.newest().header, &states.unsealed.barrier);
@@ -235,16 +235,16 @@ impl Reader<'_> {
     }
 }
 
-async fn read_segment(place: &Place, series: &Series, segment: &Segment) -> anyhow::Result<Chunk> {
+async fn read_segment(place: &BackupDestination, series: &Series, segment: &Segment) -> anyhow::Result<Chunk> {
     Ok(series.open_segment(segment, &place.read_audit_file(&segment.name, MAX_FILE_BYTES).await?)?)
 }
 
-fn details(states: &States) -> Vec<(String, Value)> {
+fn details(states: &RestoreInputs) -> Vec<(String, Value)> {
     let header = &states.chosen.header;
     let fields = [
         ("backupCluster", Value::Text(header.cluster.to_string())),
-        ("backupEpoch", Value::Whole(header.founding.epoch.cast_signed())),
-        ("backupIndex", Value::Whole(header.index.cast_signed())),
+        ("backupEpoch", Value::Integer(header.founding.epoch.cast_signed())),
+        ("backupIndex", Value::Integer(header.index.cast_signed())),
         ("backupTime", Value::Text(date(header.at))),
         ("credentialsTime", Value::Text(date(states.newest().header.at))),
     ];

@@ -16,12 +16,12 @@ use state::{AuthorityRole, State};
 
 /// Locations of the client CA file relative to a keyfile: in an operator directory, a `conclave dev` node and any other
 /// node.
-const PLACES: [&str; 3] = ["client-ca.pem", "../../operator/client-ca.pem", "tls/client-ca.pem"];
-const NONE: &str = "the backup does not record which client CAs the nodes trusted. Pass --client-ca FILE with `client-ca.pem` from \
+const CLIENT_CA_PATHS: [&str; 3] = ["client-ca.pem", "../../operator/client-ca.pem", "tls/client-ca.pem"];
+const NO_CLIENT_CA_MESSAGE: &str = "the backup does not record which client CAs the nodes trusted. Pass --client-ca FILE with `client-ca.pem` from \
      the operator directory or `tls/client-ca.pem` from a node";
 
 /// The client CAs of a restored cluster.
-pub(super) struct Clients {
+pub(super) struct ClientCas {
     /// The trusted CA certificates, in PEM.
     pub(super) trusted: String,
     /// The client CA with its private key, if the restore runs on the operator's machine.
@@ -30,14 +30,14 @@ pub(super) struct Clients {
     pub(super) of_nodes: Option<CertificateAuthority>,
 }
 
-impl Clients {
+impl ClientCas {
     /// Takes the CAs from `--client-ca`, from the state or from a file next to the keyfile, in that order of
     /// preference.
     ///
     /// # Errors
     /// Fails if a file is unusable or no CA is found.
     pub(super) fn find(args: &RestoreArgs, state: &State) -> anyhow::Result<Self> {
-        let file = args.client_ca.clone().or_else(|| beside(args.keyfile.as_deref()?));
+        let file = args.client_ca.clone().or_else(|| find_client_ca_file(args.keyfile.as_deref()?));
         let reported: BTreeSet<Arc<str>> =
             state.node_certificates().flat_map(|node| node.client_authorities.iter().cloned()).collect();
         let of_state: Vec<Arc<str>> = state.client_authorities(reported).into_iter().collect();
@@ -47,9 +47,9 @@ impl Clients {
             }
             _ => of_state.concat(),
         };
-        anyhow::ensure!(!trusted.is_empty(), NONE);
-        let authority = file.as_deref().map(with_key).transpose()?.flatten();
-        let of_nodes = file.map(|file| with_key(&file.with_file_name("node-ca.pem"))).transpose()?.flatten();
+        anyhow::ensure!(!trusted.is_empty(), NO_CLIENT_CA_MESSAGE);
+        let authority = file.as_deref().map(load_ca_with_key).transpose()?.flatten();
+        let of_nodes = file.map(|file| load_ca_with_key(&file.with_file_name("node-ca.pem"))).transpose()?.flatten();
         Ok(Self { trusted, authority, of_nodes })
     }
 
@@ -68,13 +68,13 @@ pub(super) fn has_rotated_server_ca(state: &State) -> bool {
 }
 
 /// Looks for the client CA file next to a keyfile.
-fn beside(keyfile: &Path) -> Option<PathBuf> {
+fn find_client_ca_file(keyfile: &Path) -> Option<PathBuf> {
     let directory = std::path::absolute(keyfile).ok()?.parent()?.to_owned();
-    PLACES.map(|place| directory.join(place)).into_iter().find(|file| file.exists())
+    CLIENT_CA_PATHS.map(|place| directory.join(place)).into_iter().find(|file| file.exists())
 }
 
 /// Loads a CA if its private key is next to the certificate.
-fn with_key(file: &Path) -> anyhow::Result<Option<CertificateAuthority>> {
+fn load_ca_with_key(file: &Path) -> anyhow::Result<Option<CertificateAuthority>> {
     let key = file.with_extension("key");
     if !key.exists() {
         return Ok(None);
@@ -94,18 +94,18 @@ mod tests {
     fn client_ca_is_found_next_to_keyfile() {
         let directory = tempfile::tempdir().unwrap();
         let keyfile = directory.path().join("root.keyfile");
-        assert_eq!(beside(&keyfile), None);
+        assert_eq!(find_client_ca_file(&keyfile), None);
         let [of_node, of_operator] = ["tls/client-ca.pem", "client-ca.pem"].map(|name| directory.path().join(name));
         fs::create_dir(directory.path().join("tls")).unwrap();
         let authority = CertificateAuthority::create("clients", SystemTime::now()).unwrap();
         let (certificate, key) = authority.to_pem();
         for file in [of_node, of_operator] {
             fs::write(&file, certificate).unwrap();
-            assert_eq!(beside(&keyfile), Some(file.clone()));
-            assert!(with_key(&file).unwrap().is_none());
+            assert_eq!(find_client_ca_file(&keyfile), Some(file.clone()));
+            assert!(load_ca_with_key(&file).unwrap().is_none());
         }
         fs::write(directory.path().join("client-ca.key"), key.expose_secret()).unwrap();
-        let found = with_key(&beside(&keyfile).unwrap()).unwrap().unwrap();
+        let found = load_ca_with_key(&find_client_ca_file(&keyfile).unwrap()).unwrap().unwrap();
         assert_eq!(found.to_pem().0, certificate);
     }
 }

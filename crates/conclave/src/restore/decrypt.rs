@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use backup_store::{Meter, OpenBackup, opens_with};
+use backup_store::{Meter, OpenBackup, describe_providers};
 use cli::keyring::{keyfile, unseal};
 use cli::output::progress::Progress;
-use cli::{RestoreArgs, Typed};
-use consensus::Remains;
+use cli::{EnteredCredential, RestoreArgs};
+use consensus::PriorMembership;
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, Unsealed};
-use server::AtHand;
+use server::AvailableProviders;
 use service::Given;
 use state::{Lineage, State};
 use storage::Head;
@@ -25,63 +25,63 @@ const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since th
                                 not record whether it descends from it";
 
 /// The operator's key material: a keyfile, a PKCS#11 token, and any passphrases or shares entered.
-pub(super) struct Keys {
+pub(super) struct UnsealKeys {
     keyfile: Option<PathBuf>,
     token: Option<Token>,
     given: Vec<Given>,
 }
 
 /// A decrypted backup.
-pub(super) struct Opened {
+pub(super) struct DecryptedBackup {
     pub(super) header: BackupHeader,
     pub(super) head: Head,
     pub(super) state: State,
 }
 
 /// The backups whose states a restore merges.
-pub(super) struct States {
+pub(super) struct RestoreInputs {
     /// Empty until the audit files have been read with these keys.
     pub(super) audit: Arc<AuditRestore>,
     /// The requested backup.
-    pub(super) chosen: Opened,
+    pub(super) chosen: DecryptedBackup,
     /// The newest known backup, or `None` if that is the chosen one.
-    pub(super) newest: Option<Opened>,
+    pub(super) newest: Option<DecryptedBackup>,
     /// The unsealed keyring of the newest backup.
     pub(super) unsealed: Unsealed,
     /// The key material that unsealed it.
-    pub(super) keys: Keys,
+    pub(super) keys: UnsealKeys,
     /// The files that were skipped although they may be newer, with the reasons.
     pub(super) passed_over: Vec<String>,
 }
 
-impl States {
+impl RestoreInputs {
     /// Returns the newest known backup.
-    pub(super) fn newest(&self) -> &Opened {
+    pub(super) fn newest(&self) -> &DecryptedBackup {
         self.newest.as_ref().unwrap_or(&self.chosen)
     }
 
     /// Returns the nodes recorded in the memberships of both backups.
-    pub(super) fn remains(&self) -> anyhow::Result<Remains> {
-        Ok(Remains::of(&self.newest().head)?.and(Remains::of(&self.chosen.head)?))
+    pub(super) fn remains(&self) -> anyhow::Result<PriorMembership> {
+        Ok(PriorMembership::from_head(&self.newest().head)?.merge(PriorMembership::from_head(&self.chosen.head)?))
     }
 }
 
-impl Keys {
+impl UnsealKeys {
     /// Collects the providers given on the command line, prompting for passphrases and shares.
     ///
     /// # Errors
     /// Returns [`Usage`] if there are none.
     pub(super) fn of(args: &RestoreArgs, keyring: &Keyring) -> anyhow::Result<Self> {
-        let given = args.typed(keyring)?.into_iter().map(|typed| match typed {
-            Typed::Passphrase(passphrase) => Given::Passphrase(Plaintext::copy_from(&passphrase)),
-            Typed::Share(share) => Given::Share(share),
+        let given = args.prompt_credentials(keyring)?.into_iter().map(|typed| match typed {
+            EnteredCredential::Passphrase(passphrase) => Given::Passphrase(Plaintext::copy_from(&passphrase)),
+            EnteredCredential::Share(share) => Given::Share(share),
         });
         let keys = Self { keyfile: args.keyfile.clone(), token: args.token()?, given: given.collect() };
         if keys.keyfile.is_none() && keys.token.is_none() && keys.given.is_empty() {
             let text = format!(
                 "the backup can be unsealed with {}. Pass --keyfile, --with-passphrase, --with-shares or \
                  --pkcs11-module",
-                opens_with(keyring)
+                describe_providers(keyring)
             );
             return Err(Usage(text).into());
         }
@@ -92,8 +92,8 @@ impl Keys {
     ///
     /// # Errors
     /// Fails if the keyfile is unreadable or there are too few shares.
-    pub(super) fn at_hand(&self, keyring: &Keyring) -> anyhow::Result<AtHand> {
-        let mut at_hand = AtHand::given(keyring, &self.given).map_err(anyhow::Error::msg)?;
+    pub(super) fn available_providers(&self, keyring: &Keyring) -> anyhow::Result<AvailableProviders> {
+        let mut at_hand = AvailableProviders::from_credentials(keyring, &self.given).map_err(anyhow::Error::msg)?;
         if let Some(path) = &self.keyfile {
             at_hand.providers.push(Box::new(keyfile(path)?));
         }
@@ -105,7 +105,7 @@ impl Keys {
 
     /// Unseals a backup's keyring. The error lists the providers that can unseal it.
     fn unseal(&self, header: &BackupHeader) -> anyhow::Result<Unsealed> {
-        unseal(header, &self.at_hand(&header.keyring)?.refs())
+        unseal(header, &self.available_providers(&header.keyring)?.refs())
     }
 }
 
@@ -120,7 +120,7 @@ fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
 /// # Errors
 /// Fails if no backup is usable. Without `--skip-unreadable`, also fails if an older backup would have to replace an
 /// unusable one.
-pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<States> {
+pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<RestoreInputs> {
     let mut failures = Failures { may_skip: args.skip_unreadable, all: Vec::new() };
     let mut entered = None;
     for source in &sources.candidates {
@@ -134,7 +134,7 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progr
                 continue;
             }
         };
-        let keys = entered.take().map_or_else(|| Keys::of(args, &backup.header().keyring), Ok)?;
+        let keys = entered.take().map_or_else(|| UnsealKeys::of(args, &backup.header().keyring), Ok)?;
         progress.phase("reading backups");
         let mut unrelated = Vec::new();
         let newest = match args.revive {
@@ -148,7 +148,7 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progr
             Ok((chosen, newest, unsealed)) => {
                 let failed = failures.all.into_iter().map(|failure| failure.text);
                 let passed_over = sources.skipped.iter().cloned().chain(failed).chain(unrelated).collect();
-                return Ok(States { audit: Arc::default(), chosen, newest, unsealed, keys, passed_over });
+                return Ok(RestoreInputs { audit: Arc::default(), chosen, newest, unsealed, keys, passed_over });
             }
             Err(error) => failures.add(source, &error),
         }
@@ -173,7 +173,7 @@ struct Failure {
 
 impl Failures {
     fn add(&mut self, source: &Source, error: &anyhow::Error) {
-        let (file, position) = (source.file.clone(), source.listed.as_ref().map(backup_store::Found::position));
+        let (file, position) = (source.file.clone(), source.listed.as_ref().map(backup_store::BackupInfo::position));
         self.all.push(Failure { text: format!("{}: {error:#}", file.display()), file, position });
     }
 
@@ -191,11 +191,11 @@ impl Failures {
 async fn newest_descendant(
     sources: &Sources,
     chosen: &BackupHeader,
-    keys: &Keys,
+    keys: &UnsealKeys,
     meter: &Meter,
     failures: &mut Failures,
     unrelated: &mut Vec<String>,
-) -> anyhow::Result<Option<(Opened, Unsealed)>> {
+) -> anyhow::Result<Option<(DecryptedBackup, Unsealed)>> {
     // All backups of an epoch have the same ancestors, so one of them is enough to rule it out.
     let mut ruled_out = Vec::new();
     for found in sources.newer_than(chosen) {
@@ -231,9 +231,9 @@ async fn newest_descendant(
 /// two.
 async fn read_chosen(
     backup: OpenBackup,
-    keys: &Keys,
-    newest: Option<(Opened, Unsealed)>,
-) -> anyhow::Result<(Opened, Option<Opened>, Unsealed)> {
+    keys: &UnsealKeys,
+    newest: Option<(DecryptedBackup, Unsealed)>,
+) -> anyhow::Result<(DecryptedBackup, Option<DecryptedBackup>, Unsealed)> {
     Ok(match newest {
         Some((newest, unsealed)) => (read_older(backup, keys, &unsealed).await?, Some(newest), unsealed),
         None => {
@@ -243,28 +243,28 @@ async fn read_chosen(
     })
 }
 
-async fn read_with_own_keyring(reader: OpenBackup, keys: &Keys) -> anyhow::Result<(Opened, Unsealed)> {
+async fn read_with_own_keyring(reader: OpenBackup, keys: &UnsealKeys) -> anyhow::Result<(DecryptedBackup, Unsealed)> {
     let unsealed = keys.unseal(reader.header())?;
-    Ok((read(reader, shared(&unsealed)?).await?, unsealed))
+    Ok((read(reader, shared_barrier(&unsealed)?).await?, unsealed))
 }
 
 /// Reads a backup with the barrier key terms of a newer one, or with its own keyring if some of its terms have since
 /// been retired.
-async fn read_older(reader: OpenBackup, keys: &Keys, newer: &Unsealed) -> anyhow::Result<Opened> {
-    if reader.must_be_sealed_by(&newer.barrier).is_ok() {
-        return read(reader, shared(newer)?).await;
+async fn read_older(reader: OpenBackup, keys: &UnsealKeys, newer: &Unsealed) -> anyhow::Result<DecryptedBackup> {
+    if reader.ensure_sealed_by(&newer.barrier).is_ok() {
+        return read(reader, shared_barrier(newer)?).await;
     }
     Ok(read_with_own_keyring(reader, keys).await?.0)
 }
 
 /// Returns a copy of the encryption barrier that can be shared between threads.
-fn shared(unsealed: &Unsealed) -> anyhow::Result<Arc<Barrier>> {
+fn shared_barrier(unsealed: &Unsealed) -> anyhow::Result<Arc<Barrier>> {
     let barrier = &unsealed.barrier;
     Ok(Arc::new(barrier.up_to(barrier.active_term())?))
 }
 
-async fn read(reader: OpenBackup, barrier: Arc<Barrier>) -> anyhow::Result<Opened> {
+async fn read(reader: OpenBackup, barrier: Arc<Barrier>) -> anyhow::Result<DecryptedBackup> {
     let header = reader.header().clone();
-    let received = tokio::task::spawn_blocking(move || reader.receive(&barrier)).await??;
-    Ok(Opened { header, head: received.head, state: received.state })
+    let received = tokio::task::spawn_blocking(move || reader.load_state(&barrier)).await??;
+    Ok(DecryptedBackup { header, head: received.head, state: received.state })
 }

@@ -10,19 +10,21 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use cli::RestoreArgs;
 use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored};
-use consensus::{Clock, HalfMade, Member, OpenedAuthority, Remains, found_node, trusted_authorities};
-use files::ownership::own_id;
+use consensus::{
+    Clock, IncompleteDirs, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities,
+};
+use files::ownership::effective_uid;
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, SealedKind};
-use net::pki::{CertificateAuthority, Issued};
+use net::pki::{CertificateAndKey, CertificateAuthority};
 use rustix::fs::{Access, access};
 use server::SystemClock;
-use state::{Authority, AuthorityRole, Found, Level, Lineage, State};
+use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, State};
 use types::{ClusterId, NodeId};
 
 use super::audit_trail::AuditRestore;
-use super::client_cas::{Clients, has_rotated_server_ca};
-use super::decrypt::States;
+use super::client_cas::{ClientCas, has_rotated_server_ca};
+use super::decrypt::RestoreInputs;
 
 /// The lifetime of the node's initial certificates, which it renews automatically.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
@@ -30,13 +32,13 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
 const EXAMPLE: &[u8] = include_bytes!("../../../../deploy/conclave.toml");
 
 /// A restored cluster, ready to be written to disk.
-pub(super) struct Beginning {
+pub(super) struct RestoredCluster {
     pub(super) cluster: ClusterId,
     pub(super) keyring: Keyring,
     pub(super) barrier: Arc<Barrier>,
     pub(super) state: State,
-    pub(super) remains: Remains,
-    pub(super) clients: Clients,
+    pub(super) remains: PriorMembership,
+    pub(super) clients: ClientCas,
     /// The keyfile that unseals the keyring, if any.
     pub(super) keyfile: Option<PathBuf>,
     /// The PKCS#11 token that unseals the keyring, if any.
@@ -48,32 +50,32 @@ pub(super) struct Beginning {
 
 /// The ID and paths of the node that was written.
 #[derive(Debug)]
-pub(super) struct Made {
+pub(super) struct RestoredNode {
     pub(super) node: NodeId,
     pub(super) config: PathBuf,
     pub(super) data_dir: PathBuf,
 }
 
-impl Beginning {
+impl RestoredCluster {
     /// Prepares the next epoch of the cluster that the backup came from.
     ///
     /// # Errors
     /// Fails if the keyring cannot take another barrier key term or a CA cannot be created.
-    pub(super) fn of_same(
-        states: &States,
+    pub(super) fn next_epoch(
+        states: &RestoreInputs,
         mut state: State,
         (last_epoch, last_index): (u64, u64),
-        clients: Clients,
+        clients: ClientCas,
         args: &RestoreArgs,
     ) -> anyhow::Result<Self> {
         let now = SystemClock.now();
         let newest = states.newest();
         let (cluster, mut keyring) = (newest.header.cluster, newest.header.keyring.clone());
         let barrier = keyring.add_term(&states.unsealed.root, now)?;
-        let chain = chain_of(&keyring, &barrier)?;
+        let chain = key_chain(&keyring, &barrier)?;
         let remains = states.remains()?;
-        let has_new_authority = begin_authorities(&mut state, &barrier, &clients)?;
-        let found = Found {
+        let has_new_authority = add_missing_authorities(&mut state, &barrier, &clients)?;
+        let found = RestoreParams {
             lineage: Lineage(key_service::random()),
             at: now,
             from_index: newest.header.index,
@@ -83,7 +85,7 @@ impl Beginning {
             former: remains.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
-        let state = state.found(found).context("the backup is from a cluster that was never bootstrapped")?;
+        let state = state.start_epoch(found).context("the backup is from a cluster that was never bootstrapped")?;
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         let audit = states.audit.clone();
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
@@ -93,11 +95,11 @@ impl Beginning {
     ///
     /// # Errors
     /// Fails if a provider cannot wrap the root key or a key in the state cannot be decrypted.
-    pub(super) fn of_another(
-        states: &States,
+    pub(super) fn as_new_cluster(
+        states: &RestoreInputs,
         state: &State,
         providers: &[&dyn key_service::RootKeyProvider],
-        clients: Clients,
+        clients: ClientCas,
         keyfile: Option<PathBuf>,
         token: Option<Token>,
     ) -> anyhow::Result<Self> {
@@ -106,9 +108,9 @@ impl Beginning {
         let (keyring, unsealed) = Keyring::create(cluster, providers, now)?;
         let barrier = Arc::new(unsealed.barrier);
         let keys = service::resealed_for(state, &states.unsealed.barrier, &barrier).map_err(anyhow::Error::msg)?;
-        let mut state = state.clone().for_another_cluster(keys);
-        let has_new_authority = begin_authorities(&mut state, &barrier, &clients)?;
-        let found = Found {
+        let mut state = state.clone().into_cloned_cluster(keys);
+        let has_new_authority = add_missing_authorities(&mut state, &barrier, &clients)?;
+        let found = RestoreParams {
             lineage: Lineage(key_service::random()),
             at: now,
             from_index: 0,
@@ -118,9 +120,9 @@ impl Beginning {
             former: Vec::new(),
             keyring: None,
         };
-        let state = state.found(found).context("the backup is from a cluster that was never bootstrapped")?;
-        let remains = Remains::default();
-        let audit = Arc::new(AuditRestore::of_new_cluster(states, now));
+        let state = state.start_epoch(found).context("the backup is from a cluster that was never bootstrapped")?;
+        let remains = PriorMembership::default();
+        let audit = Arc::new(AuditRestore::for_new_cluster(states, now));
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
     }
 
@@ -137,14 +139,14 @@ impl Beginning {
     ///
     /// # Errors
     /// Fails if a directory is not empty or a file cannot be written. The directories are then rolled back.
-    pub(super) fn write(&self, args: &RestoreArgs) -> anyhow::Result<Made> {
+    pub(super) fn write(&self, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
         let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
         let owners = [owner(&dir), owner(&data_dir)];
-        let half_made = HalfMade::begin(&data_dir, &[&dir], is_example)?;
+        let half_made = IncompleteDirs::begin(&data_dir, &[&dir], is_example)?;
         let made = self.write_into(&dir, &data_dir, args);
         let made = made.and_then(|made| {
             for (path, owner) in [&dir, &data_dir].into_iter().zip(owners) {
-                hand_over(path, owner)?;
+                chown_recursively(path, owner)?;
             }
             Ok(made)
         });
@@ -155,13 +157,13 @@ impl Beginning {
             }
             Err(error) => {
                 // Report the original error. Anything left behind is still marked as incomplete.
-                let _cleared = half_made.give_up();
+                let _cleared = half_made.abort();
                 Err(error)
             }
         }
     }
 
-    fn write_into(&self, dir: &Path, data_dir: &Path, args: &RestoreArgs) -> anyhow::Result<Made> {
+    fn write_into(&self, dir: &Path, data_dir: &Path, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
         let host = bracketed(args.hosts.first().context("--host is required")?);
         let addresses = NodeAddresses {
             client_listen: args.client_listen(),
@@ -185,7 +187,7 @@ impl Beginning {
             peer_unseal: false,
         };
         self.keyring.store(&data_dir.join("keyring"))?;
-        let node = found_node(data_dir, &self.barrier, &self.state, member, &self.remains)?;
+        let node = create_first_node(data_dir, &self.barrier, &self.state, member, &self.remains)?;
         let (issued, server) = self.certificates(id, &args.hosts)?;
         // As on every node, clients on this machine also use this file.
         let mut client_ca = self.clients.trusted.clone();
@@ -194,7 +196,7 @@ impl Beginning {
         }
         let files = RestoredFiles {
             cluster: self.cluster,
-            regions: regions_of(&self.state, args)?,
+            regions: configured_regions(&self.state, args)?,
             node: &issued,
             server: &server,
             node_ca: &trusted_authorities(&self.state, AuthorityRole::Node),
@@ -205,11 +207,11 @@ impl Beginning {
         let region = files.regions.first().context("the cluster has no region")?;
         self.audit.write(data_dir, node, &self.barrier, &self.state, region)?;
         write_restored(&options, &files)?;
-        Ok(Made { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned() })
+        Ok(RestoredNode { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned() })
     }
 
     /// Issues the peer port and client port certificates.
-    fn certificates(&self, node: NodeId, hosts: &[String]) -> anyhow::Result<(Issued, Issued)> {
+    fn certificates(&self, node: NodeId, hosts: &[String]) -> anyhow::Result<(CertificateAndKey, CertificateAndKey)> {
         let now = SystemTime::now();
         let open = |role| OpenedAuthority::open(&self.state, &self.barrier, role);
         let node = open(AuthorityRole::Node)?.issue_node(self.cluster, node, hosts, CERTIFICATE_LIFETIME, now)?;
@@ -221,10 +223,10 @@ impl Beginning {
     }
 }
 
-/// Checks that the node's directories are empty and writable, as [`Beginning::write`] requires, without changing them.
+/// Checks that the node's directories are empty and writable, as [`RestoredCluster::write`] requires, without changing them.
 pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
-    HalfMade::check(&data_dir, &[&dir], is_example)?;
+    IncompleteDirs::check(&data_dir, &[&dir], is_example)?;
     for target in [&dir, &data_dir] {
         let existing = target.ancestors().find(|path| fs::symlink_metadata(path).is_ok()).unwrap_or(target);
         access(existing, Access::WRITE_OK | Access::EXEC_OK)
@@ -239,7 +241,7 @@ fn is_example(path: &Path) -> bool {
 
 /// Builds the key chain for nodes with an older keyring, in which each barrier key term is encrypted under the previous
 /// one. The chain in the saved state is not enough: it lacks the terms of a keyring that was added to the backup later.
-fn chain_of(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
+fn key_chain(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
     let terms = keyring.terms().map(|term| barrier.up_to(term)).collect::<Result<Vec<_>, _>>()?;
     let links = terms.iter().zip(terms.iter().skip(1));
     Ok(links.fold(Vec::new(), |chain, (older, newer)| older.extend_chain(&chain, newer)))
@@ -249,14 +251,14 @@ fn chain_of(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
 ///
 /// No server CA is created if the client CA is available to sign client port certificates, as in clusters from older
 /// releases. `conclave cluster authority import` adds one later.
-fn begin_authorities(state: &mut State, barrier: &Barrier, clients: &Clients) -> anyhow::Result<bool> {
+fn add_missing_authorities(state: &mut State, barrier: &Barrier, clients: &ClientCas) -> anyhow::Result<bool> {
     let [has_nodes, has_servers] =
         [AuthorityRole::Node, AuthorityRole::Server].map(|role| state.authority(role).is_some());
     let mut begin = |role, authority: &CertificateAuthority| {
         let (certificate, key) = authority.to_pem();
         let sealed_under = Authority::key_name(role, 1);
         let key = barrier.seal(SealedKind::AuthorityKey, sealed_under.as_bytes(), key.expose_secret().as_bytes());
-        state.begin_authority(role, certificate.into(), key.into());
+        state.reset_authority(role, certificate.into(), key.into());
     };
     let now = SystemTime::now();
     match &clients.of_nodes {
@@ -272,7 +274,7 @@ fn begin_authorities(state: &mut State, barrier: &Barrier, clients: &Clients) ->
 }
 
 /// Returns the regions to configure. The default is the regions that have secrets, in descending order of secret count.
-pub(super) fn regions_of(state: &State, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
+pub(super) fn configured_regions(state: &State, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
     if !args.regions.is_empty() {
         return Ok(regions(&args.regions)?.iter().map(|region| region.as_str().to_owned()).collect());
     }
@@ -293,12 +295,12 @@ fn owner(dir: &Path) -> Option<(u32, u32)> {
 }
 
 /// When running as root, recursively changes ownership to the user that the node will run as.
-fn hand_over(path: &Path, owner: Option<(u32, u32)>) -> anyhow::Result<()> {
-    let Some((user, group)) = owner.filter(|(user, _)| own_id() == 0 && *user != 0) else { return Ok(()) };
+fn chown_recursively(path: &Path, owner: Option<(u32, u32)>) -> anyhow::Result<()> {
+    let Some((user, group)) = owner.filter(|(user, _)| effective_uid() == 0 && *user != 0) else { return Ok(()) };
     lchown(path, Some(user), Some(group)).with_context(|| format!("cannot change the owner of {}", path.display()))?;
     if fs::symlink_metadata(path)?.is_dir() {
         for entry in fs::read_dir(path)? {
-            hand_over(&entry?.path(), owner)?;
+            chown_recursively(&entry?.path(), owner)?;
         }
     }
     Ok(())

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use axum::body::Bytes;
 use backup_store::BackupName;
-use consensus::{Remains, trusted_authorities};
+use consensus::{PriorMembership, trusted_authorities};
 use futures_util::future::join_all;
 use http::Request;
-use net::{Trust, ask};
+use net::{Trust, send_request};
 use state::{AuthorityRole, State};
 use types::ClusterId;
 
-const ANSWER_TIME: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Fails if an old member is still serving. Otherwise returns the addresses of the members that did not respond.
-pub(super) async fn must_be_gone(
+pub(super) async fn ensure_stopped(
     cluster: ClusterId,
-    remains: &Remains,
+    remains: &PriorMembership,
     state: &State,
     client_ca: &str,
 ) -> anyhow::Result<Vec<String>> {
@@ -24,7 +24,7 @@ pub(super) async fn must_be_gone(
     let trusted = trusted_authorities(state, AuthorityRole::Server) + client_ca;
     let mut questions = Vec::new();
     for (_, member) in remains.members() {
-        questions.push(serves(&member.client_address, &trusted));
+        questions.push(probe_readiness(&member.client_address, &trusted));
     }
     let answers = join_all(questions).await;
     let mut silent = Vec::new();
@@ -43,8 +43,9 @@ pub(super) async fn must_be_gone(
 }
 
 /// Returns whether a node is ready to serve requests, or `None` if it does not respond.
-pub(super) async fn serves(address: &str, trusted: &str) -> Option<bool> {
+pub(super) async fn probe_readiness(address: &str, trusted: &str) -> Option<bool> {
     let request = Request::get(format!("https://{address}/readyz")).body(Bytes::new()).ok()?;
-    let answer = tokio::time::timeout(ANSWER_TIME, ask(request, Trust::Authorities(trusted), |_, _| true)).await;
+    let answer =
+        tokio::time::timeout(PROBE_TIMEOUT, send_request(request, Trust::Authorities(trusted), |_, _| true)).await;
     Some(answer.ok()?.ok()?.status().is_success())
 }

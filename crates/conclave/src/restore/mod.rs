@@ -34,9 +34,9 @@ use server::SystemClock;
 use state::State;
 
 use self::audit_trail::AuditRestore;
-use self::client_cas::Clients;
-use self::decrypt::States;
-use self::first_node::{Beginning, Made};
+use self::client_cas::ClientCas;
+use self::decrypt::RestoreInputs;
+use self::first_node::{RestoredCluster, RestoredNode};
 use self::revocation::Revoked;
 use self::selection::Sources;
 use self::summary::Summary;
@@ -56,14 +56,14 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     let mut states = Box::pin(decrypt::open(&sources, args, &progress)).await?;
     progress.phase("reading the audit trail");
     states.audit = Box::pin(AuditRestore::read(&sources.place, &states, args, now)).await?.into();
-    let mut state = one_of(&states)?;
-    let mut summary = Summary::of(&states, &state, first_node::regions_of(&state, args)?, args.revive, now);
+    let mut state = merged_state(&states)?;
+    let mut summary = Summary::of(&states, &state, first_node::configured_regions(&state, args)?, args.revive, now);
     if args.revoke_credentials {
         summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
     }
     if args.rehearse {
         // The rehearsal uses its own CA, but must not pass if a real restore would fail.
-        Clients::find(args, &state)?;
+        ClientCas::find(args, &state)?;
         drop(progress);
         states.passed_over.iter().for_each(|reason| warn(&format!("skipped {reason}")));
         return rehearsal::run(args, &states, &state, output).await;
@@ -74,18 +74,18 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         return output.print(&summary.json(), |out| summary.write(out));
     }
     progress.phase("writing the node");
-    let (beginning, made, silent) = Box::pin(make(args, &sources, &states, state)).await?;
+    let (beginning, made, silent) = Box::pin(restore_node(args, &sources, &states, state)).await?;
     drop(progress);
-    tell(args, &summary, &beginning, &made, &silent, output)
+    print_result(args, &summary, &beginning, &made, &silent, output)
 }
 
 /// Writes the node. Also returns the addresses of the old members that did not respond.
-async fn make(
+async fn restore_node(
     args: &RestoreArgs,
     sources: &Sources,
-    states: &States,
+    states: &RestoreInputs,
     state: State,
-) -> anyhow::Result<(Beginning, Made, Vec<String>)> {
+) -> anyhow::Result<(RestoredCluster, RestoredNode, Vec<String>)> {
     let Prepared { beginning, silent, .. } = Box::pin(prepare(args, sources, states, state)).await?;
     let made = beginning.write(args)?;
     Ok((beginning, made, silent))
@@ -93,7 +93,7 @@ async fn make(
 
 /// A restore that is ready to be written.
 struct Prepared {
-    beginning: Beginning,
+    beginning: RestoredCluster,
     /// Addresses of the old members that did not respond.
     silent: Vec<String>,
     /// Why a restore would currently fail on this machine. Non-empty only for a `--check` that names no node, which
@@ -102,20 +102,25 @@ struct Prepared {
 }
 
 /// Runs every step of a restore that writes nothing. `--check` stops after this.
-async fn prepare(args: &RestoreArgs, sources: &Sources, states: &States, state: State) -> anyhow::Result<Prepared> {
-    let clients = Clients::find(args, &state)?;
+async fn prepare(
+    args: &RestoreArgs,
+    sources: &Sources,
+    states: &RestoreInputs,
+    state: State,
+) -> anyhow::Result<Prepared> {
+    let clients = ClientCas::find(args, &state)?;
     let (beginning, silent) = if args.as_new_cluster {
-        let at_hand = states.keys.at_hand(&states.newest().header.keyring)?;
+        let at_hand = states.keys.available_providers(&states.newest().header.keyring)?;
         let (keyfile, token) = (args.keyfile.clone(), args.token()?);
-        (Beginning::of_another(states, &state, &at_hand.refs(), clients, keyfile, token)?, Ok(Vec::new()))
+        (RestoredCluster::as_new_cluster(states, &state, &at_hand.refs(), clients, keyfile, token)?, Ok(Vec::new()))
     } else {
         let (cluster, remains) = (states.newest().header.cluster, states.remains()?);
-        let silent = former_members::must_be_gone(cluster, &remains, &state, &clients.trusted).await;
-        (Beginning::of_same(states, state, sources.last(), clients, args)?, silent)
+        let silent = former_members::ensure_stopped(cluster, &remains, &state, &clients.trusted).await;
+        (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, silent)
     };
     beginning.check(args)?;
     let directories = first_node::check_directories(args);
-    if args.names_a_node() {
+    if args.specifies_node() {
         let silent = silent?;
         return directories.map(|()| Prepared { beginning, silent, blockers: Vec::new() });
     }
@@ -125,7 +130,7 @@ async fn prepare(args: &RestoreArgs, sources: &Sources, states: &States, state: 
 }
 
 /// Returns the initial state: secrets from the chosen backup, and everything else from the newest one.
-fn one_of(states: &States) -> anyhow::Result<State> {
+fn merged_state(states: &RestoreInputs) -> anyhow::Result<State> {
     let chosen = &states.chosen.state;
     let Some(newest) = &states.newest else { return Ok(chosen.clone()) };
     newest
@@ -134,11 +139,11 @@ fn one_of(states: &States) -> anyhow::Result<State> {
         .context("the two backups cannot be merged: restore the newest one, or pass --revive")
 }
 
-fn tell(
+fn print_result(
     args: &RestoreArgs,
     summary: &Summary,
-    beginning: &Beginning,
-    made: &Made,
+    beginning: &RestoredCluster,
+    made: &RestoredNode,
     silent: &[String],
     output: Output,
 ) -> anyhow::Result<()> {

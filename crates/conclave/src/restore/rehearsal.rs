@@ -21,41 +21,46 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use types::StagingLabel;
 
-use super::client_cas::Clients;
-use super::decrypt::States;
-use super::first_node::{Beginning, Made};
-use super::former_members::serves;
+use super::client_cas::ClientCas;
+use super::decrypt::RestoreInputs;
+use super::first_node::{RestoredCluster, RestoredNode};
+use super::former_members::probe_readiness;
 
 /// The running executable. This path remains valid after an upgrade replaces the file.
-const OWN_PROGRAM: &str = "/proc/self/exe";
+const CURRENT_EXE: &str = "/proc/self/exe";
 /// How long the node may take to become ready. It must first load the whole state.
-const START_TIME: Duration = Duration::from_mins(10);
-const ASK_PAUSE: Duration = Duration::from_millis(200);
-const BROKEN_OFF: &str = "the rehearsal was interrupted, and its files were removed";
+const START_TIMEOUT: Duration = Duration::from_mins(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const INTERRUPTED_MESSAGE: &str = "the rehearsal was interrupted, and its files were removed";
 /// The number of characters from the end of the node's log to include in an error.
-const TOLD_CHARS: usize = 2_000;
+const LOG_TAIL_CHARS: usize = 2_000;
 
 /// Restores into a temporary directory and reports how long it took.
-pub(super) async fn run(args: &RestoreArgs, states: &States, state: &State, output: Output) -> anyhow::Result<()> {
+pub(super) async fn run(
+    args: &RestoreArgs,
+    states: &RestoreInputs,
+    state: &State,
+    output: Output,
+) -> anyhow::Result<()> {
     // An unhandled signal would skip the cleanup, leaving all secrets on disk along with the keyfile that decrypts
     // them.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     tokio::select! {
         rehearsed = Box::pin(rehearse(args, states, state, output)) => rehearsed,
-        _ = interrupt.recv() => anyhow::bail!(BROKEN_OFF),
-        _ = terminate.recv() => anyhow::bail!(BROKEN_OFF),
+        _ = interrupt.recv() => anyhow::bail!(INTERRUPTED_MESSAGE),
+        _ = terminate.recv() => anyhow::bail!(INTERRUPTED_MESSAGE),
     }
 }
 
-async fn rehearse(args: &RestoreArgs, states: &States, state: &State, output: Output) -> anyhow::Result<()> {
+async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, output: Output) -> anyhow::Result<()> {
     let begun = Instant::now();
     let directory = tempfile::Builder::new().prefix("conclave-rehearsal-").tempdir()?;
     let keyfile = Keyfile::create(directory.path().join("root.keyfile"))?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
-    let clients = Clients { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
+    let clients = ClientCas { trusted: authority.to_pem().0.to_owned(), authority: None, of_nodes: None };
     let own_keyfile = Some(keyfile.path().to_owned());
-    let beginning = Beginning::of_another(states, state, &[&keyfile], clients, own_keyfile, None)?;
-    let own = on_this_machine(args, directory.path())?;
+    let beginning = RestoredCluster::as_new_cluster(states, state, &[&keyfile], clients, own_keyfile, None)?;
+    let own = loopback_args(args, directory.path())?;
     let made = beginning.write(&own)?;
     let restored = begun.elapsed();
 
@@ -64,7 +69,7 @@ async fn rehearse(args: &RestoreArgs, states: &States, state: &State, output: Ou
     let read = read_one(&beginning.state, &authority, &own, &mut node).await;
     // The node is disposable, so it needs no graceful shutdown.
     let _ended = node.kill().await;
-    let name = read.with_context(|| last_words(&log))?;
+    let name = read.with_context(|| failure_with_log_tail(&log))?;
     let all = begun.elapsed();
     drop(directory);
 
@@ -86,7 +91,7 @@ async fn rehearse(args: &RestoreArgs, states: &States, state: &State, output: Ou
 }
 
 /// Returns the arguments for a node that listens only on loopback.
-fn on_this_machine(args: &RestoreArgs, directory: &Path) -> anyhow::Result<RestoreArgs> {
+fn loopback_args(args: &RestoreArgs, directory: &Path) -> anyhow::Result<RestoreArgs> {
     let free = || Ok::<_, std::io::Error>(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port());
     let mut own = args.clone();
     own.hosts = vec![Ipv4Addr::LOCALHOST.to_string()];
@@ -96,9 +101,9 @@ fn on_this_machine(args: &RestoreArgs, directory: &Path) -> anyhow::Result<Resto
     Ok(own)
 }
 
-fn start(made: &Made, log: &Path) -> anyhow::Result<Child> {
+fn start(made: &RestoredNode, log: &Path) -> anyhow::Result<Child> {
     let log = std::fs::File::create(log)?;
-    let mut server = Command::new(OWN_PROGRAM);
+    let mut server = Command::new(CURRENT_EXE);
     // Clear the environment, which could override the configuration.
     server.args(["server", "--config"]).arg(&made.config).env_clear().kill_on_drop(true);
     server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
@@ -134,21 +139,21 @@ async fn read_one(
     loop {
         match client.get_secret_value(GetSecretValue::new(secret.arn.as_str())).await {
             Ok(_) => return Ok(Some(secret.name.as_str().to_owned())),
-            Err(error) if begun.elapsed() > START_TIME => return Err(error.into()),
+            Err(error) if begun.elapsed() > START_TIMEOUT => return Err(error.into()),
             Err(_) => {}
         }
         let ended: Option<ExitStatus> = node.try_wait()?;
         anyhow::ensure!(ended.is_none(), "the node has exited");
-        tokio::time::sleep(ASK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 async fn wait_until_ready(address: &str, trusted: &str, node: &mut Child) -> anyhow::Result<()> {
     let begun = Instant::now();
-    while serves(address, trusted).await != Some(true) {
+    while probe_readiness(address, trusted).await != Some(true) {
         anyhow::ensure!(node.try_wait()?.is_none(), "the node has exited");
-        anyhow::ensure!(begun.elapsed() <= START_TIME, "the node did not become ready");
-        tokio::time::sleep(ASK_PAUSE).await;
+        anyhow::ensure!(begun.elapsed() <= START_TIMEOUT, "the node did not become ready");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
@@ -157,7 +162,7 @@ async fn wait_until_ready(address: &str, trusted: &str, node: &mut Child) -> any
 fn readable(state: &State) -> Option<&Secret> {
     let account = state.cluster()?.account;
     let is_readable = |secret: &&Secret| {
-        let current = secret.holder(&StagingLabel::Current).and_then(|id| secret.version(id));
+        let current = secret.version_with_label(&StagingLabel::Current).and_then(|id| secret.version(id));
         let wrap = current.and_then(|entry| state.used_wrap(secret, &entry.version));
         let key = wrap.and_then(|wrap| state.encryption_key(&wrap.by.key));
         !secret.is_scheduled_for_deletion() && key.is_some_and(|key| key.state == KeyState::Enabled)
@@ -167,8 +172,8 @@ fn readable(state: &State) -> Option<&Secret> {
 }
 
 /// Returns the error context for a failed rehearsal, which includes the end of the node's log.
-fn last_words(log: &Path) -> String {
+fn failure_with_log_tail(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_default();
-    let start = text.char_indices().rev().nth(TOLD_CHARS).map_or(0, |(at, _)| at);
+    let start = text.char_indices().rev().nth(LOG_TAIL_CHARS).map_or(0, |(at, _)| at);
     format!("the restored node is not serving. Its log ends with:\n{}", text.get(start..).unwrap_or_default())
 }

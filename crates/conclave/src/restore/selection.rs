@@ -5,9 +5,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use backup_store::{BackupName, Found, Listing, Meter, OpenBackup, Place};
+use backup_store::{BackupDestination, BackupInfo, BackupName, Listing, Meter, OpenBackup};
 use cli::RestoreArgs;
-use cli::store::{locate, place};
+use cli::store::{locate, resolve_location};
 use storage::backup::{BackupError, BackupHeader};
 use types::report::Usage;
 
@@ -22,13 +22,13 @@ pub(super) type Position = (u64, u64);
 #[derive(Debug)]
 pub(super) struct Sources {
     /// The directory or the bucket prefix that holds the backups.
-    pub(super) place: Place,
+    pub(super) place: BackupDestination,
     /// The file whose secrets are restored, followed by its fallbacks from newest to oldest. Never empty.
     pub(super) candidates: Vec<Source>,
     /// The files skipped because of `--skip-unreadable`, with their errors.
     pub(super) skipped: Vec<String>,
     /// All of the cluster's backups, oldest first.
-    backups: Vec<Found>,
+    backups: Vec<BackupInfo>,
 }
 
 /// A backup file.
@@ -36,11 +36,11 @@ pub(super) struct Sources {
 pub(super) struct Source {
     pub(super) file: PathBuf,
     /// `None` if the operator named this file explicitly.
-    pub(super) listed: Option<Found>,
+    pub(super) listed: Option<BackupInfo>,
 }
 
-impl From<&Found> for Source {
-    fn from(found: &Found) -> Self {
+impl From<&BackupInfo> for Source {
+    fn from(found: &BackupInfo) -> Self {
         Self { file: found.file.clone(), listed: Some(found.clone()) }
     }
 }
@@ -48,12 +48,12 @@ impl From<&Found> for Source {
 impl Sources {
     /// Returns the highest epoch and the highest log index of any backup.
     pub(super) fn last(&self) -> Position {
-        let positions = self.backups.iter().map(Found::position);
+        let positions = self.backups.iter().map(BackupInfo::position);
         positions.fold((0, 0), |(epoch, index), position| (epoch.max(position.0), index.max(position.1)))
     }
 
     /// Returns the backups after `chosen`, newest first.
-    pub(super) fn newer_than(&self, chosen: &BackupHeader) -> Vec<&Found> {
+    pub(super) fn newer_than(&self, chosen: &BackupHeader) -> Vec<&BackupInfo> {
         self.backups.iter().rev().filter(|found| found.position() > (chosen.founding.epoch, chosen.index)).collect()
     }
 
@@ -63,7 +63,7 @@ impl Sources {
     /// The file cannot be read, is not a backup, or is known to be truncated.
     pub(super) async fn open(&self, source: &Source, meter: &Meter) -> anyhow::Result<OpenBackup> {
         if let Some(truncated) = source.listed.as_ref().filter(|found| !found.is_whole) {
-            return Err(BackupError::Cut(truncated.bytes).into());
+            return Err(BackupError::Truncated(truncated.bytes).into());
         }
         Ok(self.place.open(&source.file, meter).await?)
     }
@@ -74,32 +74,32 @@ impl Sources {
 /// # Errors
 /// The destination has no backups, backups of several clusters, or unreadable files.
 pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
-    if Place::is_bucket(&args.from) {
-        return of_bucket(args).await;
+    if BackupDestination::is_bucket(&args.from) {
+        return from_bucket(args).await;
     }
     let metadata = fs::metadata(&args.from).with_context(|| format!("cannot read {}", args.from))?;
     if metadata.is_dir() {
-        let place = place(&args.from, &args.store)?;
+        let place = resolve_location(&args.from, &args.store)?;
         let listing = place.list().await?;
-        return of_destination(place, listing, args);
+        return from_destination(place, listing, args);
     }
     let (place, file) = locate(&args.from, &args.store)?;
     if !metadata.is_file() {
         // A pipe can be read only once and has no sibling files.
-        return of_named(place, file, Listing::default(), args);
+        return from_named_file(place, file, Listing::default(), args);
     }
     let backup = place.open(&file, &Meter::default()).await.with_context(|| args.from.clone())?;
     with_neighbors(place, file, backup, args).await
 }
 
 /// Treats a bucket URL as a prefix if there are backups under it, and as an object otherwise.
-async fn of_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
-    let prefix = place(&args.from, &args.store)?;
+async fn from_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
+    let prefix = resolve_location(&args.from, &args.store)?;
     let listed = match prefix.list().await {
-        Ok(listing) if listing != Listing::default() => return of_destination(prefix, listing, args),
+        Ok(listing) if listing != Listing::default() => return from_destination(prefix, listing, args),
         listed => listed,
     };
-    let Ok((place, object)) = locate(&args.from, &args.store) else { return of_destination(prefix, listed?, args) };
+    let Ok((place, object)) = locate(&args.from, &args.store) else { return from_destination(prefix, listed?, args) };
     match place.open(&object, &Meter::default()).await {
         Ok(backup) => with_neighbors(place, object, backup, args).await,
         Err(error) => Err(anyhow::Error::new(error).context(match listed {
@@ -110,7 +110,7 @@ async fn of_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
 }
 
 async fn with_neighbors(
-    place: Place,
+    place: BackupDestination,
     file: PathBuf,
     backup: OpenBackup,
     args: &RestoreArgs,
@@ -118,16 +118,21 @@ async fn with_neighbors(
     let cluster = backup.header().cluster;
     drop(backup);
     match place.list_of(cluster).await {
-        Ok(listing) => of_named(place, file, listing, args),
+        Ok(listing) => from_named_file(place, file, listing, args),
         Err(error) => {
             let error = format!("cannot look for newer backups next to {}: {}", args.from, error.with_causes());
             anyhow::ensure!(args.skip_unreadable, "{error}. {SKIP_ADVICE}");
-            Ok(Sources { skipped: vec![error], ..of_named(place, file, Listing::default(), args)? })
+            Ok(Sources { skipped: vec![error], ..from_named_file(place, file, Listing::default(), args)? })
         }
     }
 }
 
-fn of_named(place: Place, file: PathBuf, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
+fn from_named_file(
+    place: BackupDestination,
+    file: PathBuf,
+    listing: Listing,
+    args: &RestoreArgs,
+) -> anyhow::Result<Sources> {
     if args.at.is_some() {
         return Err(Usage(
             "--at selects among the backups in a directory: pass the directory instead of a file".to_owned(),
@@ -138,7 +143,7 @@ fn of_named(place: Place, file: PathBuf, listing: Listing, args: &RestoreArgs) -
     Ok(Sources { place, candidates: vec![Source { file, listed: None }], skipped, backups: listing.backups })
 }
 
-fn of_destination(place: Place, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
+fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
     let skipped = skipped(&listing, args)?;
     let Some(first) = listing.backups.first() else {
         let problems = listing.problem_summary().map(|problems| format!(" that can be read: {problems}"));

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use backup_store::BackupName;
 use jiff::Timestamp as Moment;
 use serde_json::{Value, json};
-use state::{Ended, State};
+use state::{RevocationCounts, State};
 use types::Timestamp;
 
 use super::audit_trail::AuditRestore;
-use super::decrypt::States;
+use super::decrypt::RestoreInputs;
 use super::revocation::Revoked;
 
 /// The security-relevant sections of `conclave.toml`. A backup holds no node configuration.
@@ -27,7 +27,7 @@ pub(super) struct Summary {
     /// The time of the backup that supplies the secrets.
     at: Timestamp,
     /// The time of the newest backup, and what was revoked or deleted between the two.
-    ended: Option<(Timestamp, Ended)>,
+    ended: Option<(Timestamp, RevocationCounts)>,
     rotations: usize,
     deletions: usize,
     audit: Option<Arc<AuditRestore>>,
@@ -44,7 +44,13 @@ pub(super) struct Summary {
 
 impl Summary {
     /// Summarizes `state` and compares the backups that it was merged from.
-    pub(super) fn of(states: &States, state: &State, regions: Vec<String>, revives: bool, now: Timestamp) -> Self {
+    pub(super) fn of(
+        states: &RestoreInputs,
+        state: &State,
+        regions: Vec<String>,
+        revives: bool,
+        now: Timestamp,
+    ) -> Self {
         let (header, chosen) = (&states.chosen.header, &states.chosen.state);
         let due = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
         Self {
@@ -54,10 +60,10 @@ impl Summary {
             secrets: state.secret_count(),
             // `accounts_after` does not include the first account.
             accounts: 1 + state.accounts_after(None).filter(|account| state.is_open(account.id)).count(),
-            access_keys: state.active_access_keys(),
+            access_keys: state.active_access_key_count(),
             at: header.at,
-            ended: states.newest.as_ref().map(|newest| (newest.header.at, newest.state.ended_since(chosen))),
-            rotations: state.rotations().jobs().filter(|job| job.is_under_way()).count(),
+            ended: states.newest.as_ref().map(|newest| (newest.header.at, newest.state.revocations_since(chosen))),
+            rotations: state.rotations().jobs().filter(|job| job.is_in_progress()).count(),
             deletions: due,
             audit: Some(states.audit.clone()),
             revives,
@@ -72,8 +78,9 @@ impl Summary {
     pub(super) fn json(&self) -> Value {
         let text = |at: Timestamp| moment(at).map(|at| at.to_string());
         let ended = self.ended.map(|(_, ended)| {
-            let list =
-                list(ended).into_iter().map(|(what, count)| (what.to_lowercase().replace(' ', "_"), count.into()));
+            let list = revocation_counts(ended)
+                .into_iter()
+                .map(|(what, count)| (what.to_lowercase().replace(' ', "_"), count.into()));
             Value::Object(list.collect())
         });
         json!({
@@ -108,7 +115,7 @@ impl Summary {
         )?;
         writeln!(out, "lost          changes made after {}", self.time(self.at))?;
         if let Some((newest, ended)) = self.ended {
-            let all: Vec<_> = list(ended).into_iter().map(|(what, count)| counted(count, what)).collect();
+            let all: Vec<_> = revocation_counts(ended).into_iter().map(|(what, count)| counted(count, what)).collect();
             let newest = self.time(newest);
             match all.is_empty() {
                 true => writeln!(out, "revoked since nothing, as of the backup taken at {newest}")?,
@@ -162,8 +169,8 @@ fn moment(at: Timestamp) -> Option<Moment> {
 }
 
 /// Returns the number of revoked or deleted items of each kind, omitting zeros.
-fn list(ended: Ended) -> Vec<(&'static str, usize)> {
-    let Ended {
+fn revocation_counts(ended: RevocationCounts) -> Vec<(&'static str, usize)> {
+    let RevocationCounts {
         accounts,
         users,
         roles,
@@ -202,7 +209,7 @@ mod tests {
             let seconds = hour * 3_600 + minute * 60 + second;
             Timestamp::from_millis(1_798_070_400_000 + seconds * 1_000)
         };
-        let ended = Ended { access_keys: 4, users: 1, bindings: 2, ..Ended::default() };
+        let ended = RevocationCounts { access_keys: 4, users: 1, bindings: 2, ..RevocationCounts::default() };
         let mut summary = Summary {
             cluster: "7f0c1c9e".to_owned(),
             epoch: 1,

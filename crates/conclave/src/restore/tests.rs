@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use backup_store::BackupName;
 use clap::Parser;
 use cli::operator::{Credentials, InitOptions, InitProvider, OperatorDir, init};
-use consensus::{HalfMade, check_data_dir};
+use consensus::{IncompleteDirs, check_data_dir};
 use key_service::{Barrier, Keyfile, SealedKind};
 use server::Config;
-use state::{Envelope, Found, Level, Levels, Lineage, State};
+use state::{Envelope, Level, Levels, Lineage, RestoreParams, State};
 use storage::Head;
 use storage::backup::BackupWriter;
 use storage::codec::decode_proposal;
@@ -31,7 +31,7 @@ struct Line {
 }
 
 /// A lost cluster, of which only a backup and the operator directory remain.
-struct Lost {
+struct LostCluster {
     place: TempDir,
     operator: OperatorDir,
     cluster: ClusterId,
@@ -40,18 +40,18 @@ struct Lost {
     state: State,
 }
 
-impl Lost {
+impl LostCluster {
     fn new() -> Self {
         let place = tempfile::tempdir().unwrap();
         let operator = OperatorDir(place.path().join("operator"));
         let (account, regions) = ("123456789012".parse().unwrap(), vec![Region::parse("us-east-1").unwrap()]);
         let options =
-            InitOptions { account, regions, credentials: Credentials::draw(), provider: InitProvider::Keyfile };
+            InitOptions { account, regions, credentials: Credentials::generate(), provider: InitProvider::Keyfile };
         init(&operator, options).unwrap();
         let keyring = key_service::Keyring::load(&operator.keyring()).unwrap();
         let keyfile = Keyfile::open(operator.keyfile()).unwrap();
         let barrier = keyring.unseal(&[&keyfile]).unwrap().barrier;
-        let (cluster, state) = (barrier.cluster(), started(&operator, &barrier));
+        let (cluster, state) = (barrier.cluster(), bootstrapped_state(&operator, &barrier));
         let name = BackupName { cluster: BackupName::short(cluster), epoch: 1, index: 1, since: None }.to_string();
         let lost = Self { cluster, backup: place.path().join(&name), place, operator, barrier, state };
         lost.write(&name, 1, &lost.state);
@@ -94,18 +94,23 @@ impl Lost {
     }
 
     /// Restores into `node` and `data`.
-    async fn restore(&self, backup: &Path, keyfile: &Path, more: &[&str]) -> anyhow::Result<(Beginning, Made)> {
+    async fn restore(
+        &self,
+        backup: &Path,
+        keyfile: &Path,
+        more: &[&str],
+    ) -> anyhow::Result<(RestoredCluster, RestoredNode)> {
         let args = self.args(backup, keyfile, more);
         let sources = selection::choose(&args).await?;
         let states = Box::pin(decrypt::open(&sources, &args, &Progress::start())).await?;
-        let state = one_of(&states)?;
-        let (beginning, made, _) = Box::pin(make(&args, &sources, &states, state)).await?;
+        let state = merged_state(&states)?;
+        let (beginning, made, _) = Box::pin(restore_node(&args, &sources, &states, state)).await?;
         Ok((beginning, made))
     }
 }
 
 /// Returns the state immediately after bootstrap.
-fn started(operator: &OperatorDir, barrier: &Barrier) -> State {
+fn bootstrapped_state(operator: &OperatorDir, barrier: &Barrier) -> State {
     let sealed = fs::read(operator.bootstrap()).unwrap();
     let proposal = decode_proposal(&barrier.open(SealedKind::Bootstrap, b"", &sealed).unwrap()).unwrap();
     let mut state = State::default();
@@ -129,7 +134,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[tokio::test]
 async fn restore_with_keyfile_creates_startable_node() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     let (beginning, made) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
     assert_eq!((beginning.cluster, made.node, beginning.state.epoch()), (lost.cluster, NodeId(101), 2));
     let config = Config::load(&made.config).unwrap();
@@ -137,7 +142,7 @@ async fn restore_with_keyfile_creates_startable_node() {
         (config.node.id, config.cluster.id, &config.node.data_dir),
         (made.node, lost.cluster, &lost.path("data"))
     );
-    check_data_dir(&lost.path("data"), lost.cluster, made.node, Levels::KNOWN).unwrap();
+    check_data_dir(&lost.path("data"), lost.cluster, made.node, Levels::SUPPORTED).unwrap();
     // The operator directory has the client CA's key, so clients need no new CA file.
     let server = fs::read_to_string(lost.path("node/tls/server.pem")).unwrap();
     let clients = fs::read_to_string(lost.operator.client_ca()).unwrap();
@@ -151,7 +156,7 @@ async fn restore_with_keyfile_creates_startable_node() {
 
 #[tokio::test]
 async fn unreadable_backup_changes_nothing() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     let (cut, other) = (lost.path("cut"), lost.path("other.keyfile"));
     let backup = fs::read(&lost.backup).unwrap();
     fs::write(&cut, &backup[..backup.len() - 1]).unwrap();
@@ -171,9 +176,9 @@ async fn unreadable_backup_changes_nothing() {
 
 #[tokio::test]
 async fn interrupted_restore_can_be_rerun() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     let (node, data) = (lost.path("node"), lost.path("data"));
-    let _cut_off = HalfMade::begin(&data, &[&node], |_| false).unwrap();
+    let _cut_off = IncompleteDirs::begin(&data, &[&node], |_| false).unwrap();
     fs::write(node.join("conclave.toml"), "half a file").unwrap();
     fs::write(data.join("keyring"), "half a file").unwrap();
     let refused = Config::load(&node.join("conclave.toml")).err().unwrap().to_string();
@@ -184,17 +189,17 @@ async fn interrupted_restore_can_be_rerun() {
 
 #[tokio::test]
 async fn new_cluster_has_new_id_and_inactive_keys() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     let keyfile = lost.operator.keyfile();
     let (beginning, _) = lost.restore(&lost.backup, &keyfile, &["--as-new-cluster"]).await.unwrap();
     assert_ne!(beginning.cluster, lost.cluster);
-    assert_eq!(beginning.state.active_access_keys(), 0);
-    assert!(beginning.remains.members().next().is_none() && beginning.state.is_held());
+    assert_eq!(beginning.state.active_access_key_count(), 0);
+    assert!(beginning.remains.members().next().is_none() && beginning.state.is_paused_after_restore());
 }
 
 #[tokio::test]
 async fn backups_are_ordered_by_header() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     let monday = lost.write("monday.backup", 5, &lost.state);
     let misnamed = lost.write(&lost.backup.to_str().unwrap().replace("-i1.", "-i99."), 3, &lost.state);
     lost.write("newest", 9, &lost.state);
@@ -213,7 +218,7 @@ async fn backups_are_ordered_by_header() {
 
 #[tokio::test]
 async fn unusable_newer_backup_fails_unless_skipped() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     lost.write("second", 5, &lost.state);
     let newest = lost.write("newest.backup", 9, &lost.state);
     let whole = fs::read(&newest).unwrap();
@@ -242,11 +247,12 @@ async fn unusable_newer_backup_fails_unless_skipped() {
 
 #[tokio::test]
 async fn revocations_survive_two_restores() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     let restored = |state: State, lineage, from_index| {
         let (lineage, level, former) = (Lineage([lineage; 16]), Level::NEWEST, Vec::new());
-        let found = Found { lineage, at: AT, from_index, last_epoch: 0, last_index: 0, level, former, keyring: None };
-        state.found(found).unwrap()
+        let found =
+            RestoreParams { lineage, at: AT, from_index, last_epoch: 0, last_index: 0, level, former, keyring: None };
+        state.start_epoch(found).unwrap()
     };
     let abandoned = lost.write("abandoned", 2, &lost.state);
     lost.write("third-epoch", 9, &restored(restored(lost.state.clone(), 2, 1), 3, 5));
@@ -257,7 +263,7 @@ async fn revocations_survive_two_restores() {
 
 #[tokio::test]
 async fn check_fails_like_restore() {
-    let lost = Lost::new();
+    let lost = LostCluster::new();
     // The backup has no client CA, and there is none next to this keyfile.
     let (keyfile, lone_keyfile) = (lost.operator.keyfile(), lost.path("lone/a/b/root.keyfile"));
     fs::create_dir_all(lone_keyfile.parent().unwrap()).unwrap();

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::data_dir::node_file::DataDir;
 use crate::data_dir::rollback_detection::lock;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 use crate::write::propose::Receipt;
 
 pub(crate) struct DataLevel {
@@ -44,11 +44,11 @@ impl DataLevel {
     ///
     /// # Errors
     /// Fails if this binary does not support the level or it cannot be written. The node then exits.
-    pub(crate) fn note(&self, level: Level) -> io::Result<()> {
-        self.known.must_have(level).map_err(|unknown| io::Error::other(self.refuse(unknown)))?;
+    pub(crate) fn record(&self, level: Level) -> io::Result<()> {
+        self.known.check_supported(level).map_err(|unknown| io::Error::other(self.fail_unsupported(unknown)))?;
         let mut dir = lock(&self.dir);
         let before = dir.level();
-        dir.note_level(level).map_err(io::Error::other)?;
+        dir.record_level(level).map_err(io::Error::other)?;
         self.in_files.store(dir.level().0, Ordering::Relaxed);
         if level < before {
             *lock(&self.steady_since) = Instant::now();
@@ -57,26 +57,26 @@ impl DataLevel {
     }
 
     /// Records that the files no longer contain data written above `level`.
-    pub(crate) fn is_free_above(&self, level: Level) -> io::Result<()> {
+    pub(crate) fn mark_clean_above(&self, level: Level) -> io::Result<()> {
         let mut dir = lock(&self.dir);
-        dir.is_free_above(level).map_err(io::Error::other)?;
+        dir.mark_clean_above(level).map_err(io::Error::other)?;
         self.in_files.store(dir.level().0, Ordering::Relaxed);
         Ok(())
     }
 
     /// Makes the node exit because of an unsupported level.
-    pub(crate) fn refuse(&self, unknown: UnknownLevel) -> UnknownLevel {
+    pub(crate) fn fail_unsupported(&self, unknown: UnknownLevel) -> UnknownLevel {
         self.refused.send_replace(Some(unknown));
         unknown
     }
 
     /// Returns the unsupported level that is stopping the node, if any.
-    pub(crate) fn refused(&self) -> Option<UnknownLevel> {
+    pub(crate) fn unsupported(&self) -> Option<UnknownLevel> {
         *self.refused.borrow()
     }
 
     /// Resolves when the node must exit because of an unsupported level.
-    pub(crate) async fn is_refused(&self) -> UnknownLevel {
+    pub(crate) async fn wait_unsupported(&self) -> UnknownLevel {
         let mut refused = self.refused.subscribe();
         loop {
             if let Some(unknown) = *refused.borrow_and_update() {
@@ -134,7 +134,7 @@ impl Replica {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     pub(crate) fn level_report(&self) -> LevelReport {
         self.level.report(self.publisher.current().state.level())
     }
@@ -142,16 +142,16 @@ impl Inner {
     /// Returns the rejection for a command that requires a higher level than the cluster has, or `None` if it may be
     /// proposed. Also returns `None` without a quorum: the level is then unknown, but the command cannot be appended
     /// either.
-    pub(crate) async fn refusal_by_level(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
+    pub(crate) async fn level_rejection(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
         // The level may have been raised by an entry that this node has not applied yet.
         let current = self.read_barrier(deadline).await.ok()?;
-        let refusal = current.state.must_allow(command).err()?;
+        let refusal = current.state.check_level(command).err()?;
         Some(Receipt { index: current.applied_index, outcome: Err(refusal) })
     }
 
     /// Returns whether the level of the local state allows `command`.
     pub(crate) fn allows(&self, command: &Command) -> bool {
-        command.level() == Level::FIRST || self.publisher.current().state.must_allow(command).is_ok()
+        command.level() == Level::FIRST || self.publisher.current().state.check_level(command).is_ok()
     }
 }
 
@@ -171,6 +171,6 @@ mod tests {
         report.write(&mut message);
         assert_eq!(LevelReport::read(&message), report);
         let silent = LevelReport::read(&pb::LocalStatusResponse::default());
-        assert_eq!((silent.known, silent.state, silent.steady), (Levels::UNNAMED, Level::FIRST, Duration::ZERO));
+        assert_eq!((silent.known, silent.state, silent.steady), (Levels::LEGACY, Level::FIRST, Duration::ZERO));
     }
 }

@@ -26,8 +26,8 @@ use types::{ClusterId, NodeId};
 pub(crate) use state::DataId;
 
 use crate::data_dir::rollback_detection::{boots_from_text, boots_to_text};
-use crate::data_dir::tombstone::{Condemned, NextLife};
-use crate::restore::incomplete_dir::is_half_made;
+use crate::data_dir::tombstone::{NextEpoch, Tombstone};
+use crate::restore::incomplete_dir::is_incomplete_dir;
 
 const MARKER: &str = "node";
 const LOG: &str = "log";
@@ -48,7 +48,7 @@ const LEVEL_LINE: &str = "level ";
 /// A generous limit on the marker's size.
 const MARKER_BYTES: u64 = 4_096;
 
-const STEPS: &str = "To reuse this machine: create a node directory with a new ID using `conclave operator issue-node`; start \
+const REPLACE_NODE_STEPS: &str = "To reuse this machine: create a node directory with a new ID using `conclave operator issue-node`; start \
      `conclave server --rejoin` with its configuration; add it with `conclave cluster add-node`; and remove the old \
      ID with `conclave cluster remove-node`. See \"Replace a node\" in the manual";
 
@@ -67,32 +67,32 @@ pub enum DataDirError {
     /// The node has run here before, but its log or state is missing.
     #[error(
         "node {node} previously stored data in {}, but its {part} is missing; a node that has lost its log or state \
-         must not vote again under the same ID. {STEPS}",
+         must not vote again under the same ID. {REPLACE_NODE_STEPS}",
         dir.display()
     )]
     Lost { dir: PathBuf, node: NodeId, part: &'static str },
     /// The directory was rolled back to an older copy.
     #[error(
         "the data directory {} is an older copy of node {node}'s data: the cluster has seen a later state, so \
-         acknowledged writes or votes may be missing. {STEPS}",
+         acknowledged writes or votes may be missing. {REPLACE_NODE_STEPS}",
         dir.display()
     )]
     OlderCopy { dir: PathBuf, node: NodeId },
     /// The cluster was restored from a backup without this node.
-    #[error("the cluster was restored from a backup without this node ({life}). The node's data remains in {}. {STEPS}", dir.display())]
-    Superseded { dir: PathBuf, life: NextLife },
+    #[error("the cluster was restored from a backup without this node ({life}). The node's data remains in {}. {REPLACE_NODE_STEPS}", dir.display())]
+    Superseded { dir: PathBuf, life: NextEpoch },
     /// A command was interrupted while creating the directory.
     #[error("{} is incomplete because `conclave restore` was interrupted: run the command again", .0.display())]
-    HalfMade(PathBuf),
+    Incomplete(PathBuf),
     /// The node's own data is intact, so there is nothing to set aside.
     #[error(
         "node {node} already has its data in {}. If you ran `--rejoin` before, it has completed: start the node \
-         without it. Rejoining is only for a node that has lost its data, and requires a new ID. {STEPS}",
+         without it. Rejoining is only for a node that has lost its data, and requires a new ID. {REPLACE_NODE_STEPS}",
         dir.display()
     )]
     HasData { dir: PathBuf, node: NodeId },
     /// Rejoining requires a new node ID.
-    #[error("{} belonged to node {node}, and that ID cannot be reused. {STEPS}", dir.display())]
+    #[error("{} belonged to node {node}, and that ID cannot be reused. {REPLACE_NODE_STEPS}", dir.display())]
     IdUsed { dir: PathBuf, node: NodeId },
     /// The directory contains data but no marker.
     #[error("{} contains data but no `node` file that identifies its owner; move the data elsewhere manually, and do \
@@ -111,7 +111,7 @@ fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> D
     move |source| DataDirError::Io { what, path: path.to_owned(), source }
 }
 
-fn draw<const N: usize>() -> io::Result<[u8; N]> {
+fn random_bytes<const N: usize>() -> io::Result<[u8; N]> {
     let mut drawn = [0; N];
     getrandom::fill(&mut drawn).map_err(io::Error::other)?;
     Ok(drawn)
@@ -126,7 +126,7 @@ struct Marker {
     /// Absent in the first format, which did not count boots.
     boots: Option<Boots>,
     /// Set if the directory must never be started again.
-    condemned: Option<Condemned>,
+    condemned: Option<Tombstone>,
     /// The highest level of any data in the directory.
     level: Level,
 }
@@ -140,7 +140,7 @@ impl Marker {
         if let Some(boots) = boots {
             text += &format!("boots {}\n", boots_to_text(boots));
         }
-        text += &format!("copy {}\n", Condemned::to_text(*condemned));
+        text += &format!("copy {}\n", Tombstone::to_text(*condemned));
         let checksum = crc32c::crc32c(text.as_bytes());
         format!("{text}crc32c {checksum:08x}\n")
     }
@@ -163,7 +163,7 @@ impl Marker {
             FIRST_FORMAT => (None, None),
             FORMAT | LEVEL_FORMAT => {
                 let boots = boots_from_text(lines.next()?.strip_prefix("boots ")?)?;
-                (Some(boots), Condemned::from_text(lines.next()?.strip_prefix("copy ")?)?)
+                (Some(boots), Tombstone::from_text(lines.next()?.strip_prefix("copy ")?)?)
             }
             _ => return None,
         };
@@ -209,14 +209,14 @@ pub fn level_of_data(dir: &Path) -> Result<Option<Level>, DataDirError> {
 }
 
 /// Rejects a data directory whose level this binary does not support.
-pub(crate) fn must_know_level(dir: &Path, known: Levels) -> Result<(), DataDirError> {
-    Ok(known.must_have(level_of_data(dir)?.unwrap_or(Level::FIRST))?)
+pub(crate) fn ensure_level_supported(dir: &Path, known: Levels) -> Result<(), DataDirError> {
+    Ok(known.check_supported(level_of_data(dir)?.unwrap_or(Level::FIRST))?)
 }
 
 /// Rejects a directory left incomplete by an interrupted command.
-pub(crate) fn must_be_whole(dir: &Path) -> Result<(), DataDirError> {
-    let is_whole = !is_half_made(dir).map_err(failed("read", dir))?;
-    if is_whole { Ok(()) } else { Err(DataDirError::HalfMade(dir.to_owned())) }
+pub(crate) fn ensure_complete(dir: &Path) -> Result<(), DataDirError> {
+    let is_whole = !is_incomplete_dir(dir).map_err(failed("read", dir))?;
+    if is_whole { Ok(()) } else { Err(DataDirError::Incomplete(dir.to_owned())) }
 }
 
 /// A node's claim to a data directory, checked at startup.
@@ -237,7 +237,7 @@ impl Claim {
                 return Err(DataDirError::Foreign { dir: dir.to_owned(), found, cluster });
             }
             if let Some(why) = marker.condemned {
-                return Err(why.refusal(dir, node));
+                return Err(why.startup_error(dir, node));
             }
             let lost = |part| DataDirError::Lost { dir: dir.to_owned(), node, part };
             if !has_file(&dir.join(LOG), |path| path.extension().is_some_and(|it| it == LOG_EXTENSION))? {
@@ -252,18 +252,18 @@ impl Claim {
 
     /// Durably records the directory's owner and this boot. Call this once the log and state exist. `holds_data` says
     /// whether they contain anything; a first start writes the marker before it writes to them.
-    pub(crate) fn settle(self, holds_data: bool) -> Result<DataDir, DataDirError> {
+    pub(crate) fn finalize(self, holds_data: bool) -> Result<DataDir, DataDirError> {
         let marker = match self.known {
             Some(marker) => marker,
             None if holds_data => return Err(DataDirError::Unknown { dir: self.dir }),
             None => {
-                let data = DataId(draw().map_err(failed("generate an ID for", &self.dir))?);
+                let data = DataId(random_bytes().map_err(failed("generate an ID for", &self.dir))?);
                 let (cluster, node) = (self.cluster, self.node);
                 Marker { cluster, node, data, boots: None, condemned: None, level: Level::FIRST }
             }
         };
         let mut dir = DataDir { dir: self.dir, marker, level: Level::FIRST };
-        dir.raise()?;
+        dir.record_boot()?;
         Ok(dir)
     }
 }
@@ -287,11 +287,11 @@ impl DataDir {
     }
 
     /// Durably records a new boot.
-    pub(crate) fn raise(&mut self) -> Result<(), DataDirError> {
-        let nonce = u64::from_be_bytes(draw().map_err(failed("generate a nonce for", &self.dir))?);
+    pub(crate) fn record_boot(&mut self) -> Result<(), DataDirError> {
+        let nonce = u64::from_be_bytes(random_bytes().map_err(failed("generate a nonce for", &self.dir))?);
         let boots = match self.marker.boots.clone() {
             Some(mut boots) => {
-                boots.raise(nonce);
+                boots.push_boot(nonce);
                 Some(boots)
             }
             None => Boots::new(1, vec![nonce]),
@@ -300,9 +300,9 @@ impl DataDir {
     }
 
     /// Records that `boot` is in the replicated state, so earlier boots no longer need to be reported.
-    pub(crate) fn registered(&mut self, boot: Boot) -> Result<(), DataDirError> {
+    pub(crate) fn mark_registered(&mut self, boot: Boot) -> Result<(), DataDirError> {
         let mut boots = self.marker.boots.clone();
-        if boots.as_mut().is_some_and(|boots| boots.forget_before(boot)) {
+        if boots.as_mut().is_some_and(|boots| boots.trim_before(boot)) {
             self.write(Marker { boots, ..self.marker.clone() })?;
         }
         Ok(())
@@ -315,13 +315,13 @@ impl DataDir {
 
     /// Durably records the level of future writes. A downgrade does not lower the marker's level, because the files
     /// still contain data written before it.
-    pub(crate) fn note_level(&mut self, level: Level) -> Result<(), DataDirError> {
+    pub(crate) fn record_level(&mut self, level: Level) -> Result<(), DataDirError> {
         self.level = level;
         self.write_level(level.max(self.marker.level))
     }
 
     /// Records that no data written above `level` remains.
-    pub(crate) fn is_free_above(&mut self, level: Level) -> Result<(), DataDirError> {
+    pub(crate) fn mark_clean_above(&mut self, level: Level) -> Result<(), DataDirError> {
         // The level may have been raised in the meantime.
         self.write_level(level.max(self.level))
     }
@@ -331,13 +331,13 @@ impl DataDir {
     }
 
     /// Records that the directory must never start again under its node ID.
-    pub(crate) fn condemn(&mut self, why: Condemned) -> Result<(), DataDirError> {
+    pub(crate) fn write_tombstone(&mut self, why: Tombstone) -> Result<(), DataDirError> {
         self.write(Marker { condemned: Some(why), ..self.marker.clone() })
     }
 
     /// Returns the error shown to an operator who tries to start this tombstoned directory.
-    pub(crate) fn refusal(&self, why: Condemned) -> DataDirError {
-        why.refusal(&self.dir, self.marker.node)
+    pub(crate) fn startup_error(&self, why: Tombstone) -> DataDirError {
+        why.startup_error(&self.dir, self.marker.node)
     }
 
     fn write(&mut self, marker: Marker) -> Result<(), DataDirError> {
@@ -352,8 +352,8 @@ impl DataDir {
 /// # Errors
 /// Returns the error that startup would fail with.
 pub fn check_data_dir(dir: &Path, cluster: ClusterId, node: NodeId, known: Levels) -> Result<(), DataDirError> {
-    must_be_whole(dir)?;
-    must_know_level(dir, known)?;
+    ensure_complete(dir)?;
+    ensure_level_supported(dir, known)?;
     Claim::check(dir, cluster, node).map(drop)
 }
 
@@ -366,7 +366,7 @@ pub fn check_data_dir(dir: &Path, cluster: ClusterId, node: NodeId, known: Level
 /// server is using it.
 pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf>, DataDirError> {
     let used = |dir: &Path| DataDirError::IdUsed { dir: dir.to_owned(), node };
-    for earlier in earlier(dir)? {
+    for earlier in set_aside_dirs(dir)? {
         if Marker::read(&earlier)?.is_some_and(|marker| marker.node == node) {
             return Err(used(&earlier));
         }
@@ -394,7 +394,7 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
 }
 
 /// Lists the directories that were set aside earlier.
-pub(crate) fn earlier(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
+pub(crate) fn set_aside_dirs(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
     let mut found = Vec::new();
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -460,7 +460,7 @@ mod tests {
         fs::write(dir.path().join("log/0000000001.log"), "").unwrap();
         fs::write(dir.path().join("state/db"), "").unwrap();
         fs::write(dir.path().join("keyring"), "k").unwrap();
-        claim.settle(false).unwrap();
+        claim.finalize(false).unwrap();
         dir
     }
 
@@ -471,7 +471,7 @@ mod tests {
     #[test]
     fn directory_keeps_its_id_and_owner() {
         let dir = used();
-        let data = |claim: Claim| claim.settle(false).unwrap().id();
+        let data = |claim: Claim| claim.finalize(false).unwrap().id();
         let first = data(Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap());
         assert_eq!(first, data(Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap()));
         let foreign = Claim::check(dir.path(), CLUSTER, NodeId(4)).err().unwrap();
@@ -480,7 +480,7 @@ mod tests {
     }
 
     fn start(dir: &Path) -> DataDir {
-        Claim::check(dir, CLUSTER, NodeId(3)).unwrap().settle(false).unwrap()
+        Claim::check(dir, CLUSTER, NodeId(3)).unwrap().finalize(false).unwrap()
     }
 
     fn boots(dir: &DataDir) -> Boots {
@@ -496,8 +496,8 @@ mod tests {
         assert_eq!(third.nonces()[..2], *second.nonces());
         assert_ne!(third.nonces()[1], third.nonces()[2]);
         let mut running = start(dir.path());
-        running.raise().unwrap();
-        running.registered(third.last()).unwrap();
+        running.record_boot().unwrap();
+        running.mark_registered(third.last()).unwrap();
         let again = boots(&start(dir.path()));
         assert_eq!((again.first(), again.last().counter), (third.last(), 6));
     }
@@ -517,7 +517,7 @@ mod tests {
     #[test]
     fn older_copy_never_starts_again() {
         let dir = used();
-        start(dir.path()).condemn(Condemned::OlderCopy).unwrap();
+        start(dir.path()).write_tombstone(Tombstone::OlderCopy).unwrap();
         let refused = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
         assert!(refused.contains("is an older copy") && refused.contains("server --rejoin"), "{refused}");
         assert!(matches!(set_aside(dir.path(), NodeId(3), "x"), Err(DataDirError::IdUsed { .. })));
@@ -527,10 +527,10 @@ mod tests {
     #[test]
     fn superseded_directory_fails_every_start() {
         let dir = used();
-        let life = NextLife { epoch: 2, at: types::Timestamp::from_millis(1_798_070_400_000) };
-        start(dir.path()).condemn(Condemned::Superseded(life)).unwrap();
+        let life = NextEpoch { epoch: 2, at: types::Timestamp::from_millis(1_798_070_400_000) };
+        start(dir.path()).write_tombstone(Tombstone::Superseded(life)).unwrap();
         for _ in 0..2 {
-            let refused = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::KNOWN).unwrap_err());
+            let refused = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
             let told = "the cluster went on without this node (epoch 2, 2026-12-24). Its data stays in ";
             assert!(refused.starts_with(told) && refused.contains("server --rejoin"), "{refused}");
         }
@@ -539,8 +539,8 @@ mod tests {
     #[test]
     fn incomplete_directory_does_not_start() {
         let dir = tempfile::tempdir().unwrap();
-        let made = crate::restore::incomplete_dir::HalfMade::begin(dir.path(), &[], |_| false).unwrap();
-        let check = || check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::KNOWN);
+        let made = crate::restore::incomplete_dir::IncompleteDirs::begin(dir.path(), &[], |_| false).unwrap();
+        let check = || check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED);
         assert!(text(check().unwrap_err()).ends_with("give the command again"));
         made.finish().unwrap();
         check().unwrap();
@@ -572,22 +572,22 @@ mod tests {
         let dir = used();
         let first_line = || fs::read_to_string(dir.path().join(MARKER)).unwrap().lines().next().unwrap().to_owned();
         let mut opened = start(dir.path());
-        opened.note_level(Level::FIRST).unwrap();
+        opened.record_level(Level::FIRST).unwrap();
         assert_eq!(first_line(), FORMAT);
 
-        opened.note_level(Level(3)).unwrap();
+        opened.record_level(Level(3)).unwrap();
         let mut opened = start(dir.path());
         assert_eq!(
             (opened.level(), level_of_data(dir.path()).unwrap().unwrap(), first_line().as_str()),
             (Level(3), Level(3), LEVEL_FORMAT)
         );
         // After a downgrade, the files keep their level until they are rewritten.
-        opened.note_level(Level(2)).unwrap();
+        opened.record_level(Level(2)).unwrap();
         assert_eq!(opened.level(), Level(3));
-        opened.is_free_above(Level::FIRST).unwrap();
+        opened.mark_clean_above(Level::FIRST).unwrap();
         assert_eq!(opened.level(), Level(2));
-        opened.note_level(Level::FIRST).unwrap();
-        opened.is_free_above(Level::FIRST).unwrap();
+        opened.record_level(Level::FIRST).unwrap();
+        opened.mark_clean_above(Level::FIRST).unwrap();
         assert_eq!(first_line(), FORMAT);
         start(dir.path());
     }
@@ -596,7 +596,7 @@ mod tests {
     fn unknown_level_is_reported_for_any_format() {
         let dir = used();
         fs::write(dir.path().join(MARKER), "conclave node 9\nlevel 7\nof a later form\n").unwrap();
-        let refused = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::KNOWN).unwrap_err();
+        let refused = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err();
         assert!(matches!(refused, DataDirError::Level(_)), "{refused}");
         assert!(text(refused).starts_with("this data has level 7: conclave "));
     }
@@ -631,11 +631,11 @@ mod tests {
     #[test]
     fn check_matches_startup_errors() {
         let dir = used();
-        let check = |node| check_data_dir(dir.path(), CLUSTER, NodeId(node), Levels::KNOWN);
+        let check = |node| check_data_dir(dir.path(), CLUSTER, NodeId(node), Levels::SUPPORTED);
         check(3).unwrap();
         assert!(matches!(check(4), Err(DataDirError::Foreign { found: NodeId(3), .. })));
         let marker = Marker::read(dir.path()).unwrap().unwrap();
-        Marker { condemned: Some(Condemned::OlderCopy), ..marker.clone() }.write(dir.path()).unwrap();
+        Marker { condemned: Some(Tombstone::OlderCopy), ..marker.clone() }.write(dir.path()).unwrap();
         assert!(matches!(check(3), Err(DataDirError::OlderCopy { .. })));
         marker.write(dir.path()).unwrap();
         fs::remove_dir_all(dir.path().join(LOG)).unwrap();
@@ -689,10 +689,10 @@ mod tests {
         let dir = used();
         fs::remove_file(dir.path().join(MARKER)).unwrap();
         let claim = || Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap();
-        assert!(matches!(claim().settle(true), Err(DataDirError::Unknown { .. })));
+        assert!(matches!(claim().finalize(true), Err(DataDirError::Unknown { .. })));
         assert!(!dir.path().join(MARKER).exists());
         // A first start that was interrupted before writing the marker leaves the log and state empty.
-        claim().settle(false).unwrap();
+        claim().finalize(false).unwrap();
     }
 
     #[test]

@@ -31,10 +31,10 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use types::{NodeId, Timestamp};
 
 use crate::data_dir::node_file::{DataDir, DataDirError};
-use crate::data_dir::tombstone::Condemned;
-use crate::membership::eviction::Expelled;
+use crate::data_dir::tombstone::Tombstone;
+use crate::membership::eviction::EvictionReason;
 use crate::raft::state_machine::Publisher;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 
 /// Metadata key for the sender's data directory ID and boots.
 pub(crate) const BOOTS_METADATA: &str = "conclave-boots";
@@ -42,9 +42,9 @@ pub(crate) const BOOTS_METADATA: &str = "conclave-boots";
 pub(crate) const KNOWN_METADATA: &str = "conclave-known";
 
 /// Interval at which a running node records a boot, so that copies of a running node are detected too.
-const RAISE_EVERY: Duration = Duration::from_secs(5 * 60);
+const BOOT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Poll interval of the background task when nothing wakes it.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for registering one report. The next poll retries.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -71,19 +71,19 @@ fn nonce_from_text(text: &str) -> Option<u64> {
 
 /// A data directory ID and its boots, as reported by the owning node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Report {
+struct BootReport {
     data: DataId,
     boots: Boots,
 }
 
-impl Report {
+impl BootReport {
     fn from_text(text: &str) -> Option<Self> {
         let (data, boots) = text.split_once(' ')?;
         Some(Self { data: DataId::from_text(data)?, boots: boots_from_text(boots)? })
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for BootReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.data, boots_to_text(&self.boots))
     }
@@ -91,13 +91,13 @@ impl fmt::Display for Report {
 
 /// What one node knows about another node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Known {
+struct KnownBoot {
     data: DataId,
     boot: Boot,
     reverted: bool,
 }
 
-impl Known {
+impl KnownBoot {
     fn from_text(text: &str) -> Option<Self> {
         let mut words = text.split(' ');
         let data = DataId::from_text(words.next()?)?;
@@ -111,37 +111,37 @@ impl Known {
     }
 
     /// Returns whether `report` comes from an older copy of the directory.
-    fn condemns(&self, report: &Report) -> bool {
+    fn proves_rollback(&self, report: &BootReport) -> bool {
         self.data == report.data && (self.reverted || report.boots.contradicts(self.boot))
     }
 }
 
-impl fmt::Display for Known {
+impl fmt::Display for KnownBoot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let standing = if self.reverted { "reverted" } else { "current" };
         write!(f, "{} {} {:016x} {standing}", self.data, self.boot.counter, self.boot.nonce)
     }
 }
 
-impl From<&NodeBoot> for Known {
+impl From<&NodeBoot> for KnownBoot {
     fn from(known: &NodeBoot) -> Self {
         Self { data: known.data, boot: known.boot, reverted: known.reverted }
     }
 }
 
 /// This node's report and its cached encoding.
-struct Own {
-    report: Report,
+struct OwnReport {
+    report: BootReport,
     text: AsciiMetadataValue,
     /// The `conclave-known` value sent by peers that are fully up to date.
     known: AsciiMetadataValue,
 }
 
-impl Own {
+impl OwnReport {
     fn new(data: DataId, boots: &Boots) -> Option<Arc<Self>> {
-        let report = Report { data, boots: boots.clone() };
+        let report = BootReport { data, boots: boots.clone() };
         let text = report.to_string().parse().ok()?;
-        let known = Known { data, boot: boots.last(), reverted: false }.to_string().parse().ok()?;
+        let known = KnownBoot { data, boot: boots.last(), reverted: false }.to_string().parse().ok()?;
         Some(Arc::new(Self { report, text, known }))
     }
 }
@@ -150,11 +150,11 @@ impl Own {
 ///
 /// Both accompany every request and rarely change, so their encodings are cached.
 #[derive(Default)]
-struct Heard {
-    reports: BTreeMap<NodeId, Report>,
+struct PeerReports {
+    reports: BTreeMap<NodeId, BootReport>,
     /// The encoded `reports`.
     texts: BTreeMap<NodeId, AsciiMetadataValue>,
-    told: BTreeMap<NodeId, (Known, AsciiMetadataValue)>,
+    told: BTreeMap<NodeId, (KnownBoot, AsciiMetadataValue)>,
     /// Data directories that are missing entries they acknowledged to this node.
     reverted: BTreeMap<NodeId, DataId>,
 }
@@ -163,12 +163,12 @@ struct Heard {
 pub(crate) struct BootRecords {
     this: NodeId,
     dir: Arc<Mutex<DataDir>>,
-    own: ArcSwap<Own>,
+    own: ArcSwap<OwnReport>,
     publisher: Publisher,
-    heard: Mutex<Heard>,
+    heard: Mutex<PeerReports>,
     news: Notify,
     /// Set after the attempt to write this directory's tombstone, whether or not it succeeded.
-    condemned: watch::Sender<Option<Condemned>>,
+    condemned: watch::Sender<Option<Tombstone>>,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -181,7 +181,7 @@ impl BootRecords {
     pub(crate) fn new(this: NodeId, dir: Arc<Mutex<DataDir>>, publisher: Publisher) -> Option<Self> {
         let own = {
             let dir = lock(&dir);
-            Own::new(dir.id(), dir.boots()?)?
+            OwnReport::new(dir.id(), dir.boots()?)?
         };
         Some(Self {
             this,
@@ -222,30 +222,31 @@ impl BootRecords {
     }
 
     /// Returns the latest known boot of `node`, from the replicated state or from its own reports.
-    fn known(&self, node: NodeId, heard: &Heard) -> Option<Known> {
-        let applied = self.publisher.current().state.node_boot(node).map(|known| Known::from(&**known));
-        let report = heard.reports.get(&node).filter(|report| !applied.is_some_and(|known| known.condemns(report)));
-        let reported = report.map(|r| Known { data: r.data, boot: r.boots.last(), reverted: false });
+    fn known(&self, node: NodeId, heard: &PeerReports) -> Option<KnownBoot> {
+        let applied = self.publisher.current().state.node_boot(node).map(|known| KnownBoot::from(&**known));
+        let report =
+            heard.reports.get(&node).filter(|report| !applied.is_some_and(|known| known.proves_rollback(report)));
+        let reported = report.map(|r| KnownBoot { data: r.data, boot: r.boots.last(), reverted: false });
         let known = match (applied, reported) {
             (Some(applied), Some(reported)) if reported.boot.counter > applied.boot.counter => reported,
             (applied, reported) => applied.or(reported)?,
         };
-        Some(Known { reverted: known.reverted || heard.reverted.get(&node) == Some(&known.data), ..known })
+        Some(KnownBoot { reverted: known.reverted || heard.reverted.get(&node) == Some(&known.data), ..known })
     }
 
     /// Checks and records the boot report in a request or response from `node`.
     ///
     /// # Errors
     /// Returns the status to send to the peer if its report is malformed or its directory is an older copy.
-    pub(crate) fn hear(&self, node: NodeId, metadata: &MetadataMap) -> Result<(), Status> {
+    pub(crate) fn observe_report(&self, node: NodeId, metadata: &MetadataMap) -> Result<(), Status> {
         let Some(text) = metadata.get(BOOTS_METADATA) else { return Ok(()) };
         let mut heard = lock(&self.heard);
         if let Some(report) = heard.reports.get(&node).filter(|_| heard.texts.get(&node) == Some(text)) {
-            return self.judge(node, report, &heard);
+            return self.check_report(node, report, &heard);
         }
-        let report = text.to_str().ok().and_then(Report::from_text);
+        let report = text.to_str().ok().and_then(BootReport::from_text);
         let report = report.ok_or_else(|| Status::invalid_argument("the sender's boot report is malformed"))?;
-        self.judge(node, &report, &heard)?;
+        self.check_report(node, &report, &heard)?;
         // A reordered report is still valid but carries no new information.
         let is_later = heard.reports.get(&node).is_none_or(|r| r.boots.last().counter <= report.boots.last().counter);
         if is_later {
@@ -258,13 +259,13 @@ impl BootRecords {
     }
 
     /// Rejects a report from an older copy, or from a directory that does not belong to `node`.
-    fn judge(&self, node: NodeId, report: &Report, heard: &Heard) -> Result<(), Status> {
-        let applied = self.publisher.current().state.node_boot(node).map(|known| Known::from(&**known));
+    fn check_report(&self, node: NodeId, report: &BootReport, heard: &PeerReports) -> Result<(), Status> {
+        let applied = self.publisher.current().state.node_boot(node).map(|known| KnownBoot::from(&**known));
         if applied.is_some_and(|applied| applied.data != report.data) {
             return Err(Status::permission_denied("the sender's node ID belongs to another data directory"));
         }
         let known = self.known(node, heard);
-        if let Some(known) = applied.into_iter().chain(known).find(|known| known.condemns(report)) {
+        if let Some(known) = applied.into_iter().chain(known).find(|known| known.proves_rollback(report)) {
             tracing::debug!(%node, "rejecting a peer whose data directory is an older copy");
             return Err(older_copy(known));
         }
@@ -282,7 +283,7 @@ impl BootRecords {
     }
 
     /// Records that a peer's log is missing entries it acknowledged to this node.
-    pub(crate) fn found_reverted(&self, node: NodeId, data: DataId) {
+    pub(crate) fn mark_reverted(&self, node: NodeId, data: DataId) {
         if lock(&self.heard).reverted.insert(node, data) != Some(data) {
             tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from an older \
                  copy, or its disk lost synced writes. Its messages are rejected from now on; start it with --rejoin");
@@ -291,20 +292,20 @@ impl BootRecords {
     }
 
     /// Returns whether a peer's metadata shows that this node's directory is an older copy.
-    pub(crate) fn is_told(&self, metadata: &MetadataMap) -> bool {
+    pub(crate) fn peer_reports_rollback(&self, metadata: &MetadataMap) -> bool {
         let Some(text) = metadata.get(KNOWN_METADATA).filter(|text| **text != self.own.load().known) else {
             return false;
         };
-        let known = text.to_str().ok().and_then(Known::from_text);
-        known.is_some_and(|known| self.is_condemned_by(known))
+        let known = text.to_str().ok().and_then(KnownBoot::from_text);
+        known.is_some_and(|known| self.is_contradicted_by(known))
     }
 
-    fn is_condemned_by(&self, known: Known) -> bool {
-        known.condemns(&self.own.load().report)
+    fn is_contradicted_by(&self, known: KnownBoot) -> bool {
+        known.proves_rollback(&self.own.load().report)
     }
 
     /// Wakes the background task.
-    pub(crate) fn look(&self) {
+    pub(crate) fn wake(&self) {
         self.news.notify_one();
     }
 
@@ -312,14 +313,14 @@ impl BootRecords {
     fn write(&self, change: impl FnOnce(&mut DataDir) -> Result<(), DataDirError>) -> Result<(), DataDirError> {
         let mut dir = lock(&self.dir);
         change(&mut dir)?;
-        if let Some(own) = dir.boots().and_then(|boots| Own::new(dir.id(), boots)) {
+        if let Some(own) = dir.boots().and_then(|boots| OwnReport::new(dir.id(), boots)) {
             self.own.store(own);
         }
         Ok(())
     }
 
     /// Returns the commands that the leader should propose to register new reports. Non-members are ignored.
-    fn due(&self, members: &[NodeId]) -> Vec<Command> {
+    fn pending_commands(&self, members: &[NodeId]) -> Vec<Command> {
         let mut heard = lock(&self.heard);
         heard.reports.retain(|node, _| members.contains(node));
         heard.texts.retain(|node, _| members.contains(node));
@@ -332,8 +333,8 @@ impl BootRecords {
             let known = published.state.node_boot(**node);
             known.is_none_or(|known| !known.reverted && known.boot.counter < report.boots.last().counter)
         });
-        let register = |(node, report): (&NodeId, &Report)| {
-            let Report { data, boots } = report.clone();
+        let register = |(node, report): (&NodeId, &BootReport)| {
+            let BootReport { data, boots } = report.clone();
             Command::RegisterBoot(RegisterBoot { node: *node, data, boots })
         };
         let lost = heard.reverted.iter().filter(|(node, data)| {
@@ -345,7 +346,7 @@ impl BootRecords {
     }
 }
 
-fn older_copy(known: Known) -> Status {
+fn older_copy(known: KnownBoot) -> Status {
     let mut status = Status::permission_denied("the sender's data directory is an older copy");
     if let Ok(known) = known.to_string().parse() {
         status.metadata_mut().insert(KNOWN_METADATA, known);
@@ -356,32 +357,32 @@ fn older_copy(known: Known) -> Status {
 impl Replica {
     /// Resolves when this node's data directory must never be used again, because it is an older copy or because the
     /// cluster was restored from a backup without this node. Returns the error that the process should exit with.
-    pub async fn condemned(&self) -> DataDirError {
+    pub async fn tombstoned(&self) -> DataDirError {
         let mut condemned = self.inner.peers.boots.condemned.subscribe();
         let why = condemned.wait_for(Option::is_some).await.ok().and_then(|why| *why);
         match why {
-            Some(why) => lock(&self.inner.peers.boots.dir).refusal(why),
+            Some(why) => lock(&self.inner.peers.boots.dir).startup_error(why),
             None => std::future::pending().await,
         }
     }
 }
 
 /// Records and registers boots until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let Some(records) = inner.upgrade().map(|inner| inner.peers.clone()) else { return };
-    let mut turns = Turns::default();
+    let mut turns = BootTaskState::default();
     loop {
         tokio::select! {
             () = records.boots.news.notified() => {}
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
         let Some(inner) = inner.upgrade() else { return };
         if inner.has_stopped() {
             return;
         }
-        inner.look_after_boots(&mut turns).await;
-        if inner.expelled().is_some() {
-            inner.condemn().await;
+        inner.maintain_boots(&mut turns).await;
+        if inner.eviction_reason().is_some() {
+            inner.write_tombstone().await;
             return;
         }
     }
@@ -389,28 +390,28 @@ pub(crate) async fn run(inner: Weak<Inner>) {
 
 /// State carried between polls.
 #[derive(Default)]
-struct Turns {
+struct BootTaskState {
     raised: Option<Timestamp>,
     /// Whether the last write of the `node` file failed.
     failing: bool,
 }
 
-impl Turns {
+impl BootTaskState {
     fn is_due(&mut self, now: Timestamp) -> bool {
         let raised = *self.raised.get_or_insert(now);
         // Keep counting even if the clock was set back.
-        now.since(raised).max(raised.since(now)) >= RAISE_EVERY
+        now.since(raised).max(raised.since(now)) >= BOOT_INTERVAL
     }
 }
 
-impl Inner {
-    async fn look_after_boots(&self, turns: &mut Turns) {
+impl ReplicaCore {
+    async fn maintain_boots(&self, turns: &mut BootTaskState) {
         let now = self.clock.now();
-        let mine = self.publisher.current().state.node_boot(self.id).map(|known| Known::from(&**known));
-        if mine.is_some_and(|mine| self.peers.boots.is_condemned_by(mine)) {
-            self.peers.expel(Expelled::OlderCopy);
+        let mine = self.publisher.current().state.node_boot(self.id).map(|known| KnownBoot::from(&**known));
+        if mine.is_some_and(|mine| self.peers.boots.is_contradicted_by(mine)) {
+            self.peers.evict(EvictionReason::OlderCopy);
         }
-        if self.expelled().is_some() {
+        if self.eviction_reason().is_some() {
             return;
         }
         let raise = turns.is_due(now);
@@ -420,8 +421,8 @@ impl Inner {
             let peers = self.peers.clone();
             let written = tasks::blocking(move || {
                 peers.boots.write(|dir| {
-                    registered.map_or(Ok(()), |boot| dir.registered(boot))?;
-                    if raise { dir.raise() } else { Ok(()) }
+                    registered.map_or(Ok(()), |boot| dir.mark_registered(boot))?;
+                    if raise { dir.record_boot() } else { Ok(()) }
                 })
             });
             match written.await {
@@ -445,10 +446,10 @@ impl Inner {
     /// Registers new boots in the replicated state. Failures are retried by the next poll or the next leader.
     async fn register_boots(&self) {
         let members: Vec<NodeId> = self.members().into_keys().collect();
-        for command in self.peers.boots.due(&members) {
+        for command in self.peers.boots.pending_commands(&members) {
             let kind = command.kind();
             let decided_at = self.publisher.current().applied_index;
-            match self.propose_own(command, decided_at, REGISTER_TIMEOUT).await {
+            match self.propose_as_system(command, decided_at, REGISTER_TIMEOUT).await {
                 Ok(receipt) if receipt.outcome.is_ok() => tracing::debug!(kind, "boot registered"),
                 Ok(_) => tracing::warn!(kind, "a node's boot report contradicts the replicated state"),
                 Err(error) => tracing::debug!(kind, %error, "boot not registered yet"),
@@ -457,14 +458,14 @@ impl Inner {
     }
 
     /// Writes a tombstone if the reason for the eviction means that this directory must never start again.
-    async fn condemn(&self) {
-        let why = match self.expelled() {
-            Some(Expelled::OlderCopy) => Condemned::OlderCopy,
-            Some(Expelled::Superseded(life)) => Condemned::Superseded(life),
-            Some(Expelled::Removed | Expelled::OtherData) | None => return,
+    async fn write_tombstone(&self) {
+        let why = match self.eviction_reason() {
+            Some(EvictionReason::OlderCopy) => Tombstone::OlderCopy,
+            Some(EvictionReason::Superseded(life)) => Tombstone::Superseded(life),
+            Some(EvictionReason::Removed | EvictionReason::OtherData) | None => return,
         };
         let peers = self.peers.clone();
-        let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.condemn(why))).await;
+        let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.write_tombstone(why))).await;
         if !matches!(condemned, Ok(Ok(()))) {
             tracing::warn!("cannot mark the data directory as permanently unusable");
         }

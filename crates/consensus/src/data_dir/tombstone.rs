@@ -9,22 +9,22 @@ use crate::data_dir::node_file::DataDirError;
 
 /// Why a data directory must never be used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Condemned {
+pub(crate) enum Tombstone {
     /// The cluster has seen a later state of the directory.
     OlderCopy,
     /// The cluster was restored from a backup without this node.
-    Superseded(NextLife),
+    Superseded(NextEpoch),
 }
 
 /// A cluster epoch that began with a restore and does not include this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NextLife {
+pub struct NextEpoch {
     pub epoch: u64,
     /// When the cluster was restored.
     pub at: Timestamp,
 }
 
-impl fmt::Display for NextLife {
+impl fmt::Display for NextEpoch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = i64::try_from(self.at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
         let day = at.unwrap_or(jiff::Timestamp::MAX).strftime("%Y-%m-%d");
@@ -32,13 +32,13 @@ impl fmt::Display for NextLife {
     }
 }
 
-impl Condemned {
+impl Tombstone {
     /// Encodes a tombstone, or its absence, for the `node` file.
     pub(crate) fn to_text(mark: Option<Self>) -> String {
         match mark {
             None => "none".to_owned(),
             Some(Self::OlderCopy) => "old".to_owned(),
-            Some(Self::Superseded(NextLife { epoch, at })) => format!("superseded {epoch} {}", at.as_millis()),
+            Some(Self::Superseded(NextEpoch { epoch, at })) => format!("superseded {epoch} {}", at.as_millis()),
         }
     }
 
@@ -51,12 +51,12 @@ impl Condemned {
             _ => {}
         }
         let (epoch, at) = text.strip_prefix("superseded ")?.split_once(' ')?;
-        let life = NextLife { epoch: epoch.parse().ok()?, at: Timestamp::from_millis(at.parse().ok()?) };
+        let life = NextEpoch { epoch: epoch.parse().ok()?, at: Timestamp::from_millis(at.parse().ok()?) };
         Some(Some(Self::Superseded(life)))
     }
 
     /// Returns the error shown to an operator who tries to start the directory.
-    pub(crate) fn refusal(self, dir: &Path, node: NodeId) -> DataDirError {
+    pub(crate) fn startup_error(self, dir: &Path, node: NodeId) -> DataDirError {
         let dir = dir.to_owned();
         match self {
             Self::OlderCopy => DataDirError::OlderCopy { dir, node },

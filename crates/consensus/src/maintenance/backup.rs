@@ -36,28 +36,28 @@ use crate::peer::client::Traffic;
 use crate::raft::checkpoint::head_of;
 use crate::raft::type_config::SnapshotMeta;
 use crate::read::read_index::NoQuorum;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 
 /// Number of chunks buffered ahead of the reader.
-const PIECES_AHEAD: usize = 4;
+const BUFFERED_CHUNKS: usize = 4;
 /// Timeout for a follower to reach the required index and produce the first chunk.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Why a backup could not be started or completed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BackupFailed {
+pub enum BackupError {
     #[error(transparent)]
     NoQuorum(#[from] NoQuorum),
-    #[error("the node already has {} backups in progress", limits::BACKUPS_AT_ONCE)]
+    #[error("the node already has {} backups in progress", limits::CONCURRENT_BACKUPS)]
     Busy,
     /// The node creating the backup aborted it.
     #[error("the backup was aborted: {0}")]
-    Ended(String),
+    Aborted(String),
 }
 
 /// Identifies a full backup by the node that created it and its log index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MadeBy {
+pub struct BackupBase {
     pub node: NodeId,
     pub index: u64,
 }
@@ -66,21 +66,21 @@ pub struct MadeBy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Series {
     /// The base of the requested incremental backup.
-    pub since: Option<MadeBy>,
+    pub since: Option<BackupBase>,
     /// How long to retain the base for the next incremental backup.
     pub remember: Duration,
 }
 
 /// The full backup retained as the base for incremental backups, and when it expires.
 #[derive(Clone, Default)]
-pub(crate) struct Remembered(Arc<Mutex<Option<(FullBackup, Instant)>>>);
+pub(crate) struct RetainedBase(Arc<Mutex<Option<(FullBackup, Instant)>>>);
 
-impl Remembered {
+impl RetainedBase {
     fn at(&self, index: u64) -> Option<FullBackup> {
         lock(&self.0).as_ref().filter(|(full, _)| full.index == index).map(|(full, _)| full.clone())
     }
 
-    fn keep(&self, full: FullBackup, time: Duration) {
+    fn retain(&self, full: FullBackup, time: Duration) {
         let Some(until) = Instant::now().checked_add(time).filter(|_| !time.is_zero()) else { return };
         // Drop the previous state, which may be large, outside the lock.
         let _before = lock(&self.0).replace((full, until));
@@ -97,7 +97,7 @@ impl Remembered {
 pub struct Backup {
     maker: NodeId,
     secrets: u64,
-    pieces: BoxStream<'static, Result<Bytes, BackupFailed>>,
+    pieces: BoxStream<'static, Result<Bytes, BackupError>>,
 }
 
 impl fmt::Debug for Backup {
@@ -108,7 +108,7 @@ impl fmt::Debug for Backup {
 
 impl Backup {
     /// Returns the node that is creating the backup.
-    pub const fn maker(&self) -> NodeId {
+    pub const fn source_node(&self) -> NodeId {
         self.maker
     }
 
@@ -118,7 +118,7 @@ impl Backup {
     }
 
     /// Returns the chunks. The file is complete if the stream ends without an error.
-    pub fn into_pieces(self) -> BoxStream<'static, Result<Bytes, BackupFailed>> {
+    pub fn into_chunks(self) -> BoxStream<'static, Result<Bytes, BackupError>> {
         self.pieces
     }
 
@@ -134,23 +134,23 @@ impl Backup {
 
 impl Replica {
     /// Starts a backup that contains every write acknowledged before this call.
-    pub async fn backup(&self, series: Series, deadline: Instant) -> Result<Backup, BackupFailed> {
+    pub async fn backup(&self, series: Series, deadline: Instant) -> Result<Backup, BackupError> {
         let index = self.inner.read_barrier(deadline).await?.applied_index;
         let (maker, since) = series.since.map(|full| (full.node, full.index)).unzip();
         let remember_ms = u64::try_from(series.remember.as_millis()).unwrap_or(u64::MAX);
         let request = pb::BackupRequest { index, since, remember_ms };
-        let mut followers = self.inner.answering().unwrap_or_default();
+        let mut followers = self.inner.responsive_voters().unwrap_or_default();
         followers.retain(|follower| follower.id != self.inner.id);
         followers.sort_by_key(|follower| (Some(follower.id) != maker, Reverse(follower.matched)));
         for follower in followers {
-            match self.inner.backup_of(follower.id, request).await {
+            match self.inner.start_remote_backup(follower.id, request).await {
                 Ok(backup) => return Ok(backup),
                 Err(error) => {
                     tracing::info!(follower = %follower.id, %error, "follower cannot create the backup; trying another node")
                 }
             }
         }
-        self.inner.make_backup(request, deadline).await
+        self.inner.start_local_backup(request, deadline).await
     }
 
     /// Returns the cluster's keyring from the local state, falling back to the keyring file. May block.
@@ -159,66 +159,71 @@ impl Replica {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Starts a backup on `follower`.
-    async fn backup_of(&self, follower: NodeId, request: pb::BackupRequest) -> Result<Backup, BackupFailed> {
-        let mut peer = self.peer_client(follower, Traffic::Backup).ok_or_else(|| ended("the node is not a member"))?;
+    async fn start_remote_backup(&self, follower: NodeId, request: pb::BackupRequest) -> Result<Backup, BackupError> {
+        let mut peer =
+            self.peer_client(follower, Traffic::Backup).ok_or_else(|| aborted("the node is not a member"))?;
         let begin = async {
             let mut messages = peer.backup(request).await?.into_inner();
             let first = messages.message().await?;
             Ok::<_, Status>(first.map(|first| (first, messages)))
         };
-        let begun = tokio::time::timeout(BEGIN_TIMEOUT, begin).await.map_err(|_| ended("the node did not respond"))?;
-        let begun = begun.inspect_err(|status| self.peers.heard(status)).map_err(|status| told(&status))?;
-        let (first, messages) = begun.ok_or_else(|| ended("the node sent an empty response"))?;
+        let begun =
+            tokio::time::timeout(BEGIN_TIMEOUT, begin).await.map_err(|_| aborted("the node did not respond"))?;
+        let begun = begun
+            .inspect_err(|status| self.peers.inspect_response(status))
+            .map_err(|status| aborted_by_peer(&status))?;
+        let (first, messages) = begun.ok_or_else(|| aborted("the node sent an empty response"))?;
         let secrets = first.secrets;
         let messages = stream::iter([Ok(first)]).chain(messages);
-        let pieces = messages.map(|message| message.map(|message| message.piece).map_err(|status| told(&status)));
+        let pieces =
+            messages.map(|message| message.map(|message| message.piece).map_err(|status| aborted_by_peer(&status)));
         Ok(Backup { maker: follower, secrets, pieces: pieces.boxed() })
     }
 
     /// Starts a backup of the local state once it has reached the requested index.
-    pub(crate) async fn make_backup(
+    pub(crate) async fn start_local_backup(
         &self,
         request: pb::BackupRequest,
         deadline: Instant,
-    ) -> Result<Backup, BackupFailed> {
+    ) -> Result<Backup, BackupError> {
         let pb::BackupRequest { index, since, remember_ms } = request;
-        let turn = self.backups.clone().try_acquire_owned().map_err(|_| BackupFailed::Busy)?;
+        let turn = self.backups.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let reached = tokio::time::timeout_at(deadline.into(), self.publisher.applied_at_least(index)).await;
-        reached.map_err(|_| NoQuorum)?.ok_or_else(|| ended("the node is stopping"))?;
+        reached.map_err(|_| NoQuorum)?.ok_or_else(|| aborted("the node is stopping"))?;
         let whole =
-            self.raft.with_state_machine::<_, (SnapshotMeta, State)>(|machine| Box::pin(ready(machine.whole())));
-        let (meta, state) = whole.await.map_err(|error| ended(&error))?;
+            self.raft.with_state_machine::<_, (SnapshotMeta, State)>(|machine| Box::pin(ready(machine.capture())));
+        let (meta, state) = whole.await.map_err(|error| aborted(&error))?;
         let secrets = u64::try_from(state.secret_count()).unwrap_or(u64::MAX);
-        let head = head_of(&meta).map_err(|error| ended(&error))?;
+        let head = head_of(&meta).map_err(|error| aborted(&error))?;
         let since = since.and_then(|index| self.remembered.at(index)).filter(|full| full.can_be_followed_by(&state));
         let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
-        self.remembered.keep(full, Duration::from_millis(remember_ms));
+        self.remembered.retain(full, Duration::from_millis(remember_ms));
         let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.now());
         let begun = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
             BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
         });
-        let writer = begun.await.map_err(io::Error::other).flatten().map_err(|error| ended(&error))?;
-        let (made, pieces) = mpsc::channel(PIECES_AHEAD);
+        let writer = begun.await.map_err(io::Error::other).flatten().map_err(|error| aborted(&error))?;
+        let (made, pieces) = mpsc::channel(BUFFERED_CHUNKS);
         tasks::spawn(async move {
             let _turn = turn;
-            make(writer, made).await;
+            produce_chunks(writer, made).await;
         });
-        Ok(Backup { maker: self.id, secrets, pieces: taken(pieces).boxed() })
+        Ok(Backup { maker: self.id, secrets, pieces: chunk_stream(pieces).boxed() })
     }
 }
 
 fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Keyring> {
     match state.keyring() {
         Some(keyring) => Keyring::decode(&keyring.sealed).map_err(io::Error::other),
-        None => custody.first_keyring(),
+        None => custody.read_keyring_file(),
     }
 }
 
 /// Produces chunks for as long as the reader consumes them. Sends `None` after the last one.
-async fn make(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: mpsc::Sender<Option<Bytes>>) {
+async fn produce_chunks(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: mpsc::Sender<Option<Bytes>>) {
     loop {
         let next = tasks::blocking(move || (pieces.next(), pieces)).await;
         // The reader detects the missing end marker.
@@ -233,24 +238,26 @@ async fn make(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: 
     }
 }
 
-/// Streams the chunks from [`make`], yielding an error if the end marker is missing.
-fn taken(pieces: mpsc::Receiver<Option<Bytes>>) -> impl Stream<Item = Result<Bytes, BackupFailed>> + Send + 'static {
+/// Streams the chunks from [`produce_chunks`], yielding an error if the end marker is missing.
+fn chunk_stream(
+    pieces: mpsc::Receiver<Option<Bytes>>,
+) -> impl Stream<Item = Result<Bytes, BackupError>> + Send + 'static {
     stream::unfold(Some(pieces), |pieces| async move {
         let mut pieces = pieces?;
         match pieces.recv().await {
             Some(Some(piece)) => Some((Ok(piece), Some(pieces))),
             Some(None) => None,
-            None => Some((Err(ended("the node stopped sending data")), None)),
+            None => Some((Err(aborted("the node stopped sending data")), None)),
         }
     })
 }
 
-fn ended(why: impl fmt::Display) -> BackupFailed {
-    BackupFailed::Ended(why.to_string())
+fn aborted(why: impl fmt::Display) -> BackupError {
+    BackupError::Aborted(why.to_string())
 }
 
-fn told(status: &Status) -> BackupFailed {
-    ended(status.message())
+fn aborted_by_peer(status: &Status) -> BackupError {
+    aborted(status.message())
 }
 
 #[cfg(test)]
@@ -259,23 +266,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_reader_aborts_backup_with_error() {
-        let (made, pieces) = mpsc::channel(PIECES_AHEAD);
+        let (made, pieces) = mpsc::channel(BUFFERED_CHUNKS);
         // The call returns even though the iterator is infinite.
-        make(std::iter::repeat_with(|| vec![7]), made).await;
-        let taken: Vec<_> = taken(pieces).collect().await;
-        assert_eq!(taken.len(), PIECES_AHEAD + 1);
-        assert!(taken[..PIECES_AHEAD].iter().all(Result::is_ok));
-        assert!(matches!(taken[PIECES_AHEAD], Err(BackupFailed::Ended(_))));
+        produce_chunks(std::iter::repeat_with(|| vec![7]), made).await;
+        let taken: Vec<_> = chunk_stream(pieces).collect().await;
+        assert_eq!(taken.len(), BUFFERED_CHUNKS + 1);
+        assert!(taken[..BUFFERED_CHUNKS].iter().all(Result::is_ok));
+        assert!(matches!(taken[BUFFERED_CHUNKS], Err(BackupError::Aborted(_))));
     }
 
     #[tokio::test(start_paused = true)]
     async fn unused_incremental_base_expires() {
-        let (remembered, minute) = (Remembered::default(), Duration::from_mins(1));
+        let (remembered, minute) = (RetainedBase::default(), Duration::from_mins(1));
         let full = |index| FullBackup { index, state: State::default() };
-        remembered.keep(full(7), minute);
-        remembered.keep(full(7), 3 * minute);
+        remembered.retain(full(7), minute);
+        remembered.retain(full(7), 3 * minute);
         // A standalone backup does not replace the base.
-        remembered.keep(full(9), Duration::ZERO);
+        remembered.retain(full(9), Duration::ZERO);
         tokio::time::sleep(2 * minute).await;
         assert!(remembered.at(7).is_some() && remembered.at(9).is_none());
         tokio::time::sleep(2 * minute).await;
@@ -285,8 +292,8 @@ mod tests {
     #[tokio::test]
     async fn chunks_arrive_in_order() {
         let (made, pieces) = mpsc::channel(1);
-        tokio::spawn(make((0..100).map(|number| vec![number]), made));
-        let taken: Result<Vec<_>, _> = taken(pieces).collect::<Vec<_>>().await.into_iter().collect();
+        tokio::spawn(produce_chunks((0..100).map(|number| vec![number]), made));
+        let taken: Result<Vec<_>, _> = chunk_stream(pieces).collect::<Vec<_>>().await.into_iter().collect();
         assert_eq!(taken.unwrap().concat(), (0..100).collect::<Vec<u8>>());
     }
 }

@@ -13,7 +13,7 @@ use proto::raft::v1 as pb;
 use types::{NodeId, Timestamp, limits};
 
 use crate::peer::client::PeerClient;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// Timeout for reading a peer's clock. A slower peer counts as disagreeing, because the time of its reading is too
 /// uncertain.
@@ -31,7 +31,7 @@ struct Reading {
 
 impl Reading {
     fn agrees(self) -> bool {
-        [self.before, self.after].iter().all(|own| difference(*own, self.peer) <= limits::CLOCK_DIFFERENCE)
+        [self.before, self.after].iter().all(|own| difference(*own, self.peer) <= limits::PURGE_CLOCK_SKEW)
     }
 }
 
@@ -51,13 +51,13 @@ pub(crate) struct Agreement(u32);
 
 impl Agreement {
     /// Records the result of a check. Returns the agreed time after [`CHECKS`] consecutive successes.
-    pub(crate) fn after(&mut self, checked: Option<Timestamp>) -> Option<Timestamp> {
+    pub(crate) fn record_check(&mut self, checked: Option<Timestamp>) -> Option<Timestamp> {
         self.0 = if checked.is_some() { (self.0 + 1).min(CHECKS) } else { 0 };
         checked.filter(|_| self.0 == CHECKS)
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Runs one check. Returns the time that this node and a quorum agree on, or `None` if they disagree or this node
     /// is not the leader.
     pub(crate) async fn agreed_time(&self) -> Option<Timestamp> {
@@ -73,7 +73,7 @@ impl Inner {
     async fn read_clock(&self, id: NodeId) -> Option<Reading> {
         let before = self.clock.now();
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let answer = self.ask(id, CLOCK_TIMEOUT, call).await.ok()?;
+        let answer = self.call_peer(id, CLOCK_TIMEOUT, call).await.ok()?;
         Some(Reading { before, peer: Timestamp::from_millis(answer.now_ms), after: self.clock.now() })
     }
 }
@@ -115,7 +115,7 @@ mod tests {
     fn failed_check_resets_count() {
         let mut agreement = Agreement::default();
         let checks = [Some(1), Some(2), None, Some(4), Some(5), Some(6), Some(7), None, Some(9)];
-        let told = checks.map(|ms| agreement.after(ms.map(at)));
+        let told = checks.map(|ms| agreement.record_check(ms.map(at)));
         assert_eq!(told, [None, None, None, None, None, Some(at(6)), Some(at(7)), None, None]);
     }
 }

@@ -13,12 +13,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use proto::raft::v1 as pb;
 use storage::log::{LogStore, Payload};
-use storage::{Holdings as StateHoldings, payload_term};
+use storage::{RetainedData as StateHoldings, payload_term};
 use types::{NodeId, limits};
 
 use crate::data_dir::node_file;
 use crate::raft::checkpoint::CheckpointError;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 use crate::status::PeerError;
 
 /// Timeout for compacting one node.
@@ -26,7 +26,7 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
 /// Timeout for a peer's report. The peer has to read its log and may have to finish a checkpoint first.
 const HOLDINGS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to check whether the old files have been deleted.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The log indexes and barrier key terms present in one node's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,9 @@ impl Replica {
     async fn peer_holdings(&self, id: NodeId) -> Result<Holdings, PeerError> {
         let said = self
             .inner
-            .ask(id, HOLDINGS_TIMEOUT, async move |mut peer| peer.local_holdings(pb::LocalHoldingsRequest {}).await)
+            .call_peer(id, HOLDINGS_TIMEOUT, async move |mut peer| {
+                peer.local_holdings(pb::LocalHoldingsRequest {}).await
+            })
             .await?;
         Ok(holdings_from(&said))
     }
@@ -85,8 +87,10 @@ impl Replica {
             return self.inner.compact().await.map_err(|error| error.to_string());
         }
         let request = pb::LocalCheckpointRequest { compact: true, level: 0 };
-        let asked =
-            self.inner.ask(id, COMPACTION_TIMEOUT, async move |mut peer| peer.local_checkpoint(request).await).await;
+        let asked = self
+            .inner
+            .call_peer(id, COMPACTION_TIMEOUT, async move |mut peer| peer.local_checkpoint(request).await)
+            .await;
         asked.map(|_| ()).map_err(|error| error.to_string())
     }
 
@@ -100,7 +104,7 @@ impl Replica {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     pub(crate) async fn holdings(&self) -> io::Result<Holdings> {
         let (log, checkpoints, dir) = (self.log.clone(), self.checkpoints.clone(), self.incoming.clone());
         let is_receiving = self.receiving.try_lock().is_err();
@@ -111,7 +115,7 @@ impl Inner {
             let active_term = barrier.active_term();
             let StateHoldings { oldest_term, from } = checkpoints.holdings();
             let of_log = oldest_term_of(&*log)?.unwrap_or(active_term);
-            let of_others = custody.renew_other_files()?.unwrap_or(active_term);
+            let of_others = custody.reencrypt_other_files()?.unwrap_or(active_term);
             let purged = log.state().purged;
             Ok(Holdings {
                 applied,
@@ -122,7 +126,7 @@ impl Inner {
                 oldest_term: oldest_term.min(of_log).min(of_others).min(active_term),
                 sealed_records: barrier.sealed_by_active_term(),
                 is_receiving,
-                set_aside: set_aside(&dir)?,
+                set_aside: count_set_aside_dirs(&dir)?,
             })
         });
         looked.await.map_err(io::Error::other)?
@@ -130,12 +134,12 @@ impl Inner {
 
     /// Erases from the node's files all data that was removed from the state before this call.
     pub(crate) async fn compact(&self) -> Result<(), CompactionError> {
-        let _one = self.compacting.try_lock().map_err(|_| CompactionError::UnderWay)?;
-        let compacted = tokio::time::timeout(COMPACTION_TIMEOUT, self.compact_alone()).await;
+        let _one = self.compacting.try_lock().map_err(|_| CompactionError::InProgress)?;
+        let compacted = tokio::time::timeout(COMPACTION_TIMEOUT, self.compact_locked()).await;
         compacted.map_err(|_| CompactionError::Timeout)?
     }
 
-    async fn compact_alone(&self) -> Result<(), CompactionError> {
+    async fn compact_locked(&self) -> Result<(), CompactionError> {
         let log = self.log.clone();
         let last = || self.log.state().last.map_or(0, |last| last.index);
         // Entries appended from now on may land in a different file from those that must be deleted.
@@ -150,7 +154,7 @@ impl Inner {
             if self.has_stopped() {
                 return Err(CheckpointError::Stopping.into());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         tracing::info!(checkpoint, "compaction complete");
         Ok(())
@@ -161,7 +165,7 @@ impl Inner {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CompactionError {
     #[error("a compaction is already in progress")]
-    UnderWay,
+    InProgress,
     #[error("timed out rewriting and deleting the files")]
     Timeout,
     #[error(transparent)]
@@ -189,9 +193,9 @@ fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
 }
 
 /// Counts the directories that were set aside by a rejoin.
-fn set_aside(incoming: &Path) -> io::Result<u32> {
+fn count_set_aside_dirs(incoming: &Path) -> io::Result<u32> {
     let Some(dir) = incoming.parent() else { return Ok(0) };
-    let earlier = node_file::earlier(dir).map_err(io::Error::other)?;
+    let earlier = node_file::set_aside_dirs(dir).map_err(io::Error::other)?;
     Ok(u32::try_from(earlier.len()).unwrap_or(u32::MAX))
 }
 

@@ -10,44 +10,44 @@ use std::time::Duration;
 use state::{Command, Forget, Level};
 use types::limits;
 
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// Interval between polls. Must exceed the time for which a proposer retries.
-const LOOK_EVERY: Duration = Duration::from_mins(1);
-const _: () = assert!(LOOK_EVERY.as_secs() > limits::REQUEST_DEADLINE.as_secs());
+const POLL_INTERVAL: Duration = Duration::from_mins(1);
+const _: () = assert!(POLL_INTERVAL.as_secs() > limits::REQUEST_DEADLINE.as_secs());
 /// Delay between commands while more remains to be collected.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The first level that supports the command.
-const FORGETFUL: Level = Level(2);
+const MIN_GC_LEVEL: Level = Level(2);
 
 /// Collects garbage periodically until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut last_look = 0;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
         let applied = inner.publisher.current().applied_index;
-        inner.forget(last_look).await;
+        inner.collect_garbage(last_look).await;
         last_look = applied;
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Drops proposal results up to `results_through`, and the records of secrets that were removed long enough ago.
     /// Does nothing unless this node is the leader.
-    pub(crate) async fn forget(&self, results_through: u64) {
+    pub(crate) async fn collect_garbage(&self, results_through: u64) {
         while self.leader() == Some(self.id) {
             let published = self.publisher.current();
-            let can_forget = published.state.level() >= FORGETFUL;
-            if !can_forget || !published.state.has_to_forget(results_through, self.clock.now()) {
+            let can_forget = published.state.level() >= MIN_GC_LEVEL;
+            if !can_forget || !published.state.needs_gc(results_through, self.clock.now()) {
                 return;
             }
             let command = Command::Forget(Forget { results_through });
-            match self.propose_own(command, published.applied_index, limits::REQUEST_DEADLINE).await {
+            match self.propose_as_system(command, published.applied_index, limits::REQUEST_DEADLINE).await {
                 Ok(receipt) if receipt.outcome.is_ok() => tokio::time::sleep(PAUSE).await,
                 Ok(_) => return,
                 Err(error) => return tracing::debug!(%error, "garbage collection deferred"),

@@ -18,11 +18,11 @@ use state::{Command, EncryptionKey, Purge, PurgeAccount, PurgeKeys, Secret, Secr
 use types::{AccountId, KeyId, Timestamp, limits};
 
 use crate::maintenance::clock_agreement::Agreement;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 use crate::write::propose::ProposeError;
 
 /// How often the leader checks for expired windows.
-const LOOK_EVERY: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// Delay between commands while more is due. Together with the command size, this bounds the log bandwidth and CPU that
 /// a purge uses.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -37,59 +37,59 @@ pub enum Purged<'a> {
 }
 
 /// Callback for each object that this node purges as the leader. Must not block.
-pub(crate) type Witness = Box<dyn Fn(Purged<'_>) + Send + Sync>;
+pub(crate) type PurgeObserver = Box<dyn Fn(Purged<'_>) + Send + Sync>;
 
 impl Replica {
     /// Registers a callback for every secret and key that this node purges as the leader, except those of closed
     /// accounts.
-    pub fn witness_purges(&self, witness: impl Fn(Purged<'_>) + Send + Sync + 'static) {
+    pub fn on_purge(&self, witness: impl Fn(Purged<'_>) + Send + Sync + 'static) {
         // A node has only one service, so this is set once.
         let _first = self.inner.purge_witness.set(Box::new(witness));
     }
 }
 
 /// Runs purges periodically until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
-    let (mut agreement, mut pause) = (Agreement::default(), LOOK_EVERY);
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+    let (mut agreement, mut pause) = (Agreement::default(), POLL_INTERVAL);
     loop {
         tokio::time::sleep(pause).await;
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
-        pause = if inner.purge_due(&mut agreement).await { PAUSE } else { LOOK_EVERY };
+        pause = if inner.purge_due(&mut agreement).await { PAUSE } else { POLL_INTERVAL };
     }
 }
 
 /// The secrets, keys and account to purge next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Due {
+pub(crate) struct PurgePlan {
     pub(crate) secrets: Vec<SecretUid>,
     pub(crate) keys: Vec<KeyId>,
     /// The next account to purge. One command purges only a part of it.
     pub(crate) account: Option<AccountId>,
 }
 
-impl Due {
+impl PurgePlan {
     pub(crate) fn is_empty(&self) -> bool {
         self.secrets.is_empty() && self.keys.is_empty() && self.account.is_none()
     }
 }
 
-pub(crate) fn plan(state: &State, now: Timestamp) -> Due {
+pub(crate) fn plan(state: &State, now: Timestamp) -> PurgePlan {
     let secrets = state.due(now).take(limits::PURGED_PER_COMMAND).collect();
     // Start with keys of which only grants remain, since one command removes a limited number of grants.
-    let keys = state.gone_keys_with_grants().chain(state.keys_due(now));
+    let keys = state.destroyed_keys_with_grants().chain(state.keys_due(now));
     let keys = keys.take(limits::KEYS_PURGED_PER_COMMAND).collect();
-    Due { secrets, keys, account: state.accounts_due(now).next() }
+    PurgePlan { secrets, keys, account: state.accounts_due(now).next() }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Runs one pass, which does nothing unless this node is the leader. Returns whether more is due and can be purged
     /// immediately.
     pub(crate) async fn purge_due(&self, agreement: &mut Agreement) -> bool {
         let published = self.publisher.current();
-        let is_due = !published.state.is_held() && !plan(&published.state, self.clock.now()).is_empty();
+        let is_due = !published.state.is_paused_after_restore() && !plan(&published.state, self.clock.now()).is_empty();
         if self.leader() != Some(self.id) || !is_due {
             *agreement = Agreement::default();
             return false;
@@ -98,7 +98,7 @@ impl Inner {
         if checked.is_none() {
             tracing::warn!("too few nodes' clocks agree with the leader's; not purging secrets or destroying keys");
         }
-        match agreement.after(checked) {
+        match agreement.record_check(checked) {
             Some(now) => self.purge_until(now).await,
             None => false,
         }
@@ -107,7 +107,7 @@ impl Inner {
     /// Purges everything that is due at `now`, stopping periodically so that the clocks are compared again. Returns
     /// whether more remains.
     async fn purge_until(&self, now: Timestamp) -> bool {
-        let end = Instant::now() + LOOK_EVERY;
+        let end = Instant::now() + POLL_INTERVAL;
         let (mut secrets, mut keys, mut accounts) = (0, 0, BTreeSet::new());
         let has_more = loop {
             let published = self.publisher.current();
@@ -115,11 +115,11 @@ impl Inner {
             if due.is_empty() {
                 break false;
             }
-            if let Err(error) = self.purge_some(&due, now, published.applied_index).await {
+            if let Err(error) = self.purge_batch(&due, now, published.applied_index).await {
                 tracing::warn!(%error, "cannot purge deleted resources yet");
                 break false;
             }
-            self.tell_purged(&due, &published.state, &self.publisher.current().state);
+            self.notify_purged(&due, &published.state, &self.publisher.current().state);
             secrets += due.secrets.len();
             keys += due.keys.len();
             accounts.extend(due.account);
@@ -135,7 +135,7 @@ impl Inner {
     }
 
     /// Invokes the purge callback for the secrets and keys that are in `before` but not in `after`.
-    fn tell_purged(&self, due: &Due, before: &State, after: &State) {
+    fn notify_purged(&self, due: &PurgePlan, before: &State, after: &State) {
         let Some(witness) = self.purge_witness.get() else { return };
         let secrets = due.secrets.iter().filter(|uid| after.secret(**uid).is_none());
         for secret in secrets.filter_map(|uid| before.secret(*uid)) {
@@ -147,16 +147,16 @@ impl Inner {
         }
     }
 
-    async fn purge_some(&self, due: &Due, not_after: Timestamp, decided_at: u64) -> Result<(), NotPurged> {
-        let Due { secrets, keys, account } = due.clone();
+    async fn purge_batch(&self, due: &PurgePlan, not_after: Timestamp, decided_at: u64) -> Result<(), PurgeError> {
+        let PurgePlan { secrets, keys, account } = due.clone();
         let commands = [
             (!secrets.is_empty()).then_some(Command::Purge(Purge { secrets, not_after })),
             (!keys.is_empty()).then_some(Command::PurgeKeys(PurgeKeys { keys, not_after })),
             account.map(|account| Command::PurgeAccount(PurgeAccount { account, not_after })),
         ];
         for command in commands.into_iter().flatten() {
-            if self.propose_own(command, decided_at, limits::REQUEST_DEADLINE).await?.outcome.is_err() {
-                return Err(NotPurged::Refused);
+            if self.propose_as_system(command, decided_at, limits::REQUEST_DEADLINE).await?.outcome.is_err() {
+                return Err(PurgeError::Refused);
             }
         }
         Ok(())
@@ -165,7 +165,7 @@ impl Inner {
 
 /// Why a purge pass stopped early.
 #[derive(Debug, thiserror::Error)]
-enum NotPurged {
+enum PurgeError {
     #[error("the state changed concurrently")]
     Refused,
     #[error(transparent)]

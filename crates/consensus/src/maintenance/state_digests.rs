@@ -16,11 +16,11 @@ use tokio::sync::Notify;
 use types::{NodeId, Timestamp};
 
 use crate::data_dir::rollback_detection::lock;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// Interval between comparisons. Peers finish computing their digests at different times.
-const COMPARE_EVERY: Duration = Duration::from_mins(1);
+const COMPARE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The digest of a node's state after the first entry of an hour of log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,9 +81,9 @@ impl Replica {
 }
 
 /// Computes and compares digests until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>, digests: Arc<Digests>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>, digests: Arc<Digests>) {
     loop {
-        let is_due = tokio::time::timeout(COMPARE_EVERY, digests.is_due.notified()).await.is_ok();
+        let is_due = tokio::time::timeout(COMPARE_INTERVAL, digests.is_due.notified()).await.is_ok();
         if is_due {
             digests.compute().await;
             continue;
@@ -93,7 +93,7 @@ pub(crate) async fn run(inner: Weak<Inner>, digests: Arc<Digests>) {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Compares the last digest with each member that has one for the same index, and returns the members that differ.
     /// Other members keep the result of their previous comparison.
     pub(crate) async fn compare_digests(&self) -> BTreeSet<NodeId> {

@@ -33,19 +33,19 @@ use types::{ApiError, NodeId};
 
 use crate::data_dir::level::LevelReport;
 use crate::maintenance::compaction::CompactionError;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 use crate::write::propose::ProposeError;
 
 /// How long every member must have been running before the level is raised automatically.
-const STEADY_TIME: Duration = Duration::from_hours(24);
+const MIN_UPTIME: Duration = Duration::from_hours(24);
 /// How often the leader checks whether to raise the level.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Timeout for a level change. Shorter than the client's timeout.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Timeout for all members to apply a committed change.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check whether they have applied it.
-const ASK_PAUSE: Duration = Duration::from_millis(100);
+const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why a level change failed or did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -90,9 +90,9 @@ impl UpgradeStatus {
     /// Returns the time until the level is raised automatically, or `None` if no upgrade is pending.
     pub fn rises_in(&self) -> Option<Duration> {
         let next = self.level.next();
-        let all_can = self.nodes.values().all(|node| node.as_ref().is_ok_and(|node| node.report.known.has(next)));
+        let all_can = self.nodes.values().all(|node| node.as_ref().is_ok_and(|node| node.report.known.contains(next)));
         let steady = self.known().map(|node| node.report.steady).min()?;
-        (all_can && !self.held && self.must_agree().is_ok()).then(|| STEADY_TIME.saturating_sub(steady))
+        (all_can && !self.held && self.ensure_states_match().is_ok()).then(|| MIN_UPTIME.saturating_sub(steady))
     }
 
     fn known(&self) -> impl Iterator<Item = &NodeLevels> {
@@ -100,7 +100,7 @@ impl UpgradeStatus {
     }
 
     /// Rejects an upgrade while members' states differ, since the new release may be the cause.
-    fn must_agree(&self) -> Result<(), UpgradeError> {
+    fn ensure_states_match(&self) -> Result<(), UpgradeError> {
         let Some(other) = self.differing.first() else { return Ok(()) };
         Err(UpgradeError::NotAllowed(format!(
             "node {other}'s state differs from that of the node handling this request. Run `conclave cluster \
@@ -109,10 +109,10 @@ impl UpgradeStatus {
     }
 
     /// Rejects a level unless every member is known to support it.
-    fn must_all_know(&self, level: Level) -> Result<(), UpgradeError> {
+    fn ensure_all_support(&self, level: Level) -> Result<(), UpgradeError> {
         for (id, node) in &self.nodes {
             let why = match node {
-                Ok(NodeLevels { report, .. }) if report.known.has(level) => continue,
+                Ok(NodeLevels { report, .. }) if report.known.contains(level) => continue,
                 Ok(NodeLevels { version, report }) => {
                     format!(
                         "node {id} runs conclave {version}, which supports {} but not level {level} (cluster version)",
@@ -149,10 +149,10 @@ impl Replica {
                 continue;
             }
             if status.level == newest {
-                return Ok(self.inner.noted_everywhere(newest).await);
+                return Ok(self.inner.wait_for_level_on_disk(newest).await);
             }
-            status.must_all_know(newest)?;
-            status.must_agree()?;
+            status.ensure_all_support(newest)?;
+            status.ensure_states_match()?;
             let rise = SetLevel { from: status.level, to: status.level.next(), held: false };
             self.inner.set_level(rise, deadline).await?;
         }
@@ -191,7 +191,7 @@ impl Replica {
     pub async fn revert_upgrade(&self, from: Level) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let status = self.inner.current_levels(deadline).await?;
-        let Some(lower) = from.before() else {
+        let Some(lower) = from.previous() else {
             return Err(UpgradeError::NotAllowed(
                 "level 1 is the lowest cluster version and cannot be reverted. Nothing was changed".to_owned(),
             ));
@@ -200,30 +200,30 @@ impl Replica {
             let why = format!("the cluster version is level {}, not level {from}. Nothing was changed", status.level);
             return Err(UpgradeError::NotAllowed(why));
         }
-        status.must_all_know(lower)?;
+        status.ensure_all_support(lower)?;
         if status.level == from {
-            self.inner.publisher.current().state.must_allow_downgrade(lower).map_err(UpgradeError::Refused)?;
+            self.inner.publisher.current().state.check_downgrade(lower).map_err(UpgradeError::Refused)?;
             self.inner.set_level(SetLevel { from, to: lower, held: true }, deadline).await?;
         }
         let fallen = self.inner.current_levels(deadline).await?;
         if fallen.level != lower {
             return Ok(fallen);
         }
-        self.inner.nothing_is_under_way(deadline).await?;
-        let members = status.nodes.into_keys().map(|id| self.forget_above(id, lower, deadline));
+        self.inner.drain_in_flight_proposals(deadline).await?;
+        let members = status.nodes.into_keys().map(|id| self.downgrade_files(id, lower, deadline));
         join_all(members).await;
         self.inner.current_levels(deadline).await
     }
 
     /// Makes a member erase its data above `level`. A failure is visible in the upgrade status.
-    async fn forget_above(&self, id: NodeId, level: Level, deadline: Instant) {
+    async fn downgrade_files(&self, id: NodeId, level: Level, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());
         let done = if id == self.id() {
-            let forgotten = tokio::time::timeout(left, forget_above(self.inner.clone(), level)).await;
+            let forgotten = tokio::time::timeout(left, downgrade_files(self.inner.clone(), level)).await;
             forgotten.map_or(Ok(()), |forgotten| forgotten.map_err(|error| error.to_string()))
         } else {
             let request = pb::LocalCheckpointRequest { compact: true, level: level.0 };
-            let asked = self.inner.ask(id, left, async move |mut peer| peer.local_checkpoint(request).await);
+            let asked = self.inner.call_peer(id, left, async move |mut peer| peer.local_checkpoint(request).await);
             asked.await.map(drop).map_err(|error| error.to_string())
         };
         if let Err(error) = done {
@@ -234,14 +234,14 @@ impl Replica {
 
 /// Compacts this node and then admits binaries that support only up to `level`. The work continues even if the caller
 /// is cancelled.
-pub(crate) async fn forget_above(inner: Arc<Inner>, level: Level) -> Result<(), CompactionError> {
+pub(crate) async fn downgrade_files(inner: Arc<ReplicaCore>, level: Level) -> Result<(), CompactionError> {
     let work = tokio::spawn(async move {
         if inner.level_report().in_files > level {
             if let Some(trail) = inner.trail.get() {
-                trail.forget_above(level).await?;
+                trail.downgrade_to(level).await?;
             }
             Box::pin(inner.compact()).await?;
-            let noted = tasks::blocking(move || inner.level.is_free_above(level));
+            let noted = tasks::blocking(move || inner.level.mark_clean_above(level));
             noted.await.map_err(io::Error::other)??;
         }
         Ok::<(), CompactionError>(())
@@ -250,37 +250,37 @@ pub(crate) async fn forget_above(inner: Arc<Inner>, level: Level) -> Result<(), 
 }
 
 /// Raises the level automatically when possible, until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut told = BTreeMap::new();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
-        inner.raise_after(STEADY_TIME, &mut told).await;
+        inner.raise_after(MIN_UPTIME, &mut told).await;
     }
 }
 
 /// A member's last level report to this leader.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Told {
+pub(crate) struct LastLevelReport {
     known: Levels,
     steady: Duration,
     at: Instant,
 }
 
-impl Told {
+impl LastLevelReport {
     /// Returns whether the member supports `level` and has been running for at least `steady_time`.
-    fn can_take(&self, level: Level, steady_time: Duration) -> bool {
-        self.known.has(level) && self.steady.saturating_add(self.at.elapsed()) >= steady_time
+    fn is_ready_for(&self, level: Level, steady_time: Duration) -> bool {
+        self.known.contains(level) && self.steady.saturating_add(self.at.elapsed()) >= steady_time
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Runs one automatic upgrade check. `told` holds the reports received so far, and is cleared if this node is not
     /// the leader.
-    pub(crate) async fn raise_after(&self, steady_time: Duration, told: &mut BTreeMap<NodeId, Told>) {
+    pub(crate) async fn raise_after(&self, steady_time: Duration, told: &mut BTreeMap<NodeId, LastLevelReport>) {
         let published = self.publisher.current();
         let (state, level) = (&published.state, published.state.level());
         let can_rise = self.level.known().newest > level && state.cluster().is_some();
@@ -293,11 +293,12 @@ impl Inner {
         told.retain(|id, _| nodes.contains_key(id));
         for (id, node) in nodes {
             if let Ok(NodeLevels { report, .. }) = node {
-                told.insert(*id, Told { known: report.known, steady: report.steady, at: Instant::now() });
+                told.insert(*id, LastLevelReport { known: report.known, steady: report.steady, at: Instant::now() });
             }
         }
-        let all_can = nodes.keys().all(|id| told.get(id).is_some_and(|told| told.can_take(level.next(), steady_time)));
-        if !all_can || state.level_is_held() || status.must_agree().is_err() {
+        let all_can =
+            nodes.keys().all(|id| told.get(id).is_some_and(|told| told.is_ready_for(level.next(), steady_time)));
+        if !all_can || state.level_is_held() || status.ensure_states_match().is_err() {
             return;
         }
         let rise = SetLevel { from: level, to: level.next(), held: false };
@@ -311,7 +312,7 @@ impl Inner {
     async fn set_level(&self, change: SetLevel, deadline: Instant) -> Result<(), UpgradeError> {
         let decided_at = self.publisher.current().applied_index;
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let receipt = self.propose_own(Command::SetLevel(change), decided_at, timeout).await?;
+        let receipt = self.propose_as_system(Command::SetLevel(change), decided_at, timeout).await?;
         match receipt.outcome {
             Ok(_) => {
                 let SetLevel { from, to, held } = change;
@@ -349,25 +350,25 @@ impl Inner {
     }
 
     /// Waits, up to a timeout, until every reachable member has recorded `level` on disk.
-    async fn noted_everywhere(&self, level: Level) -> UpgradeStatus {
+    async fn wait_for_level_on_disk(&self, level: Level) -> UpgradeStatus {
         let deadline = Instant::now() + APPLY_TIMEOUT;
         loop {
             let status = self.upgrade_status().await;
             if status.known().all(|node| node.report.in_files >= level) || Instant::now() >= deadline {
                 return status;
             }
-            tokio::time::sleep(ASK_PAUSE).await;
+            tokio::time::sleep(APPLY_POLL_INTERVAL).await;
         }
     }
 
     /// Waits until nothing proposed before this call can still be appended. These are steps 1 and 2 of a downgrade.
-    async fn nothing_is_under_way(&self, deadline: Instant) -> Result<(), UpgradeError> {
+    async fn drain_in_flight_proposals(&self, deadline: Instant) -> Result<(), UpgradeError> {
         let now = self.publisher.current().applied_index;
-        self.applied_everywhere(now, deadline).await?;
+        self.wait_applied_everywhere(now, deadline).await?;
         let nothing = Command::Touch(Touch { day: self.clock.now(), entries: Vec::new() });
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let after = self.propose_own(nothing, now, timeout).await?;
-        self.applied_everywhere(after.index, deadline).await
+        let after = self.propose_as_system(nothing, now, timeout).await?;
+        self.wait_applied_everywhere(after.index, deadline).await
     }
 
     /// Returns the last index that a member is known to have applied.
@@ -379,7 +380,7 @@ impl Inner {
     }
 
     /// Waits until every member has applied `index`.
-    async fn applied_everywhere(&self, index: u64, deadline: Instant) -> Result<(), UpgradeError> {
+    async fn wait_applied_everywhere(&self, index: u64, deadline: Instant) -> Result<(), UpgradeError> {
         let applied = self.members().into_keys().map(|id| async move {
             while self.applied_on(id).await < index {
                 if Instant::now() >= deadline {
@@ -389,7 +390,7 @@ impl Inner {
                          is available"
                     )));
                 }
-                tokio::time::sleep(ASK_PAUSE).await;
+                tokio::time::sleep(APPLY_POLL_INTERVAL).await;
             }
             Ok(())
         });
@@ -418,7 +419,7 @@ mod tests {
 
     #[test]
     fn error_names_outdated_or_unreachable_member() {
-        let refused = |status: &UpgradeStatus| status.must_all_know(Level(3)).unwrap_err().to_string();
+        let refused = |status: &UpgradeStatus| status.ensure_all_support(Level(3)).unwrap_err().to_string();
         let mixed = status([node(1, 3, 30), node(1, 2, 30)]);
         assert_eq!((mixed.newest(), mixed.rises_in()), (Level(3), None));
         let said = refused(&mixed);
@@ -427,7 +428,7 @@ mod tests {
         let said = refused(&silent);
         assert!(said.starts_with("node 2 does not answer") && said.contains("remove-node 2"), "{said}");
         assert_eq!(silent.rises_in(), None);
-        assert_eq!(status([node(1, 3, 1), node(2, 3, 1)]).must_all_know(Level(3)), Ok(()));
+        assert_eq!(status([node(1, 3, 1), node(2, 3, 1)]).ensure_all_support(Level(3)), Ok(()));
     }
 
     #[test]
@@ -440,10 +441,10 @@ mod tests {
 
     #[test]
     fn unreachable_member_counts_by_last_report() {
-        let told = |known, hours| Told { known, steady: Duration::from_hours(hours), at: Instant::now() };
+        let told = |known, hours| LastLevelReport { known, steady: Duration::from_hours(hours), at: Instant::now() };
         let new = Levels { oldest: Level(1), newest: Level(3) };
-        assert!(told(new, 24).can_take(Level(3), STEADY_TIME));
-        assert!(!told(new, 23).can_take(Level(3), STEADY_TIME));
-        assert!(!told(Levels::UNNAMED, 99).can_take(Level(2), STEADY_TIME));
+        assert!(told(new, 24).is_ready_for(Level(3), MIN_UPTIME));
+        assert!(!told(new, 23).is_ready_for(Level(3), MIN_UPTIME));
+        assert!(!told(Levels::LEGACY, 99).is_ready_for(Level(2), MIN_UPTIME));
     }
 }

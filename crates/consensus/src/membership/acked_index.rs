@@ -37,7 +37,7 @@ impl Acknowledged {
         highest.get(&follower).filter(|highest| highest.leader == leader).map(|highest| highest.log_id.index)
     }
 
-    pub(crate) fn note(&self, follower: NodeId, leader: LeaderId, log_id: LogId) {
+    pub(crate) fn record(&self, follower: NodeId, leader: LeaderId, log_id: LogId) {
         let mut highest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = highest.entry(follower).or_insert(Highest { leader, log_id });
         if known.leader < leader || (known.leader == leader && known.log_id < log_id) {
@@ -47,7 +47,7 @@ impl Acknowledged {
 }
 
 /// Checks the responses on one append stream.
-pub(crate) struct Answers {
+pub(crate) struct AppendResponseFilter {
     peers: Arc<Peers>,
     follower: NodeId,
     /// The follower's data directory on this stream, if it was reported.
@@ -64,42 +64,45 @@ pub(crate) enum Withheld {
     Reverted,
     /// The response may have been reordered with a later one.
     #[error("the follower's response contradicts a later one")]
-    Overtaken,
+    Reordered,
 }
 
-impl Answers {
+impl AppendResponseFilter {
     pub(crate) fn new(peers: Arc<Peers>, follower: NodeId, leader: LeaderId) -> Self {
         let floor = peers.acknowledged.index(follower, leader);
         Self { peers, follower, data: None, leader, floor }
     }
 
-    pub(crate) fn of(self, data: Option<DataId>) -> Self {
+    pub(crate) fn with_data_dir(self, data: Option<DataId>) -> Self {
         Self { data, ..self }
     }
 
     /// Records the next response and returns it, unless it must be withheld.
-    pub(crate) fn take(&mut self, answer: StreamAppendResult<Config>) -> Result<StreamAppendResult<Config>, Withheld> {
+    pub(crate) fn check_response(
+        &mut self,
+        answer: StreamAppendResult<Config>,
+    ) -> Result<StreamAppendResult<Config>, Withheld> {
         match &answer {
             Ok(Some(log_id)) => {
                 self.floor = self.floor.max(Some(log_id.index));
-                self.peers.acknowledged.note(self.follower, self.leader, *log_id);
+                self.peers.acknowledged.record(self.follower, self.leader, *log_id);
             }
-            Err(StreamAppendError::Conflict(at)) => self.conflict(at.index)?,
+            Err(StreamAppendError::Conflict(at)) => self.check_conflict(at.index)?,
             Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
         }
         Ok(answer)
     }
 
     /// Checks a log conflict that the follower reported at index `at`.
-    pub(crate) fn conflict(&self, at: u64) -> Result<(), Withheld> {
+    pub(crate) fn check_conflict(&self, at: u64) -> Result<(), Withheld> {
         if Some(at) <= self.floor {
             if let Some(data) = self.data {
-                self.peers.boots.found_reverted(self.follower, data);
+                self.peers.boots.mark_reverted(self.follower, data);
             }
             return Err(Withheld::Reverted);
         }
         if Some(at) <= self.peers.acknowledged.index(self.follower, self.leader) {
-            return Err(Withheld::Overtaken);
+            return Err(Withheld::Reordered);
         }
         Ok(())
     }
@@ -116,13 +119,13 @@ mod tests {
         let acknowledged = Acknowledged::default();
         let (follower, first, second) = (NodeId(2), leader(3, 1), leader(5, 1));
         assert_eq!(acknowledged.index(follower, first), None);
-        acknowledged.note(follower, first, id(3, 10));
-        acknowledged.note(follower, first, id(3, 8));
+        acknowledged.record(follower, first, id(3, 10));
+        acknowledged.record(follower, first, id(3, 8));
         assert_eq!(acknowledged.index(follower, first), Some(10));
         assert_eq!(acknowledged.index(NodeId(3), first), None);
-        acknowledged.note(follower, second, id(5, 4));
+        acknowledged.record(follower, second, id(5, 4));
         assert_eq!((acknowledged.index(follower, first), acknowledged.index(follower, second)), (None, Some(4)));
-        acknowledged.note(follower, first, id(3, 20));
+        acknowledged.record(follower, first, id(3, 20));
         assert_eq!(acknowledged.index(follower, second), Some(4));
     }
 }

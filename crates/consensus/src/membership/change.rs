@@ -25,14 +25,14 @@ use types::{NodeId, limits};
 
 use crate::data_dir::level::LevelReport;
 use crate::data_dir::node_file::DataId;
-use crate::membership::eviction::{self, not_given_again};
+use crate::membership::eviction::{self, id_reuse_message};
 use crate::peer::client::Traffic;
 use crate::raft::type_config::{Config, Member, Node};
 use crate::raft::wire;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// Timeout for one attempt to contact a node that is being added.
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a new node to become a learner, catch up from the log or a snapshot, and be promoted. Together with the
 /// wait for its first response, this is shorter than the client's timeout, so the client gets a progress report.
 const ADD_TIMEOUT: Duration = Duration::from_secs(40);
@@ -41,7 +41,7 @@ const FORWARDED_ADD_TIMEOUT: Duration = Duration::from_secs(50);
 /// Timeout for removing a node, including any leadership transfer.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of removed node IDs recorded in the membership.
-const REMOVED_NODES: usize = 4_096;
+const MAX_REMOVED_NODES: usize = 4_096;
 
 type ChangeResult = Result<ClientWriteResponse<Config>, RaftError<Config, ClientWriteError<Config>>>;
 
@@ -65,17 +65,17 @@ pub enum MembershipError {
 
 /// What a node reported about itself before being added.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Newcomer {
+pub(crate) struct JoiningNode {
     data: DataId,
     known: Levels,
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Makes this node the sole member of a new cluster. Does nothing if it already has a membership.
     pub(crate) async fn initialize(&self, member: Member) -> Result<(), MembershipError> {
         let node = Node { member, data: Some(self.data), removed: Arc::default() };
         match self.raft.initialize(BTreeMap::from([(self.id, node)])).await {
-            Ok(()) => self.members_show().await,
+            Ok(()) => self.wait_for_membership().await,
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(MembershipError::Refused(error.to_string())),
         }
@@ -83,7 +83,7 @@ impl Inner {
 
     /// Waits until the membership appears in Raft's metrics, which lag slightly behind initialization. Until then, the
     /// node rejects proposals immediately.
-    async fn members_show(&self) -> Result<(), MembershipError> {
+    async fn wait_for_membership(&self) -> Result<(), MembershipError> {
         let mut server = self.server.clone();
         while self.members().is_empty() {
             server.changed().await.map_err(|_| MembershipError::NoLeader)?;
@@ -99,10 +99,10 @@ impl Inner {
         }
         let Member { peer_address, client_address } = member;
         let add = pb::Member { id: id.0, peer_address, client_address, ..Default::default() };
-        let changed = self.change_on(leader, id, Change::Add(add));
+        let changed = self.forward_membership_change(leader, id, Change::Add(add));
         let changed = tokio::time::timeout(FORWARDED_ADD_TIMEOUT, changed).await;
         changed.map_err(|_| {
-            MembershipError::Unfinished(format!("the leader, node {leader}, did not respond. {}", look(id)))
+            MembershipError::Unfinished(format!("the leader, node {leader}, did not respond. {}", retry_advice(id)))
         })?
     }
 
@@ -112,7 +112,7 @@ impl Inner {
         let removed = async {
             loop {
                 match self.try_remove_node(id).await {
-                    Err(MembershipError::NoLeader) => tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await,
+                    Err(MembershipError::NoLeader) => tokio::time::sleep(limits::LEADER_RETRY_DELAY).await,
                     removed => return removed,
                 }
             }
@@ -138,17 +138,22 @@ impl Inner {
         if leader == self.id {
             self.remove_node_here(id).await
         } else {
-            self.change_on(leader, id, Change::Remove(id.0)).await
+            self.forward_membership_change(leader, id, Change::Remove(id.0)).await
         }
     }
 
     /// Forwards a membership change for node `id` to the leader.
-    async fn change_on(&self, leader: NodeId, id: NodeId, change: Change) -> Result<BTreeSet<NodeId>, MembershipError> {
+    async fn forward_membership_change(
+        &self,
+        leader: NodeId,
+        id: NodeId,
+        change: Change,
+    ) -> Result<BTreeSet<NodeId>, MembershipError> {
         use pb::change_membership_response::Result as Answer;
         let mut client = self.peer_client(leader, Traffic::Command).ok_or(MembershipError::NoLeader)?;
         let request = pb::ChangeMembershipRequest { change: Some(change) };
         let response = client.change_membership(request).await.map_err(|status| {
-            self.peers.heard(&status);
+            self.peers.inspect_response(&status);
             let why = status.message().to_owned();
             match status.code() {
                 tonic::Code::AlreadyExists => MembershipError::IdTaken(id),
@@ -168,16 +173,16 @@ impl Inner {
             return Err(MembershipError::NotAllowed("node IDs start at 1".to_owned()));
         }
         if self.removed().contains(&id) {
-            return Err(MembershipError::NotAllowed(not_given_again(id)));
+            return Err(MembershipError::NotAllowed(id_reuse_message(id)));
         }
-        self.must_be_at(id, &member)?;
+        self.ensure_same_address(id, &member)?;
         if self.voters().contains(&id) {
-            self.must_have_its_data(id).await?;
+            self.ensure_data_intact(id).await?;
             return Ok(self.voters());
         }
-        let newcomer = self.newcomer(id, &member).await?;
+        let newcomer = self.probe_joining_node(id, &member).await?;
         let added = tokio::time::timeout(ADD_TIMEOUT, self.make_voter(id, member, newcomer));
-        added.await.map_err(|_| MembershipError::Unfinished(self.how_far(id)))?
+        added.await.map_err(|_| MembershipError::Unfinished(self.describe_add_progress(id)))?
     }
 
     /// Adds a node that has responded as a learner, and promotes it once it has caught up. The caller must apply a
@@ -186,28 +191,28 @@ impl Inner {
         &self,
         id: NodeId,
         member: Member,
-        newcomer: Newcomer,
+        newcomer: JoiningNode,
     ) -> Result<BTreeSet<NodeId>, MembershipError> {
         if self.node(id).is_none() {
             let _turn = self.changing.lock().await;
-            self.must_know_level(id, newcomer.known)?;
+            self.ensure_node_supports_level(id, newcomer.known)?;
             let removed = Arc::new(self.removed());
             let node = || Node { member: member.clone(), data: Some(newcomer.data), removed: removed.clone() };
-            change(|| self.raft.add_learner(id, node(), false)).await?;
+            change_with_retry(|| self.raft.add_learner(id, node(), false)).await?;
         }
-        self.must_be_at(id, &member)?;
+        self.ensure_same_address(id, &member)?;
         if !self.voters().contains(&id) {
-            self.caught_up(id).await?;
+            self.wait_for_learner(id).await?;
             let voter = || ChangeMembers::AddVoterIds(BTreeSet::from([id]));
-            change(|| self.raft.change_membership(voter(), true)).await?;
+            change_with_retry(|| self.raft.change_membership(voter(), true)).await?;
         }
         Ok(self.voters())
     }
 
     /// Rejects a node whose binary does not support the cluster's level.
-    fn must_know_level(&self, id: NodeId, known: Levels) -> Result<(), MembershipError> {
+    fn ensure_node_supports_level(&self, id: NodeId, known: Levels) -> Result<(), MembershipError> {
         let level = self.publisher.current().state.level();
-        if known.has(level) {
+        if known.contains(level) {
             return Ok(());
         }
         Err(MembershipError::NotAllowed(format!(
@@ -217,7 +222,7 @@ impl Inner {
     }
 
     /// Checks the address against the membership, which takes precedence over that of a concurrent request.
-    fn must_be_at(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
+    fn ensure_same_address(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
         match self.node(id) {
             Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
             _ => Ok(()),
@@ -225,9 +230,9 @@ impl Inner {
     }
 
     /// Describes how far adding a node got before it timed out.
-    pub(crate) fn how_far(&self, id: NodeId) -> String {
+    pub(crate) fn describe_add_progress(&self, id: NodeId) -> String {
         if self.voters().contains(&id) {
-            format!("node {id} was promoted to voter, but no quorum has confirmed the change yet. {}", look(id))
+            format!("node {id} was promoted to voter, but no quorum has confirmed the change yet. {}", retry_advice(id))
         } else if self.node(id).is_some() {
             format!(
                 "node {id} was added as a learner but has not caught up within {} s. It remains a non-voting \
@@ -236,18 +241,18 @@ impl Inner {
                 ADD_TIMEOUT.as_secs()
             )
         } else {
-            format!("node {id} was not added: no quorum confirmed the change. {}", look(id))
+            format!("node {id} was not added: no quorum confirmed the change. {}", retry_advice(id))
         }
     }
 
     /// Rejects a member that reports having lost its data. An unresponsive member passes, since it may just be offline.
-    async fn must_have_its_data(&self, id: NodeId) -> Result<(), MembershipError> {
+    async fn ensure_data_intact(&self, id: NodeId) -> Result<(), MembershipError> {
         if id == self.id {
             return Ok(());
         }
         let Some(mut client) = self.peer_client(id, Traffic::Command) else { return Ok(()) };
-        match tokio::time::timeout(ASK_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
-            Ok(Err(status)) if eviction::says_other_data(&status) => Err(MembershipError::NotAllowed(format!(
+        match tokio::time::timeout(PROBE_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
+            Ok(Err(status)) if eviction::is_other_data_status(&status) => Err(MembershipError::NotAllowed(format!(
                 "node {id} is a member that has lost its data, so it cannot rejoin under this ID. Remove it with \
                  `conclave cluster remove-node {id}` and give the machine a new ID. See \"Replace a node\" in the \
                  manual"
@@ -257,10 +262,10 @@ impl Inner {
     }
 
     /// Explains to an operator why a node could not be reached at `address`.
-    fn why_no_answer(&self, address: &str, status: &tonic::Status) -> String {
+    fn explain_unreachable(&self, address: &str, status: &tonic::Status) -> String {
         match WrongServer::of(status) {
             // Client port certificates are issued by a different CA than node certificates.
-            Some(WrongServer::Stranger) => {
+            Some(WrongServer::UnknownCa) => {
                 "the server at that address is not a node of this cluster. --peer-addr must be the peer port (7401 \
                  by default), not the client port"
                     .to_owned()
@@ -283,7 +288,7 @@ impl Inner {
     /// Fetches the data directory ID and supported levels of a node that is being added, before anything is proposed.
     /// Its certificate authenticates it. Retries for a while if there is no response, because the node may still be
     /// starting.
-    pub(crate) async fn newcomer(&self, id: NodeId, member: &Member) -> Result<Newcomer, MembershipError> {
+    pub(crate) async fn probe_joining_node(&self, id: NodeId, member: &Member) -> Result<JoiningNode, MembershipError> {
         let refused = |why: &str| {
             let address = &member.peer_address;
             MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {why}. Nothing was changed"))
@@ -296,17 +301,17 @@ impl Inner {
                 return Err(MembershipError::NoLeader);
             }
             let call = client.local_status(pb::LocalStatusRequest {});
-            let why = match tokio::time::timeout(ASK_TIMEOUT, call).await {
+            let why = match tokio::time::timeout(PROBE_TIMEOUT, call).await {
                 Ok(Ok(response)) if response.get_ref().sealed => return Err(refused("it is sealed")),
                 Ok(Ok(response)) => {
                     let response = response.into_inner();
                     let data = DataId::from_bytes(&response.data).ok_or_else(|| refused("it has no data directory"))?;
                     let known = LevelReport::read(&response).known;
-                    self.must_know_level(id, known)?;
-                    return Ok(Newcomer { data, known });
+                    self.ensure_node_supports_level(id, known)?;
+                    return Ok(JoiningNode { data, known });
                 }
                 Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
-                    let why = self.why_no_answer(&member.peer_address, &status);
+                    let why = self.explain_unreachable(&member.peer_address, &status);
                     // Retrying will not help if a different server is listening.
                     if WrongServer::of(&status).is_some() {
                         return Err(refused(&why));
@@ -319,7 +324,7 @@ impl Inner {
             if Instant::now() >= deadline {
                 return Err(refused(&why));
             }
-            tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
+            tokio::time::sleep(limits::LEADER_RETRY_DELAY).await;
         }
     }
 
@@ -335,17 +340,17 @@ impl Inner {
         }
         let removed = async {
             let _turn = self.changing.lock().await;
-            if self.removed().len() >= REMOVED_NODES {
+            if self.removed().len() >= MAX_REMOVED_NODES {
                 return Err(MembershipError::NotAllowed(format!(
-                    "the limit of {REMOVED_NODES} removed nodes has been reached"
+                    "the limit of {MAX_REMOVED_NODES} removed nodes has been reached"
                 )));
             }
             if self.voters().contains(&id) {
-                self.quorum_without(id).await?;
+                self.ensure_quorum_without(id).await?;
                 let learner = || ChangeMembers::RemoveVoters(BTreeSet::from([id]));
-                change(|| self.raft.change_membership(learner(), true)).await?;
+                change_with_retry(|| self.raft.change_membership(learner(), true)).await?;
             }
-            change(|| self.raft.change_membership(self.without(id), true)).await?;
+            change_with_retry(|| self.raft.change_membership(self.removal_change(id), true)).await?;
             Ok(self.voters())
         };
         tokio::time::timeout(REMOVE_TIMEOUT, removed).await.map_err(|_| MembershipError::NoLeader)?
@@ -353,9 +358,9 @@ impl Inner {
 
     /// Builds the change that drops a learner and records its ID as removed. An ID that was never added is recorded
     /// too, which invalidates any certificate issued for it.
-    fn without(&self, id: NodeId) -> ChangeMembers<NodeId, Node> {
+    fn removal_change(&self, id: NodeId) -> ChangeMembers<NodeId, Node> {
         let server = self.server.borrow_watched();
-        let mut removed = wire::removed(server.membership_config.membership());
+        let mut removed = wire::removed_ids(server.membership_config.membership());
         removed.insert(id);
         let removed = Arc::new(removed);
         let others = server.membership_config.nodes().filter(|(other, _)| **other != id);
@@ -371,14 +376,14 @@ impl Inner {
     ///
     /// A node with a hung disk still acknowledges heartbeats, so this commits a no-op entry to see which nodes can
     /// write.
-    async fn quorum_without(&self, id: NodeId) -> Result<(), MembershipError> {
+    async fn ensure_quorum_without(&self, id: NodeId) -> Result<(), MembershipError> {
         let remaining: Vec<NodeId> = self.voters().into_iter().filter(|voter| *voter != id).collect();
         if remaining.is_empty() {
             return Err(last_voter(id));
         }
         let needed = remaining.len() / 2 + 1;
         let same = || ChangeMembers::SetNodes(BTreeMap::new());
-        let shown = change(|| self.raft.change_membership(same(), true));
+        let shown = change_with_retry(|| self.raft.change_membership(same(), true));
         let shown = tokio::time::timeout(self.patience.sign_of_life, shown).await.map_err(|_| {
             let why = "the cluster has no quorum, which is required to remove a node. Start another voter";
             MembershipError::NotAllowed(why.to_owned())
@@ -386,7 +391,7 @@ impl Inner {
         let mut metrics = self.raft.metrics();
         let enough = async {
             loop {
-                let answering = self.answering().ok_or(MembershipError::NoLeader)?;
+                let answering = self.responsive_voters().ok_or(MembershipError::NoLeader)?;
                 let able = answering.iter().filter(|voter| remaining.contains(&voter.id) && voter.matched >= shown);
                 if able.count() >= needed {
                     return Ok(());
@@ -405,7 +410,7 @@ impl Inner {
     }
 
     /// Waits until the learner has replicated the leader's log as of this call.
-    async fn caught_up(&self, id: NodeId) -> Result<(), MembershipError> {
+    async fn wait_for_learner(&self, id: NodeId) -> Result<(), MembershipError> {
         let mut metrics = self.raft.metrics();
         let target = metrics.borrow_watched().last_log_index;
         loop {
@@ -428,7 +433,7 @@ impl Inner {
 
     /// Returns whether node `id` may send proposals and cluster commands: it is a member, or this node has no
     /// membership yet.
-    pub(crate) fn may_command(&self, id: NodeId) -> bool {
+    pub(crate) fn accepts_commands_from(&self, id: NodeId) -> bool {
         let server = self.server.borrow_watched();
         server.membership_config.get_node(&id).is_some() || server.membership_config.nodes().next().is_none()
     }
@@ -440,7 +445,7 @@ impl Inner {
     }
 
     fn removed(&self) -> BTreeSet<NodeId> {
-        wire::removed(self.server.borrow_watched().membership_config.membership())
+        wire::removed_ids(self.server.borrow_watched().membership_config.membership())
     }
 
     fn node(&self, id: NodeId) -> Option<Node> {
@@ -453,7 +458,7 @@ impl Inner {
 }
 
 /// Returns advice for a change whose outcome is unknown.
-fn look(id: NodeId) -> String {
+fn retry_advice(id: NodeId) -> String {
     format!("Check `conclave cluster status`; it is safe to run the command again for node {id}")
 }
 
@@ -472,7 +477,7 @@ fn last_voter(id: NodeId) -> MembershipError {
 
 /// Applies a membership change, retrying while another is in progress, and returns its log index. The caller must apply
 /// a timeout.
-async fn change<F: Future<Output = ChangeResult>>(attempt: impl Fn() -> F) -> Result<u64, MembershipError> {
+async fn change_with_retry<F: Future<Output = ChangeResult>>(attempt: impl Fn() -> F) -> Result<u64, MembershipError> {
     loop {
         let error = match Box::pin(attempt()).await {
             Ok(changed) => return Ok(changed.log_id.index),
@@ -483,7 +488,7 @@ async fn change<F: Future<Output = ChangeResult>>(attempt: impl Fn() -> F) -> Re
             ClientWriteError::ForwardToLeader(_) => return Err(MembershipError::NoLeader),
             ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_),
-            ) => tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await,
+            ) => tokio::time::sleep(limits::LEADER_RETRY_DELAY).await,
             error => return Err(MembershipError::Refused(error.to_string())),
         }
     }

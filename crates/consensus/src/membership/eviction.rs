@@ -23,30 +23,30 @@ use tokio::sync::{Notify, watch};
 use tonic::{Code, Status};
 use types::NodeId;
 
-use crate::data_dir::tombstone::NextLife;
+use crate::data_dir::tombstone::NextEpoch;
 use crate::peer::client::Traffic;
-use crate::peer::handshake::Refused;
-use crate::replica::{Inner, Replica};
+use crate::peer::handshake::PeerHandshakeError;
+use crate::replica::{Replica, ReplicaCore};
 use crate::status::{Role, STATUS_TIMEOUT};
 
 /// How often a learner or a suspected node polls the voters. After a suspicion is refuted, new claims are ignored for
 /// the same time.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay after polling the voters.
-const ASK_PAUSE: Duration = Duration::from_millis(100);
+const POLL_PAUSE: Duration = Duration::from_millis(100);
 
 /// Status message for a removed node. Peers compare it verbatim.
 const REMOVED: &str = "the id of this node was removed from the cluster";
 /// Status message for a request addressed to another data directory. Peers compare it verbatim.
 const OTHER_DATA: &str = "this node has another data directory than the one that is meant";
 /// Status message from a node that is not participating in Raft.
-pub(crate) const IN_DOUBT: &str = "this node's data directory is, or may be, an older copy";
+pub(crate) const SUSPECTED_ROLLBACK: &str = "this node's data directory is, or may be, an older copy";
 /// Metadata key for the data directory that a request is addressed to.
 pub(crate) const DATA_METADATA: &str = "conclave-data";
 
 /// Why this node must never again serve under its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expelled {
+pub enum EvictionReason {
     /// The node was removed from the membership.
     Removed,
     /// The cluster associates this ID with another data directory, which has been lost.
@@ -54,17 +54,17 @@ pub enum Expelled {
     /// The cluster has seen a later state of this node's data directory.
     OlderCopy,
     /// The cluster was restored from a backup without this node.
-    Superseded(NextLife),
+    Superseded(NextEpoch),
 }
 
-impl Expelled {
+impl EvictionReason {
     /// Returns whether the node must also stop participating in Raft.
-    pub(crate) const fn is_mute(self) -> bool {
+    pub(crate) const fn is_fenced(self) -> bool {
         matches!(self, Self::OlderCopy | Self::Superseded(_))
     }
 }
 
-impl fmt::Display for Expelled {
+impl fmt::Display for EvictionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Superseded(life) => {
@@ -93,9 +93,9 @@ impl fmt::Display for Expelled {
 }
 
 /// Whether this node has been evicted or is suspected of being an older copy.
-pub(crate) struct Standing {
+pub(crate) struct EvictionState {
     /// Never cleared once set.
-    expelled: watch::Sender<Option<Expelled>>,
+    expelled: watch::Sender<Option<EvictionReason>>,
     /// A peer claims that this node is an older copy, and the voters have not refuted it.
     doubt: AtomicBool,
     refuted: Mutex<Option<Instant>>,
@@ -105,7 +105,7 @@ pub(crate) struct Standing {
     asked: Notify,
 }
 
-impl Standing {
+impl EvictionState {
     pub(crate) fn new() -> Self {
         Self {
             expelled: watch::Sender::new(None),
@@ -116,11 +116,11 @@ impl Standing {
         }
     }
 
-    pub(crate) fn current(&self) -> Option<Expelled> {
+    pub(crate) fn current(&self) -> Option<EvictionReason> {
         *self.expelled.borrow()
     }
 
-    pub(crate) fn expel(&self, why: Expelled) {
+    pub(crate) fn evict(&self, why: EvictionReason) {
         let is_new = self.expelled.send_if_modified(|standing| standing.replace(why).is_none());
         if is_new {
             tracing::error!(reason = %why, "this node no longer belongs to the cluster");
@@ -128,27 +128,27 @@ impl Standing {
     }
 
     /// Triggers a poll of the voters.
-    pub(crate) fn ask(&self) {
+    pub(crate) fn request_poll(&self) {
         self.asked.notify_one();
     }
 
     /// Records a peer's claim that this node's data directory is an older copy.
-    pub(crate) fn doubt(&self) {
+    pub(crate) fn suspect_rollback(&self) {
         let refuted = *self.refuted.lock().unwrap_or_else(PoisonError::into_inner);
-        if refuted.is_some_and(|at| at.elapsed() < ASK_EVERY) {
+        if refuted.is_some_and(|at| at.elapsed() < POLL_INTERVAL) {
             return;
         }
         if !self.doubt.swap(true, Ordering::Relaxed) {
             tracing::warn!("a peer reports that this node's data directory is an older copy; checking with the voters");
         }
-        self.ask();
+        self.request_poll();
     }
 
-    pub(crate) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_suspected(&self) -> bool {
         self.doubt.load(Ordering::Relaxed)
     }
 
-    fn refute(&self) {
+    fn clear_suspicion(&self) {
         if self.doubt.load(Ordering::Relaxed) {
             *self.refuted.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
             self.doubt.store(false, Ordering::Relaxed);
@@ -157,16 +157,16 @@ impl Standing {
     }
 
     /// Records that this node, which has no membership, received a request addressed to another data directory.
-    pub(crate) fn is_not_meant(&self) {
+    pub(crate) fn record_data_mismatch(&self) {
         if !self.is_other.swap(true, Ordering::Relaxed) {
-            tracing::error!(reason = %Expelled::OtherData, "peers expect a different data directory for this node ID");
+            tracing::error!(reason = %EvictionReason::OtherData, "peers expect a different data directory for this node ID");
         }
     }
 }
 
 /// A voter's verdict on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Word {
+enum VoterVerdict {
     Belongs,
     Removed,
     OlderCopy,
@@ -175,13 +175,13 @@ enum Word {
 }
 
 /// Returns whether a peer's response says that this node was removed.
-pub(crate) fn says_removed(status: &Status) -> bool {
+pub(crate) fn is_removed_status(status: &Status) -> bool {
     let is_removed = status.code() == Code::PermissionDenied && status.message() == REMOVED;
-    is_removed || Refused::of(status) == Some(Refused::Removed)
+    is_removed || PeerHandshakeError::find_in(status) == Some(PeerHandshakeError::Removed)
 }
 
 /// Returns whether a peer's response says that it does not have the expected data directory.
-pub(crate) fn says_other_data(status: &Status) -> bool {
+pub(crate) fn is_other_data_status(status: &Status) -> bool {
     status.code() == Code::PermissionDenied && status.message() == OTHER_DATA
 }
 
@@ -195,48 +195,48 @@ pub(crate) fn removed() -> Status {
 
 impl Replica {
     /// Returns why this node cannot serve requests, if it has found that it does not belong to its cluster.
-    pub fn expelled(&self) -> Option<Expelled> {
+    pub fn eviction_reason(&self) -> Option<EvictionReason> {
         let is_other = self.inner.peers.standing.is_other.load(Ordering::Relaxed);
-        let other = (is_other && self.inner.members().is_empty()).then_some(Expelled::OtherData);
-        self.inner.expelled().or(other)
+        let other = (is_other && self.inner.members().is_empty()).then_some(EvictionReason::OtherData);
+        self.inner.eviction_reason().or(other)
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Returns why this node was permanently evicted, if it was.
-    pub(crate) fn expelled(&self) -> Option<Expelled> {
+    pub(crate) fn eviction_reason(&self) -> Option<EvictionReason> {
         self.peers.standing.current()
     }
 
     /// Returns whether this node has been added to a cluster and not evicted. Otherwise there is no point in waiting
     /// for a leader.
-    pub(crate) fn is_of_a_cluster(&self) -> bool {
-        self.expelled().is_none() && self.server.borrow_watched().membership_config.nodes().next().is_some()
+    pub(crate) fn is_in_cluster(&self) -> bool {
+        self.eviction_reason().is_none() && self.server.borrow_watched().membership_config.nodes().next().is_some()
     }
 
     /// Polls all other voters and acts on the majority verdict.
-    async fn ask_standing(&self) {
+    async fn poll_voters(&self) {
         let voters = self.voters();
         let others = voters.iter().filter(|id| **id != self.id);
-        let words = join_all(others.map(|id| self.word_of(*id))).await;
+        let words = join_all(others.map(|id| self.poll_voter(*id))).await;
         // With two voters, the other voter decides.
-        let says = |word: Word| words.iter().filter(|said| **said == word).count() > words.len() / 2;
-        if says(Word::Removed) {
-            self.peers.expel(Expelled::Removed);
-        } else if says(Word::OlderCopy) {
-            self.peers.expel(Expelled::OlderCopy);
-        } else if says(Word::Belongs) {
-            self.peers.standing.refute();
+        let says = |word: VoterVerdict| words.iter().filter(|said| **said == word).count() > words.len() / 2;
+        if says(VoterVerdict::Removed) {
+            self.peers.evict(EvictionReason::Removed);
+        } else if says(VoterVerdict::OlderCopy) {
+            self.peers.evict(EvictionReason::OlderCopy);
+        } else if says(VoterVerdict::Belongs) {
+            self.peers.standing.clear_suspicion();
         }
     }
 
-    async fn word_of(&self, voter: NodeId) -> Word {
-        let Some(mut client) = self.peer_client(voter, Traffic::Command) else { return Word::None };
+    async fn poll_voter(&self, voter: NodeId) -> VoterVerdict {
+        let Some(mut client) = self.peer_client(voter, Traffic::Command) else { return VoterVerdict::None };
         match tokio::time::timeout(STATUS_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
-            Ok(Ok(status)) if !status.get_ref().sealed => Word::Belongs,
-            Ok(Err(status)) if says_removed(&status) => Word::Removed,
-            Ok(Err(status)) if self.peers.boots.is_told(status.metadata()) => Word::OlderCopy,
-            _ => Word::None,
+            Ok(Ok(status)) if !status.get_ref().sealed => VoterVerdict::Belongs,
+            Ok(Err(status)) if is_removed_status(&status) => VoterVerdict::Removed,
+            Ok(Err(status)) if self.peers.boots.peer_reports_rollback(status.metadata()) => VoterVerdict::OlderCopy,
+            _ => VoterVerdict::None,
         }
     }
 
@@ -246,33 +246,33 @@ impl Inner {
 }
 
 /// Checks for eviction until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let Some(peers) = inner.upgrade().map(|inner| inner.peers.clone()) else { return };
     loop {
         let was_told = tokio::select! {
             () = peers.standing.asked.notified() => true,
-            () = tokio::time::sleep(ASK_EVERY) => false,
+            () = tokio::time::sleep(POLL_INTERVAL) => false,
         };
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
         if inner.is_removed(inner.id) {
-            peers.expel(Expelled::Removed);
-        } else if was_told || peers.standing.is_in_doubt() || inner.may_be_removed() {
-            inner.ask_standing().await;
+            peers.evict(EvictionReason::Removed);
+        } else if was_told || peers.standing.is_suspected() || inner.may_be_removed() {
+            inner.poll_voters().await;
             drop(inner);
-            tokio::time::sleep(ASK_PAUSE).await;
+            tokio::time::sleep(POLL_PAUSE).await;
         }
     }
 }
 
 /// Returns whether a request is addressed to this node's data directory. A request that names none is accepted.
-pub(crate) fn is_meant(named: Option<&str>, own: crate::data_dir::node_file::DataId) -> bool {
+pub(crate) fn matches_data_dir(named: Option<&str>, own: crate::data_dir::node_file::DataId) -> bool {
     named.is_none_or(|named| crate::data_dir::node_file::DataId::from_text(named) == Some(own))
 }
 
 /// Returns the error message for an attempt to reuse a removed ID.
-pub(crate) fn not_given_again(id: NodeId) -> String {
+pub(crate) fn id_reuse_message(id: NodeId) -> String {
     format!("node {id} was removed from the cluster, and its ID cannot be reused")
 }

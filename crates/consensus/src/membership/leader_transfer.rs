@@ -22,16 +22,16 @@ use types::{NodeId, limits};
 use crate::peer::client::Traffic;
 use crate::raft::adaptive_clock;
 use crate::raft::type_config::Metrics;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 use crate::status::{PeerError, STATUS_TIMEOUT};
 use crate::write::forward::was_sent;
 
 /// Maximum number of entries by which the transfer target may lag. They fit in one append message.
-const MOST_LAG: u64 = 256;
+const MAX_TARGET_LAG: u64 = 256;
 /// Time allowed for the election, in addition to the timeout after which the other voters start their own.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often to check whether any voter can still take over.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout for a transfer that is forwarded to the leader. Together with the election, this is shorter than the request
 /// deadline.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(6);
@@ -45,12 +45,12 @@ pub enum TransferError {
     NotAVoter(NodeId),
     /// No target was specified, and no other voter can take over.
     #[error("no other voter is reachable and up to date")]
-    NobodyReady,
+    NoEligibleVoter,
     /// The target cannot take over now. Nothing was changed.
     #[error("node {id} cannot become leader now: {why}")]
     NotReady { id: NodeId, why: String },
     #[error("leadership was offered to node {asked}, but node {leader} was elected")]
-    AnotherLeads { asked: NodeId, leader: NodeId },
+    OtherNodeElected { asked: NodeId, leader: NodeId },
     /// The transfer was or may have been started, but no new leader is known yet.
     #[error("the outcome of the leadership transfer is unknown: {0}. Check `conclave cluster status`")]
     Unknown(String),
@@ -64,11 +64,11 @@ impl From<TransferError> for Status {
     fn from(error: TransferError) -> Self {
         match error {
             TransferError::NotAVoter(_) => Self::not_found(error.to_string()),
-            TransferError::NobodyReady => Self::failed_precondition(error.to_string()),
+            TransferError::NoEligibleVoter => Self::failed_precondition(error.to_string()),
             TransferError::NotReady { why, .. } => Self::failed_precondition(why),
             TransferError::Unknown(why) => Self::unknown(why),
             TransferError::Refused(why) => Self::aborted(why),
-            TransferError::NoLeader | TransferError::AnotherLeads { .. } => Self::aborted(error.to_string()),
+            TransferError::NoLeader | TransferError::OtherNodeElected { .. } => Self::aborted(error.to_string()),
         }
     }
 }
@@ -80,7 +80,7 @@ impl TransferError {
         match (status.code(), to) {
             (Code::NotFound, Some(to)) => Self::NotAVoter(to),
             (Code::FailedPrecondition, Some(id)) => Self::NotReady { id, why },
-            (Code::FailedPrecondition, None) => Self::NobodyReady,
+            (Code::FailedPrecondition, None) => Self::NoEligibleVoter,
             (Code::Aborted | Code::PermissionDenied, _) => Self::Refused(why),
             _ if !was_sent(status) => Self::Refused(format!("the leader, node {leader}, is unreachable")),
             _ => Self::Unknown(format!("the response from node {leader}, the last known leader, was lost ({why})")),
@@ -90,7 +90,7 @@ impl TransferError {
 
 /// A voter that has recently responded to this leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Answering {
+pub(crate) struct ResponsiveVoter {
     pub(crate) id: NodeId,
     /// The last log index that the voter is known to have synced.
     pub(crate) matched: u64,
@@ -104,18 +104,18 @@ enum Readiness {
     Sealed,
     /// The node's audit trail is not accepting records.
     WithoutTrail,
-    Silent,
+    Unresponsive,
 }
 
 /// Returns the new leader, or an error if it is not the requested one.
-fn as_asked(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferError> {
+fn check_elected(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferError> {
     match to {
-        Some(asked) if asked != leader => Err(TransferError::AnotherLeads { asked, leader }),
+        Some(asked) if asked != leader => Err(TransferError::OtherNodeElected { asked, leader }),
         _ => Ok(leader),
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Transfers leadership to `to`, or to a voter that the leader chooses. Returns the new leader.
     pub(crate) async fn transfer_leader(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let leader = self.leader().ok_or(TransferError::NoLeader)?;
@@ -124,16 +124,16 @@ impl Inner {
         }
         // Even if the response is lost, the change of leader can still be observed.
         let next = tokio::select! {
-            answered = self.ask_to_hand_over(leader, to) => match answered {
+            answered = self.forward_transfer(leader, to) => match answered {
                 Err(error @ TransferError::Unknown(_)) => self.elected_after(leader).await.ok_or(error)?,
                 answered => answered?,
             },
             Some(next) = self.leader_after(leader) => next,
         };
-        as_asked(to, next)
+        check_elected(to, next)
     }
 
-    async fn ask_to_hand_over(&self, leader: NodeId, to: Option<NodeId>) -> Result<NodeId, TransferError> {
+    async fn forward_transfer(&self, leader: NodeId, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         use pb::hand_over_response::Result as Answer;
         let mut client = self.peer_client(leader, Traffic::Command).ok_or(TransferError::NoLeader)?;
         let call = client.hand_over(pb::HandOverRequest { to: to.map_or(0, |id| id.0) });
@@ -143,7 +143,7 @@ impl Inner {
                 Some(Answer::NotLeader(_)) | None => Err(TransferError::NoLeader),
             },
             Ok(Err(status)) => {
-                self.peers.heard(&status);
+                self.peers.inspect_response(&status);
                 Err(TransferError::from_status(&status, leader, to))
             }
             Err(_) => Err(TransferError::Unknown(format!("node {leader}, the last known leader, is not responding"))),
@@ -166,7 +166,7 @@ impl Inner {
         let next = loop {
             let next = tokio::select! {
                 next = tokio::time::timeout(patience, self.successor(to, &unready)) => next.ok().transpose()?,
-                () = self.nobody_to_lead(to) => None,
+                () = self.wait_until_no_successor(to) => None,
             };
             match next {
                 // The leader stops appending once a transfer begins, so check that the target has not just died.
@@ -182,32 +182,32 @@ impl Inner {
         let elected = tokio::select! {
             elected = self.elected_after(self.id) => elected,
             // The whole cluster is shutting down, and the target has exited in the meantime.
-            () = self.nobody_to_lead(None) => None,
+            () = self.wait_until_no_successor(None) => None,
         };
         let unknown = || {
             TransferError::Unknown(format!(
                 "node {next} was asked to take over but has not confirmed that it is the leader"
             ))
         };
-        as_asked(to, elected.ok_or_else(unknown)?)
+        check_elected(to, elected.ok_or_else(unknown)?)
     }
 
     /// Resolves when `to`, or every other voter if `to` is `None`, is unable to take over.
-    async fn nobody_to_lead(&self, to: Option<NodeId>) {
+    async fn wait_until_no_successor(&self, to: Option<NodeId>) {
         loop {
             let others = self.voters().into_iter().filter(|id| *id != self.id && to.is_none_or(|to| to == *id));
             if !join_all(others.map(|id| self.readiness(id))).await.contains(&Readiness::Ready) {
                 return;
             }
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Determines why no voter took over.
     async fn not_ready(&self, to: Option<NodeId>) -> TransferError {
-        let Some(id) = to else { return TransferError::NobodyReady };
+        let Some(id) = to else { return TransferError::NoEligibleVoter };
         let why = match self.readiness(id).await {
-            Readiness::Silent => "it is not responding",
+            Readiness::Unresponsive => "it is not responding",
             Readiness::Stopping => "it is shutting down",
             Readiness::Sealed => "it is sealed",
             Readiness::WithoutTrail => "its audit trail is not accepting records",
@@ -218,15 +218,15 @@ impl Inner {
 
     /// Asks a peer whether it can take over as leader.
     async fn readiness(&self, id: NodeId) -> Readiness {
-        let status =
-            self.ask(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
+        let status = self
+            .call_peer(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
         match status.await {
             Ok(status) if status.stopping => Readiness::Stopping,
             Ok(status) if status.sealed => Readiness::Sealed,
             Ok(status) if status.without_trail => Readiness::WithoutTrail,
             // Any response, even an error, proves that the voter is reachable.
-            Ok(_) | Err(PeerError::Failed { .. } | PeerError::RemovedHere(_)) => Readiness::Ready,
-            Err(PeerError::NoAnswer(_) | PeerError::NotAMember(_)) => Readiness::Silent,
+            Ok(_) | Err(PeerError::Failed { .. } | PeerError::CallerRemoved(_)) => Readiness::Ready,
+            Err(PeerError::NoResponse(_) | PeerError::NotAMember(_)) => Readiness::Unresponsive,
         }
     }
 
@@ -242,15 +242,15 @@ impl Inner {
         loop {
             {
                 let metrics = metrics.borrow_watched();
-                let candidates = answering_voters(&metrics, self.silence).ok_or(TransferError::NoLeader)?;
+                let candidates = responsive_voters_in(&metrics, self.silence).ok_or(TransferError::NoLeader)?;
                 let others = candidates.into_iter().filter(|next| next.id != self.id && !unready.contains(&next.id));
                 let next = others.filter(|next| to.is_none_or(|to| next.id == to)).max_by_key(|next| next.matched);
-                let least = written.max(metrics.last_log_index.unwrap_or(0).saturating_sub(MOST_LAG));
+                let least = written.max(metrics.last_log_index.unwrap_or(0).saturating_sub(MAX_TARGET_LAG));
                 if let Some(next) = next.filter(|next| next.matched >= least) {
                     return Ok(next.id);
                 }
                 if metrics.membership_config.voter_ids().count() == 1 {
-                    return Err(TransferError::NobodyReady);
+                    return Err(TransferError::NoEligibleVoter);
                 }
             }
             metrics.changed().await.map_err(|_| TransferError::NoLeader)?;
@@ -275,8 +275,8 @@ impl Inner {
     }
 
     /// Returns this leader and the voters that have recently responded to it, or `None` if this node is not the leader.
-    pub(crate) fn answering(&self) -> Option<Vec<Answering>> {
-        answering_voters(&self.raft.metrics().borrow_watched(), self.silence)
+    pub(crate) fn responsive_voters(&self) -> Option<Vec<ResponsiveVoter>> {
+        responsive_voters_in(&self.raft.metrics().borrow_watched(), self.silence)
     }
 
     /// Transfers leadership before shutdown, if this node is the leader and another can take over.
@@ -290,7 +290,7 @@ impl Inner {
             Ok(leader) => {
                 tracing::info!(%leader, took = ?began.elapsed(), "leadership transferred");
                 // Stay up briefly to redirect nodes that have not learned of the new leader yet.
-                tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
+                tokio::time::sleep(limits::LEADER_RETRY_DELAY).await;
             }
             Err(error) => {
                 tracing::warn!(%error, "stopping without transferring leadership; the other nodes will hold an election")
@@ -299,14 +299,14 @@ impl Inner {
     }
 }
 
-fn answering_voters(metrics: &Metrics, silence: Duration) -> Option<Vec<Answering>> {
+fn responsive_voters_in(metrics: &Metrics, silence: Duration) -> Option<Vec<ResponsiveVoter>> {
     let (heard, replication) = (metrics.heartbeat.as_ref()?, metrics.replication.as_ref()?);
     let answering = |id: NodeId| {
         if id != metrics.id && heard.get(&id).copied().flatten()?.into_inner().elapsed() > silence {
             return None;
         }
         let matched = replication.get(&id).copied().flatten()?.index;
-        Some(Answering { id, matched })
+        Some(ResponsiveVoter { id, matched })
     };
     Some(metrics.membership_config.voter_ids().filter_map(answering).collect())
 }

@@ -13,7 +13,7 @@ use tonic::Status;
 use types::{NodeId, Timestamp, TrailChain, TrailFault};
 
 use crate::peer::stub::PeerClient;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 use crate::status::PeerError;
 
 /// Timeout for a peer to return a few megabytes of audit records.
@@ -21,7 +21,7 @@ const TRAIL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a peer to verify all of its hash chains.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(600);
 /// How often the leader checks the health of its audit trail.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay after a failed leadership transfer.
 const FAILED_PAUSE: Duration = Duration::from_secs(10);
 const NOT_OPEN: &str = "the audit trail is not open yet";
@@ -78,7 +78,7 @@ pub trait TrailSource: Send + Sync {
 
     /// Starts writing pending intent records without waiting for completion. Called when reads start waiting for the
     /// quorum, so that disk I/O overlaps with the round trip.
-    fn hasten(&self);
+    fn flush_soon(&self);
 
     /// Returns the pending intent records, to be sent with a read index request or heartbeat. Returns `None` if the
     /// trail relies only on its own disk.
@@ -97,7 +97,7 @@ pub trait TrailSource: Send + Sync {
     }
 
     /// Rewrites the trail's files so that a binary that supports only up to `level` can read them.
-    fn forget_above(&self, level: Level) -> BoxFuture<'_, io::Result<()>>;
+    fn downgrade_to(&self, level: Level) -> BoxFuture<'_, io::Result<()>>;
 
     /// Returns the records that follow `known`, which maps each node to its last known sequence number. May return only
     /// some of them if there are many.
@@ -109,7 +109,7 @@ pub trait TrailSource: Send + Sync {
 
 impl Replica {
     /// Registers this node's audit trail, so that other members can replicate it.
-    pub fn show_trail(&self, source: Arc<dyn TrailSource>) {
+    pub fn register_trail(&self, source: Arc<dyn TrailSource>) {
         // A node has only one trail, so this is set once.
         let _first = self.inner.peers.trail.set(Arc::downgrade(&source));
         let _first = self.inner.trail.set(source);
@@ -124,7 +124,8 @@ impl Replica {
     ) -> Result<Vec<TrailParcel>, PeerError> {
         let known = known.iter().map(|(node, sequence)| pb::TrailEnd { node: node.0, sequence: *sequence }).collect();
         let request = pb::ReadTrailRequest { known, packed };
-        let answer = self.inner.ask(id, TRAIL_TIMEOUT, async move |mut peer| peer.read_trail(request).await).await?;
+        let answer =
+            self.inner.call_peer(id, TRAIL_TIMEOUT, async move |mut peer| peer.read_trail(request).await).await?;
         let parcel = |parcel: pb::TrailParcel| TrailParcel {
             node: NodeId(parcel.node),
             first: parcel.first,
@@ -141,13 +142,13 @@ impl Replica {
             return self.inner.verify_trail().await.map_err(|error| error.to_string());
         }
         let verify = async move |mut peer: PeerClient| peer.verify_trail(pb::VerifyTrailRequest {}).await;
-        let answer = self.inner.ask(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
+        let answer = self.inner.call_peer(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
         Ok(answer.chains.into_iter().map(chain_from).collect())
     }
 
     /// Signs `line` with the newest barrier key term. Appends the term number, the Ed25519 public key derived from the
     /// term, and the signature of `line`.
-    pub fn signed(&self, line: &str) -> String {
+    pub fn sign_line(&self, line: &str) -> String {
         let barrier = &self.inner.barrier;
         let term = barrier.active_term();
         let key = barrier.public_key(term).map(|key| key.to_string()).unwrap_or_default();
@@ -159,15 +160,15 @@ impl Replica {
 
 /// Transfers leadership away whenever this node's audit trail is not accepting records, until the replica is dropped. A
 /// full or failed audit disk usually affects the Raft log too.
-pub(crate) async fn lead_with_trail(inner: Weak<Inner>) {
-    let (mut was_without, mut pause) = (false, LOOK_EVERY);
+pub(crate) async fn transfer_on_trail_failure(inner: Weak<ReplicaCore>) {
+    let (mut was_without, mut pause) = (false, POLL_INTERVAL);
     loop {
-        tokio::time::sleep(std::mem::replace(&mut pause, LOOK_EVERY)).await;
+        tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
-        let is_without = inner.leader() == Some(inner.id) && !inner.takes_records() && inner.voters().len() > 1;
+        let is_without = inner.leader() == Some(inner.id) && !inner.is_trail_ready() && inner.voters().len() > 1;
         // Require two consecutive failures, since a disk can be slow for a moment.
         if !std::mem::replace(&mut was_without, is_without) || !is_without {
             continue;
@@ -184,9 +185,9 @@ pub(crate) async fn lead_with_trail(inner: Weak<Inner>) {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Returns whether this node can write audit records.
-    pub(crate) fn takes_records(&self) -> bool {
+    pub(crate) fn is_trail_ready(&self) -> bool {
         self.trail.get().is_none_or(|trail| trail.is_ready())
     }
 

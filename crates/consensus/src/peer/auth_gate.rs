@@ -7,7 +7,7 @@ use std::future::{Ready, ready};
 use std::task::{Context, Poll};
 
 use futures_util::future::Either;
-use net::peer_handshake::Proven;
+use net::peer_handshake::PeerAuthentication;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
@@ -44,7 +44,7 @@ where
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
         // Requests from a listener without the handshake lack the extension and are rejected too.
-        let is_proven = matches!(request.extensions().get(), Some(Proven::Term(_)));
+        let is_proven = matches!(request.extensions().get(), Some(PeerAuthentication::Term(_)));
         if is_proven || request.uri().path() == GIVE_TERMS {
             return Either::Left(self.0.call(request));
         }

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use net::pki::{CertificateAuthority, Issued, PkiError, PrivateKeyPem};
+use net::pki::{CertificateAndKey, CertificateAuthority, PkiError, PrivateKeyPem};
 use state::{Authority, AuthorityRole, State};
 use storage::{Barrier, OpenError, SealedKind};
 use types::{ClusterId, NodeId};
@@ -70,15 +70,20 @@ impl OpenedAuthority {
         hosts: &[String],
         lifetime: Duration,
         now: SystemTime,
-    ) -> Result<Issued, AuthorityError> {
-        let issued = self.authority.lasting(lifetime).issue_node(cluster, node, hosts, now)?;
-        Ok(Issued { certificate: issued.certificate + &self.by_former, ..issued })
+    ) -> Result<CertificateAndKey, AuthorityError> {
+        let issued = self.authority.with_leaf_validity(lifetime).issue_node(cluster, node, hosts, now)?;
+        Ok(CertificateAndKey { certificate: issued.certificate + &self.by_former, ..issued })
     }
 
     /// Like [`Self::issue_node`], but issues a server certificate for the client port.
-    pub fn issue_server(self, hosts: &[String], lifetime: Duration, now: SystemTime) -> Result<Issued, AuthorityError> {
-        let issued = self.authority.lasting(lifetime).issue_server(hosts, now)?;
-        Ok(Issued { certificate: issued.certificate + &self.by_former, ..issued })
+    pub fn issue_server(
+        self,
+        hosts: &[String],
+        lifetime: Duration,
+        now: SystemTime,
+    ) -> Result<CertificateAndKey, AuthorityError> {
+        let issued = self.authority.with_leaf_validity(lifetime).issue_server(hosts, now)?;
+        Ok(CertificateAndKey { certificate: issued.certificate + &self.by_former, ..issued })
     }
 }
 
@@ -97,7 +102,7 @@ impl Replica {
         hosts: &[String],
         lifetime: Duration,
         now: SystemTime,
-    ) -> Result<Issued, AuthorityError> {
+    ) -> Result<CertificateAndKey, AuthorityError> {
         let (inner, published) = (&self.inner, self.inner.publisher.current());
         let authority = OpenedAuthority::open(&published.state, &inner.barrier, role)?;
         match role {

@@ -33,11 +33,11 @@ use types::{NodeId, limits};
 
 use crate::data_dir::node_file::DataId;
 use crate::data_dir::rollback_detection::{BOOTS_METADATA, BootRecords, KNOWN_METADATA};
-use crate::membership::acked_index::{Acknowledged, Answers, Withheld};
-use crate::membership::eviction::{self, DATA_METADATA, Expelled, Standing};
+use crate::membership::acked_index::{Acknowledged, AppendResponseFilter, Withheld};
+use crate::membership::eviction::{self, DATA_METADATA, EvictionReason, EvictionState};
 use crate::peer::audit_replication::{TrailNote, TrailSource};
-use crate::peer::handshake::HolderOfTerms;
-use crate::peer::stub::Calls;
+use crate::peer::handshake::UnsealedHandshake;
+use crate::peer::stub::PeerRpcClient;
 use crate::raft::adaptive_clock;
 use crate::raft::checkpoint::head_of;
 use crate::raft::state_machine::Publisher;
@@ -77,14 +77,14 @@ pub(crate) enum Traffic {
 /// Adds metadata to every peer request: the target's expected data directory and last known boot, so that a node with a
 /// lost or rolled-back directory does not respond, and the caller's own boots and lineage.
 #[derive(Clone)]
-pub(crate) struct Addressee {
+pub(crate) struct PeerInterceptor {
     meant: Option<AsciiMetadataValue>,
     known: Option<AsciiMetadataValue>,
     boots: AsciiMetadataValue,
     lineage: Option<AsciiMetadataValue>,
 }
 
-impl Interceptor for Addressee {
+impl Interceptor for PeerInterceptor {
     fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, tonic::Status> {
         let metadata = request.metadata_mut();
         if let Some(meant) = &self.meant {
@@ -123,7 +123,7 @@ pub(crate) struct Peers {
     /// A peer is reported as unresponsive after this long without a response.
     silence: Duration,
     dialled: ArcSwap<HashMap<(NodeId, Traffic), Dialled>>,
-    pub(crate) standing: Standing,
+    pub(crate) standing: EvictionState,
     pub(crate) boots: BootRecords,
     pub(crate) acknowledged: Acknowledged,
     /// The audit trail, whose notes are piggybacked on heartbeats.
@@ -140,7 +140,7 @@ impl Peers {
         silence: Duration,
         boots: BootRecords,
     ) -> Self {
-        let (standing, acknowledged) = (Standing::new(), Acknowledged::default());
+        let (standing, acknowledged) = (EvictionState::new(), Acknowledged::default());
         let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
         Self { this, tls, dial, barrier, publisher, silence, dialled, standing, boots, acknowledged, trail }
     }
@@ -168,11 +168,11 @@ impl Peers {
         target: NodeId,
         node: &Node,
         traffic: Traffic,
-    ) -> Result<Calls, net::connect::ConnectError> {
+    ) -> Result<PeerRpcClient, net::connect::ConnectError> {
         let (channel, meant) = self.dialled(target, node, traffic)?;
         let (known, boots) = (self.boots.known_text(target), self.boots.own_text());
         let lineage = self.publisher.current().state.lineage().and_then(|lineage| lineage.to_string().parse().ok());
-        let addressee = Addressee { meant, known, boots, lineage };
+        let addressee = PeerInterceptor { meant, known, boots, lineage };
         Ok(RaftClient::with_interceptor(channel, addressee)
             .max_decoding_message_size(limits::PEER_MESSAGE_BYTES)
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES))
@@ -212,29 +212,29 @@ impl Peers {
 
     /// Checks a peer's error response for a claim that this node was removed or rolled back. A single peer may be
     /// wrong, so a claim only triggers a poll of the voters.
-    pub(crate) fn heard(&self, status: &tonic::Status) {
-        if eviction::says_removed(status) {
-            self.standing.ask();
+    pub(crate) fn inspect_response(&self, status: &tonic::Status) {
+        if eviction::is_removed_status(status) {
+            self.standing.request_poll();
         }
-        if self.boots.is_told(status.metadata()) {
-            self.standing.doubt();
+        if self.boots.peer_reports_rollback(status.metadata()) {
+            self.standing.suspect_rollback();
         }
     }
 
     /// Records that this node no longer belongs to its cluster.
-    pub(crate) fn expel(&self, why: Expelled) {
-        self.standing.expel(why);
-        self.boots.look();
+    pub(crate) fn evict(&self, why: EvictionReason) {
+        self.standing.evict(why);
+        self.boots.wake();
     }
 
     /// Returns whether this node must not participate in Raft because it may have lost votes or acknowledged entries.
-    pub(crate) fn is_mute(&self) -> bool {
-        self.standing.is_in_doubt() || self.standing.current().is_some_and(Expelled::is_mute)
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.standing.is_suspected() || self.standing.current().is_some_and(EvictionReason::is_fenced)
     }
 
     fn dial(&self, target: NodeId, address: &str, traffic: Traffic) -> Result<Channel, net::connect::ConnectError> {
-        let own = HolderOfTerms::new(self.barrier.clone(), self.this, target);
-        let own = if traffic == Traffic::Sealed { own.or_sealed() } else { own };
+        let own = UnsealedHandshake::new(self.barrier.clone(), self.this, target);
+        let own = if traffic == Traffic::Sealed { own.allow_sealed() } else { own };
         net::connect::peer_channel(address, self.tls.config_for(target)?, Arc::new(own))
     }
 }
@@ -260,7 +260,7 @@ impl RaftNetworkFactory<Config> for Network {
 
 impl Network {
     fn connection(&self, target: NodeId, node: &Node, traffic: Traffic) -> Connection {
-        let contact = Contact { heard: Instant::now(), silent: false };
+        let contact = PeerLiveness { heard: Instant::now(), silent: false };
         Connection { peers: self.0.clone(), target, node: node.clone(), traffic, contact }
     }
 }
@@ -271,41 +271,41 @@ pub(crate) struct Connection {
     target: NodeId,
     node: Node,
     traffic: Traffic,
-    contact: Contact,
+    contact: PeerLiveness,
 }
 
 /// Tracks a peer's liveness from its heartbeat responses. A late response under load is ignored: a peer counts as
 /// unresponsive only after a full election timeout without one.
 #[derive(Debug, PartialEq, Eq)]
-struct Contact {
+struct PeerLiveness {
     heard: Instant,
     silent: bool,
 }
 
 /// A liveness transition that should be logged.
 #[derive(Debug, PartialEq, Eq)]
-enum ContactChange {
+enum LivenessChange {
     Lost,
-    Found,
+    Regained,
 }
 
-impl Contact {
+impl PeerLiveness {
     /// Records the outcome of one heartbeat.
-    fn note(&mut self, answered: bool, now: Instant, silence: Duration) -> Option<ContactChange> {
+    fn record(&mut self, answered: bool, now: Instant, silence: Duration) -> Option<LivenessChange> {
         if answered {
             self.heard = now;
-            return std::mem::replace(&mut self.silent, false).then_some(ContactChange::Found);
+            return std::mem::replace(&mut self.silent, false).then_some(LivenessChange::Regained);
         }
         let is_lost = !self.silent && now.duration_since(self.heard) > silence;
         self.silent |= is_lost;
-        is_lost.then_some(ContactChange::Lost)
+        is_lost.then_some(LivenessChange::Lost)
     }
 }
 
 impl Connection {
     fn client(&self, traffic: Traffic) -> Result<PeerClient, RpcError> {
-        if self.peers.is_mute() {
-            return Err(RpcError::Unreachable(Unreachable::from_string(eviction::IN_DOUBT)));
+        if self.peers.is_fenced() {
+            return Err(RpcError::Unreachable(Unreachable::from_string(eviction::SUSPECTED_ROLLBACK)));
         }
         self.peers
             .client(self.target, &self.node, traffic)
@@ -321,9 +321,9 @@ impl Connection {
     ) -> Result<T, RpcError> {
         let timeout = adaptive_clock::stretch(option.soft_ttl());
         match tokio::time::timeout(timeout, call).await {
-            Ok(Ok(response)) => self.heard(response),
+            Ok(Ok(response)) => self.inspect_response(response),
             Ok(Err(status)) => {
-                self.peers.heard(&status);
+                self.peers.inspect_response(&status);
                 Err(unreachable_peer(&status))
             }
             Err(_) => Err(RpcError::Timeout(Timeout { action, id: self.peers.this, target: self.target, timeout })),
@@ -333,16 +333,16 @@ impl Connection {
 
 impl Connection {
     /// Unwraps a response, or rejects it if the peer's data directory is an older copy.
-    fn heard<T>(&self, response: tonic::Response<T>) -> Result<T, RpcError> {
-        match self.peers.boots.hear(self.target, response.metadata()) {
+    fn inspect_response<T>(&self, response: tonic::Response<T>) -> Result<T, RpcError> {
+        match self.peers.boots.observe_report(self.target, response.metadata()) {
             Ok(()) => Ok(response.into_inner()),
             Err(status) => Err(unreachable_peer(&status)),
         }
     }
 
     /// Returns a filter that checks responses against what the peer has acknowledged to the leader of `vote`.
-    fn answers(&self, vote: &Vote) -> Answers {
-        Answers::new(self.peers.clone(), self.target, vote.leader_id)
+    fn response_filter(&self, vote: &Vote) -> AppendResponseFilter {
+        AppendResponseFilter::new(self.peers.clone(), self.target, vote.leader_id)
     }
 
     /// Returns the ID of the peer's data directory.
@@ -354,12 +354,12 @@ impl Connection {
 impl Connection {
     /// Logs only when a follower stops or resumes responding. openraft would log every failed heartbeat.
     fn log_change(&mut self, error: Option<&RpcError>) {
-        let change = self.contact.note(error.is_none(), Instant::now(), adaptive_clock::stretch(self.peers.silence));
+        let change = self.contact.record(error.is_none(), Instant::now(), adaptive_clock::stretch(self.peers.silence));
         match (change, error) {
-            (Some(ContactChange::Lost), Some(error)) => {
+            (Some(LivenessChange::Lost), Some(error)) => {
                 tracing::warn!(peer = %self.target, %error, "peer is not responding to heartbeats");
             }
-            (Some(ContactChange::Found), _) => tracing::info!(peer = %self.target, "peer is responding again"),
+            (Some(LivenessChange::Regained), _) => tracing::info!(peer = %self.target, "peer is responding again"),
             (_, Some(error)) => tracing::debug!(peer = %self.target, %error, "heartbeat failed"),
             (_, None) => {}
         }
@@ -388,7 +388,7 @@ impl RaftNetworkV2<Config> for Connection {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
-        let (answers, previous) = (self.answers(&rpc.vote), rpc.prev_log_id);
+        let (answers, previous) = (self.response_filter(&rpc.vote), rpc.prev_log_id);
         let (trail_note, answered) = TrailNote::of(self.peers.trail().as_deref());
         let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
         let answer = self.call(RPCTypes::AppendEntries, &option, call).await;
@@ -403,8 +403,8 @@ impl RaftNetworkV2<Config> for Connection {
         let answer = wire::append_response_from(answer).map_err(malformed)?;
         if let (AppendEntriesResponse::Conflict, Some(previous)) = (&answer, previous) {
             // A heartbeat refers to an acknowledged entry, so openraft would treat any conflict as a log reversion.
-            answers.of(self.data()).conflict(previous.index).map_err(withheld)?;
-            return Err(withheld(Withheld::Overtaken));
+            answers.with_data_dir(self.data()).check_conflict(previous.index).map_err(withheld)?;
+            return Err(withheld(Withheld::Reordered));
         }
         Ok(answer)
     }
@@ -425,27 +425,29 @@ impl RaftNetworkV2<Config> for Connection {
             // openraft applies its backoff inside the input stream. Without waiting for the first item, an unreachable
             // peer would be redialled thousands of times per second.
             let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>) };
-            let answers = self.answers(&first.vote);
+            let answers = self.response_filter(&first.vote);
             let requests = stream::iter([first]).chain(input).map(wire::append_to);
             let mut client = self.client(Traffic::Replication)?;
             let open = tokio::time::timeout(adaptive_clock::stretch(STREAM_OPEN_TIMEOUT), client.append(requests));
             let response = match open.await {
                 Ok(Ok(response)) => response,
                 Ok(Err(status)) => {
-                    self.peers.heard(&status);
+                    self.peers.inspect_response(&status);
                     return Err(unreachable_peer(&status));
                 }
                 Err(elapsed) => return Err(RpcError::Unreachable(Unreachable::new(&elapsed))),
             };
-            let responses = self.heard(response)?;
-            let (mut answers, peers, target) = (answers.of(self.data()), self.peers.clone(), self.target);
+            let responses = self.inspect_response(response)?;
+            let (mut answers, peers, target) = (answers.with_data_dir(self.data()), self.peers.clone(), self.target);
             let oldest_term = peers.barrier.oldest_term();
             let results = responses.map(move |item| match item {
                 Ok(_) if peers.boots.is_reverted(target) => Err(withheld(Withheld::Reverted)),
                 Ok(_) if peers.barrier.oldest_term() != oldest_term => {
                     Err(RpcError::Unreachable(Unreachable::from_string("a barrier key term was retired")))
                 }
-                Ok(response) => answers.take(wire::stream_result_from(response).map_err(malformed)?).map_err(withheld),
+                Ok(response) => {
+                    answers.check_response(wire::stream_result_from(response).map_err(malformed)?).map_err(withheld)
+                }
                 Err(status) => Err(unreachable_peer(&status)),
             });
             Ok(Box::pin(results) as BoxStream<'s, _>)
@@ -485,19 +487,19 @@ impl RaftNetworkV2<Config> for Connection {
         let keyring = self.peers.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
         let chunks = self.peers.barrier.clone().chunks(head, *snapshot.snapshot);
         let (taken, progress) = watch::channel(());
-        let parts = Parts { vote: Some(wire::vote_to(&vote)), keyring, chunks, taken };
+        let parts = SnapshotMessages { vote: Some(wire::vote_to(&vote)), keyring, chunks, taken };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             () = stalled(progress) => Err(StreamingError::Unreachable(Unreachable::from_string("the snapshot transfer stalled"))),
-            sent = client.snapshot(parts.made_ahead()) => {
+            sent = client.snapshot(parts.into_buffered_stream()) => {
                 let response = sent.map_err(|status| {
-                    self.peers.heard(&status);
+                    self.peers.inspect_response(&status);
                     unreachable_peer(&status)
                 })?;
-                let answer = wire::vote_from(self.heard(response)?.vote).map_err(malformed)?;
+                let answer = wire::vote_from(self.inspect_response(response)?.vote).map_err(malformed)?;
                 if let Some(last) = last.filter(|_| answer.leader_id == vote.leader_id) {
                     // The snapshot is durable on the peer.
-                    self.peers.acknowledged.note(self.target, vote.leader_id, last);
+                    self.peers.acknowledged.record(self.target, vote.leader_id, last);
                 }
                 Ok(SnapshotResponse::new(answer))
             }
@@ -521,7 +523,7 @@ impl RaftNetworkV2<Config> for Connection {
 }
 
 /// Lazily produces the messages of a snapshot transfer.
-struct Parts {
+struct SnapshotMessages {
     /// `None` once sent.
     vote: Option<pb::Ballot>,
     /// `None` once sent, or if there is no keyring.
@@ -531,10 +533,10 @@ struct Parts {
     taken: watch::Sender<()>,
 }
 
-impl Parts {
+impl SnapshotMessages {
     /// Streams the messages, producing them on a blocking thread a few ahead of the peer. Each takes milliseconds to
     /// encode and encrypt, which would otherwise block other tasks, including heartbeats.
-    fn made_ahead(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
+    fn into_buffered_stream(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
         let (made, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
         drop(tasks::blocking(move || {
             for part in self {
@@ -548,7 +550,7 @@ impl Parts {
     }
 }
 
-impl Iterator for Parts {
+impl Iterator for SnapshotMessages {
     type Item = pb::SnapshotRequest;
 
     fn next(&mut self) -> Option<pb::SnapshotRequest> {
@@ -581,14 +583,14 @@ mod tests {
     fn late_heartbeat_is_tolerated_and_loss_reported_once() {
         let (start, silence) = (Instant::now(), Duration::from_millis(800));
         let at = |ms| start + Duration::from_millis(ms);
-        let mut contact = Contact { heard: start, silent: false };
-        assert_eq!(contact.note(false, at(112), silence), None);
-        assert_eq!(contact.note(true, at(262), silence), None);
-        assert_eq!(contact.note(false, at(1_000), silence), None);
-        assert_eq!(contact.note(false, at(1_063), silence), Some(ContactChange::Lost));
-        assert_eq!(contact.note(false, at(9_000), silence), None);
-        assert_eq!(contact.note(true, at(9_100), silence), Some(ContactChange::Found));
-        assert_eq!(contact.note(true, at(9_200), silence), None);
-        assert_eq!(contact.note(false, at(9_300), silence), None);
+        let mut contact = PeerLiveness { heard: start, silent: false };
+        assert_eq!(contact.record(false, at(112), silence), None);
+        assert_eq!(contact.record(true, at(262), silence), None);
+        assert_eq!(contact.record(false, at(1_000), silence), None);
+        assert_eq!(contact.record(false, at(1_063), silence), Some(LivenessChange::Lost));
+        assert_eq!(contact.record(false, at(9_000), silence), None);
+        assert_eq!(contact.record(true, at(9_100), silence), Some(LivenessChange::Regained));
+        assert_eq!(contact.record(true, at(9_200), silence), None);
+        assert_eq!(contact.record(false, at(9_300), silence), None);
     }
 }

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use net::PeerIdentity;
-use net::peer_handshake::{CallingExchange, ExchangeError, Exchanging, PeerLink, Proven};
+use net::peer_handshake::{ClientExchange, ExchangeError, ExchangeFuture, PeerAuthentication, PeerLink};
 use prost::Message;
 use proto::raft::v1 as pb;
 use proto::raft::v1::peer_verdict::Kind;
@@ -32,11 +32,11 @@ const LABEL: &[u8] = b"conclave/peer-proof/v1";
 /// How long a connection without a proof may stay open to request the terms.
 const UNPROVEN_LIFETIME: Duration = Duration::from_secs(10);
 /// Minimum interval between warnings about callers without a valid proof.
-const WARNING_PAUSE: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Why a peer handshake failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refused {
+pub(crate) enum PeerHandshakeError {
     /// The peer is sealed.
     #[error("the node is sealed")]
     Sealed,
@@ -54,9 +54,9 @@ pub(crate) enum Refused {
     Unproven,
 }
 
-impl Refused {
+impl PeerHandshakeError {
     /// Finds a handshake error in the source chain of `error`.
-    pub(crate) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
+    pub(crate) fn find_in(error: &(dyn Error + 'static)) -> Option<Self> {
         let mut next = Some(error);
         while let Some(error) = next {
             if let Some(refused) = error.downcast_ref() {
@@ -76,13 +76,13 @@ enum Side {
 
 /// The identities of both ends of a connection.
 #[derive(Clone, Copy, Debug)]
-struct Ends {
+struct ConnectionEnds {
     cluster: ClusterId,
     calling: NodeId,
     serving: NodeId,
 }
 
-impl Ends {
+impl ConnectionEnds {
     /// Returns the message that `side` signs.
     fn message(&self, side: Side, term: u32, binding: &[u8]) -> Vec<u8> {
         let Self { cluster, calling, serving } = self;
@@ -92,32 +92,32 @@ impl Ends {
 }
 
 /// The client side of the handshake for an unsealed node.
-pub struct HolderOfTerms {
+pub struct UnsealedHandshake {
     barrier: Arc<Barrier>,
-    ends: Ends,
+    ends: ConnectionEnds,
     /// Whether to accept a sealed server, which cannot prove anything.
     takes_sealed: bool,
 }
 
-impl HolderOfTerms {
+impl UnsealedHandshake {
     /// Creates the handshake for a connection from `calling` to `serving`.
     pub fn new(barrier: Arc<Barrier>, calling: NodeId, serving: NodeId) -> Self {
-        let ends = Ends { cluster: barrier.cluster(), calling, serving };
+        let ends = ConnectionEnds { cluster: barrier.cluster(), calling, serving };
         Self { barrier, ends, takes_sealed: false }
     }
 
     /// Also accepts a sealed server.
     #[must_use]
-    pub fn or_sealed(self) -> Self {
+    pub fn allow_sealed(self) -> Self {
         Self { takes_sealed: true, ..self }
     }
 
     async fn prove(&self, mut link: PeerLink<'_>) -> Result<(), ExchangeError> {
         let known = pb::PeerTerms::decode(&*link.receive().await?)?;
         if known.sealed && !self.takes_sealed {
-            return Err(Refused::Sealed.into());
+            return Err(PeerHandshakeError::Sealed.into());
         }
-        let term = newest_of(&self.barrier, &known);
+        let term = newest_common_term(&self.barrier, &known);
         let signature = self.barrier.sign(term, &self.ends.message(Side::Calling, term, link.binding()));
         let proof = pb::PeerProof { term, signature: signature.unwrap_or_default().into() };
         link.send(&proof.encode_to_vec()).await?;
@@ -126,46 +126,48 @@ impl HolderOfTerms {
             Kind::Proven => {
                 let message = self.ends.message(Side::Serving, term, link.binding());
                 let is_proven =
-                    self.barrier.public_key(term).is_some_and(|key| key.has_signed(&message, &verdict.signature));
-                if is_proven { Ok(()) } else { Err(Refused::Serving.into()) }
+                    self.barrier.public_key(term).is_some_and(|key| key.verify_signature(&message, &verdict.signature));
+                if is_proven { Ok(()) } else { Err(PeerHandshakeError::Serving.into()) }
             }
             Kind::Sealed if self.takes_sealed => Ok(()),
-            Kind::Removed => Err(Refused::Removed.into()),
-            Kind::Sealed | Kind::OnlyTerms | Kind::Refused | Kind::Unspecified => Err(Refused::Caller.into()),
+            Kind::Removed => Err(PeerHandshakeError::Removed.into()),
+            Kind::Sealed | Kind::OnlyTerms | Kind::Refused | Kind::Unspecified => {
+                Err(PeerHandshakeError::Caller.into())
+            }
         }
     }
 }
 
 /// Returns the newest local term that the peer also knows, or else the newest local term.
-fn newest_of(barrier: &Barrier, known: &pb::PeerTerms) -> u32 {
+fn newest_common_term(barrier: &Barrier, known: &pb::PeerTerms) -> u32 {
     let common = barrier.terms().into_iter().rfind(|term| (known.oldest..=known.newest).contains(term));
     common.unwrap_or_else(|| barrier.active_term())
 }
 
-impl fmt::Debug for HolderOfTerms {
+impl fmt::Debug for UnsealedHandshake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HolderOfTerms({:?})", self.ends)
+        write!(f, "UnsealedHandshake({:?})", self.ends)
     }
 }
 
-impl CallingExchange for HolderOfTerms {
-    fn run<'a>(&'a self, link: PeerLink<'a>) -> Exchanging<'a, ()> {
+impl ClientExchange for UnsealedHandshake {
+    fn run<'a>(&'a self, link: PeerLink<'a>) -> ExchangeFuture<'a, ()> {
         Box::pin(self.prove(link))
     }
 }
 
 /// The client side of the handshake for a sealed node, which proves nothing and may only request the terms.
 #[derive(Clone, Copy, Debug)]
-pub struct WithoutTerms;
+pub struct SealedHandshake;
 
-impl CallingExchange for WithoutTerms {
-    fn run<'a>(&'a self, mut link: PeerLink<'a>) -> Exchanging<'a, ()> {
+impl ClientExchange for SealedHandshake {
+    fn run<'a>(&'a self, mut link: PeerLink<'a>) -> ExchangeFuture<'a, ()> {
         Box::pin(async move {
             pb::PeerTerms::decode(&*link.receive().await?)?;
             link.send(&pb::PeerProof::default().encode_to_vec()).await?;
             match pb::PeerVerdict::decode(&*link.receive().await?)?.kind() {
                 Kind::OnlyTerms => Ok(()),
-                _ => Err(Refused::Caller.into()),
+                _ => Err(PeerHandshakeError::Caller.into()),
             }
         })
     }
@@ -214,32 +216,32 @@ impl Serving<'_> {
         serving: NodeId,
         caller: &PeerIdentity,
         mut link: PeerLink<'_>,
-    ) -> Result<Proven, ExchangeError> {
+    ) -> Result<PeerAuthentication, ExchangeError> {
         link.send(&self.terms().encode_to_vec()).await?;
         let proof = pb::PeerProof::decode(&*link.receive().await?)?;
-        let ends = Ends { cluster: self.cluster(), calling: caller.node, serving };
-        let verdict = self.judge(&ends, &proof, link.binding());
+        let ends = ConnectionEnds { cluster: self.cluster(), calling: caller.node, serving };
+        let verdict = self.verify_proof(&ends, &proof, link.binding());
         link.send(&verdict.encode_to_vec()).await?;
         match verdict.kind() {
-            Kind::Proven | Kind::Sealed => Ok(Proven::Term(proof.term)),
-            Kind::OnlyTerms => Ok(Proven::Nothing),
+            Kind::Proven | Kind::Sealed => Ok(PeerAuthentication::Term(proof.term)),
+            Kind::OnlyTerms => Ok(PeerAuthentication::Nothing),
             Kind::Refused | Kind::Removed | Kind::Unspecified => {
                 if matches!(self, Self::Open { .. }) {
-                    warn_of(caller.node);
+                    warn_unproven_caller(caller.node);
                 }
-                Err(Refused::Unproven.into())
+                Err(PeerHandshakeError::Unproven.into())
             }
         }
     }
 
-    fn judge(&self, ends: &Ends, proof: &pb::PeerProof, binding: &[u8]) -> pb::PeerVerdict {
+    fn verify_proof(&self, ends: &ConnectionEnds, proof: &pb::PeerProof, binding: &[u8]) -> pb::PeerVerdict {
         let verdict = |kind: Kind| pb::PeerVerdict { kind: kind.into(), ..Default::default() };
         if proof.term == 0 {
             return verdict(Kind::OnlyTerms);
         }
         let message = |side| ends.message(side, proof.term, binding);
         let key = self.key(ends.calling, proof.term);
-        let is_proven = key.is_some_and(|key| key.has_signed(&message(Side::Calling), &proof.signature));
+        let is_proven = key.is_some_and(|key| key.verify_signature(&message(Side::Calling), &proof.signature));
         match self {
             Self::Open { barrier, .. } if is_proven => {
                 let signature = barrier.sign(proof.term, &message(Side::Serving)).unwrap_or_default().into();
@@ -253,20 +255,20 @@ impl Serving<'_> {
 }
 
 /// Warns about a node certificate presented without a valid proof. Rate-limited, since its holder can retry at will.
-fn warn_of(caller: NodeId) {
+fn warn_unproven_caller(caller: NodeId) {
     static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
     let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
-    if warned.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
+    if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
         *warned = Some(Instant::now());
         tracing::warn!(%caller, "rejected a caller that has a node certificate but could not prove a barrier key term");
     }
 }
 
 /// Returns whether a connection may stay open on a node whose oldest key term is `oldest_term`.
-pub(crate) fn lasts(proven: Proven, age: Duration, oldest_term: u32) -> bool {
+pub(crate) fn may_stay_open(proven: PeerAuthentication, age: Duration, oldest_term: u32) -> bool {
     match proven {
-        Proven::Term(term) => term >= oldest_term,
-        Proven::Nothing => age < UNPROVEN_LIFETIME,
+        PeerAuthentication::Term(term) => term >= oldest_term,
+        PeerAuthentication::Nothing => age < UNPROVEN_LIFETIME,
     }
 }
 
@@ -276,9 +278,9 @@ mod tests {
 
     #[test]
     fn retired_or_unproven_connections_are_closed() {
-        assert!(lasts(Proven::Term(3), Duration::MAX, 3));
-        assert!(!lasts(Proven::Term(2), Duration::ZERO, 3));
-        assert!(lasts(Proven::Nothing, Duration::ZERO, 3));
-        assert!(!lasts(Proven::Nothing, UNPROVEN_LIFETIME, 3));
+        assert!(may_stay_open(PeerAuthentication::Term(3), Duration::MAX, 3));
+        assert!(!may_stay_open(PeerAuthentication::Term(2), Duration::ZERO, 3));
+        assert!(may_stay_open(PeerAuthentication::Nothing, Duration::ZERO, 3));
+        assert!(!may_stay_open(PeerAuthentication::Nothing, UNPROVEN_LIFETIME, 3));
     }
 }

@@ -43,8 +43,8 @@ impl Replica {
             members: members.into_iter().map(|(id, member)| (id, member.peer_address)).collect(),
             terms: barrier.terms().into_iter().filter_map(|term| Some((term, key(term)?))).collect(),
             trust: match self.has_caught_up() {
-                true => PeerTrust::of(&self.inner.publisher.current().state),
-                false => PeerTrust::given_to(&self.inner.peers.tls),
+                true => PeerTrust::from_state(&self.inner.publisher.current().state),
+                false => PeerTrust::from_dialer(&self.inner.peers.tls),
             },
         }
     }

@@ -16,11 +16,11 @@ use types::NodeId;
 
 use crate::peer::client::PeerClient;
 use crate::raft::adaptive_clock;
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 
-const MEASURE_EVERY: Duration = Duration::from_millis(500);
+const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout for a measurement. A slower peer is treated as unavailable.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval for sampling this node's own scheduling delay.
 const TICK: Duration = Duration::from_millis(5);
 /// Number of samples used to choose the leader. The minimum is taken, because load can only make a sample longer.
@@ -32,7 +32,7 @@ const RECENT: usize = 2;
 const FACTOR: u32 = 3;
 const MARGIN: Duration = Duration::from_millis(100);
 /// Minimum interval between transfer attempts by one leader.
-const HAND_OVER_EVERY: Duration = Duration::from_secs(60);
+const MIN_TRANSFER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The latest measurement of the link to another voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,18 +50,20 @@ impl Replica {
             let Sample { took, clock_ahead_ms, .. } = (*peer.samples.back()?)?;
             Some(Link { round_trip: took, clock_ahead_ms })
         };
-        self.inner.round_trips.look(|known| known.peers.iter().map(|(id, peer)| (*id, link(peer))).collect())
+        self.inner
+            .round_trips
+            .with_measurements(|known| known.peers.iter().map(|(id, peer)| (*id, link(peer))).collect())
     }
 }
 
 /// Round-trip times measured by this node and reported by its peers.
 pub(crate) struct RoundTrips {
     heartbeat: Duration,
-    known: Mutex<Known>,
+    known: Mutex<Measurements>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct Measurements {
     peers: BTreeMap<NodeId, Peer>,
     /// This node's own round trip to a quorum.
     own: Option<Duration>,
@@ -80,7 +82,7 @@ struct Peer {
 }
 
 impl Peer {
-    fn note(&mut self, answer: Option<Answer>) {
+    fn record(&mut self, answer: Option<ProbeResult>) {
         if self.samples.len() == SAMPLES {
             self.samples.pop_front();
         }
@@ -105,17 +107,17 @@ struct Sample {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Answer {
+struct ProbeResult {
     sample: Sample,
     told: Option<Duration>,
 }
 
-impl Known {
+impl Measurements {
     /// Records one round of probes to all other voters.
-    fn note(&mut self, answers: Vec<(NodeId, Option<Answer>)>) {
+    fn record(&mut self, answers: Vec<(NodeId, Option<ProbeResult>)>) {
         self.peers.retain(|id, _| answers.iter().any(|(asked, _)| asked == id));
         for (id, answer) in answers {
-            self.peers.entry(id).or_default().note(answer);
+            self.peers.entry(id).or_default().record(answer);
         }
         self.own = self.to_quorum(SAMPLES, |sample| sample.distance);
         self.recent = self.to_quorum(RECENT, |sample| sample.took);
@@ -154,21 +156,22 @@ impl RoundTrips {
     }
 
     /// Returns this node's round trip to a quorum as reported to peers: in microseconds, or 0 if unknown.
-    pub(crate) fn told(&self) -> u64 {
-        self.look(|known| known.own).map_or(0, |own| u64::try_from(own.as_micros()).unwrap_or(u64::MAX).max(1))
+    pub(crate) fn reported_micros(&self) -> u64 {
+        self.with_measurements(|known| known.own)
+            .map_or(0, |own| u64::try_from(own.as_micros()).unwrap_or(u64::MAX).max(1))
     }
 
-    fn look<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
+    fn with_measurements<T>(&self, look: impl FnOnce(&mut Measurements) -> T) -> T {
         // Poisoning is harmless: the measurements stay valid after a panic.
         look(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Adjusts the pace of Raft's clock to the measurements.
     fn adapt(&self) {
-        let Some(round_trip) = self.look(|known| known.recent) else { return };
+        let Some(round_trip) = self.with_measurements(|known| known.recent) else { return };
         let before = adaptive_clock::current();
         let needed = needed_pace(before, self.heartbeat, round_trip);
-        let pace = needed.min(adaptive_clock::SLOWEST);
+        let pace = needed.min(adaptive_clock::MAX_PACE);
         if pace == before {
             return;
         }
@@ -189,17 +192,17 @@ impl RoundTrips {
 }
 
 /// Measures round trips until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
         inner.measure().await;
         inner.round_trips.adapt();
-        inner.leave_to_better_leader().await;
+        inner.transfer_to_closer_leader().await;
         drop(inner);
-        tokio::time::sleep(MEASURE_EVERY).await;
+        tokio::time::sleep(MEASURE_INTERVAL).await;
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     async fn measure(&self) {
         let voters = self.voters();
         let others = voters.into_iter().filter(|id| *id != self.id);
@@ -209,28 +212,28 @@ impl Inner {
         for sample in answers.iter_mut().filter_map(|(_, answer)| Some(&mut answer.as_mut()?.sample)) {
             sample.distance = sample.took.saturating_sub(delay * 2);
         }
-        self.round_trips.look(|known| known.note(answers));
+        self.round_trips.with_measurements(|known| known.record(answers));
     }
 
-    async fn measure_to(&self, id: NodeId) -> Option<Answer> {
+    async fn measure_to(&self, id: NodeId) -> Option<ProbeResult> {
         let (began, asked_at) = (Instant::now(), self.clock.now());
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let answer = self.ask(id, ANSWER_TIMEOUT, call).await.ok()?;
+        let answer = self.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
         let told = Some(answer.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
         let took = began.elapsed();
         let clock_ahead_ms = answer.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
-        Some(Answer { sample: Sample { took, distance: took, clock_ahead_ms }, told })
+        Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms }, told })
     }
 
     /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not tried
     /// recently.
-    async fn leave_to_better_leader(&self) {
+    async fn transfer_to_closer_leader(&self) {
         if self.leader() != Some(self.id) || self.is_stopping() {
             return;
         }
-        let better = self.round_trips.look(|known| {
+        let better = self.round_trips.with_measurements(|known| {
             let (id, its) = known.better_leader()?;
-            if known.tried.is_some_and(|tried| tried.elapsed() < HAND_OVER_EVERY) {
+            if known.tried.is_some_and(|tried| tried.elapsed() < MIN_TRANSFER_INTERVAL) {
                 return None;
             }
             known.tried = Some(Instant::now());
@@ -275,18 +278,18 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn answer(took: u64, told: Option<u64>) -> Answer {
-        Answer { sample: Sample { took: ms(took), distance: ms(took), clock_ahead_ms: 0 }, told: told.map(ms) }
+    fn answer(took: u64, told: Option<u64>) -> ProbeResult {
+        ProbeResult { sample: Sample { took: ms(took), distance: ms(took), clock_ahead_ms: 0 }, told: told.map(ms) }
     }
 
     /// Builds a node's view after several rounds. Each peer is given as its measured round trip and its own reported
     /// round trip to a quorum.
-    fn known(peers: &[(Option<u64>, Option<u64>)]) -> Known {
-        let mut known = Known::default();
+    fn known(peers: &[(Option<u64>, Option<u64>)]) -> Measurements {
+        let mut known = Measurements::default();
         for _ in 0..SAMPLES {
             let answers =
                 peers.iter().zip(2..).map(|((took, told), id)| (NodeId(id), took.map(|took| answer(took, *told))));
-            known.note(answers.collect());
+            known.record(answers.collect());
         }
         known
     }
@@ -309,15 +312,15 @@ mod tests {
     #[test]
     fn pace_reacts_before_leader_choice() {
         let mut known = known(&[(Some(1), None), (Some(1), None)]);
-        let late = |known: &mut Known| {
+        let late = |known: &mut Measurements| {
             let answer = Some(answer(450, None));
-            known.note(vec![(NodeId(2), answer), (NodeId(3), answer)]);
+            known.record(vec![(NodeId(2), answer), (NodeId(3), answer)]);
             (known.recent.unwrap().as_millis(), known.own.unwrap().as_millis())
         };
         let seen: Vec<_> = (0..SAMPLES).map(|_| late(&mut known)).collect();
         assert_eq!(seen, [(1, 1), (450, 1), (450, 1), (450, 450)]);
         // A removed voter is dropped.
-        known.note(vec![(NodeId(3), None)]);
+        known.record(vec![(NodeId(3), None)]);
         assert_eq!((known.peers.len(), known.own), (1, Some(ms(450))));
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use net::PeerIdentity;
-use net::peer_handshake::{Exchanging, PeerLink, Proven, ServingExchange};
+use net::peer_handshake::{ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange};
 use proto::cluster::v1::Role;
 use proto::raft::v1 as pb;
 use proto::raft::v1::raft_server::{Raft, RaftServer};
@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 use types::{ClusterId, NodeId};
 
 use crate::peer::auth_gate::Gate;
-use crate::peer::handshake::{Serving, lasts};
+use crate::peer::handshake::{Serving, may_stay_open};
 use crate::peer::known_peers::KnownPeers;
 
 /// The peer port's gRPC service and connection handshake while the node is sealed.
@@ -58,13 +58,13 @@ impl SealedPeer {
     }
 }
 
-impl ServingExchange for SealedPeer {
-    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> Exchanging<'a, Proven> {
+impl ServerExchange for SealedPeer {
+    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication> {
         Box::pin(Serving::Sealed { known: &self.known, cluster: self.cluster }.run(self.node, caller, link))
     }
 
-    fn lasts(&self, proven: Proven, age: Duration) -> bool {
-        lasts(proven, age, 0)
+    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
+        may_stay_open(proven, age, 0)
     }
 }
 

@@ -23,7 +23,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::{Stream, StreamExt};
-use net::peer_handshake::{Exchanging, PeerLink, Proven, ServingExchange};
+use net::peer_handshake::{ExchangeFuture, PeerAuthentication, PeerLink, ServerExchange};
 use net::{ConnectionInfo, PeerIdentity};
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
@@ -39,25 +39,25 @@ use crate::data_dir::rollback_detection::BOOTS_METADATA;
 use crate::maintenance::compaction;
 use crate::maintenance::upgrade;
 use crate::membership::change::MembershipError;
-use crate::membership::eviction::{self, DATA_METADATA, Expelled, IN_DOUBT};
+use crate::membership::eviction::{self, DATA_METADATA, EvictionReason, SUSPECTED_ROLLBACK};
 use crate::membership::leader_transfer::TransferError;
 use crate::peer::audit_replication;
 use crate::peer::auth_gate::Gate;
-use crate::peer::handshake::{Serving, lasts};
+use crate::peer::handshake::{Serving, may_stay_open};
 use crate::peer::unseal;
 use crate::raft::checkpoint::meta_of;
 use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Member, Snapshot, Vote};
 use crate::raft::wire::{self, Malformed};
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// Maximum number of heartbeats acknowledged while the disk is still busy with earlier writes, enough for several
 /// seconds of reads. Further heartbeats wait for the disk, so that a hung disk cannot exhaust memory.
-pub(crate) const EARLY_ANSWERS: usize = 16_384;
+pub(crate) const MAX_EARLY_RESPONSES: usize = 16_384;
 
 /// The peer port's gRPC service and connection handshake.
 #[derive(Clone)]
 pub struct PeerService {
-    inner: Arc<Inner>,
+    inner: Arc<ReplicaCore>,
 }
 
 impl fmt::Debug for PeerService {
@@ -67,7 +67,7 @@ impl fmt::Debug for PeerService {
 }
 
 impl PeerService {
-    pub(crate) fn new(inner: Arc<Inner>) -> Self {
+    pub(crate) fn new(inner: Arc<ReplicaCore>) -> Self {
         Self { inner }
     }
 
@@ -82,7 +82,7 @@ impl PeerService {
     /// Authenticates the sender of a Raft message. Fails if this node's directory may be an older copy.
     fn sender<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
-        if self.inner.peers.is_mute() { Err(Status::permission_denied(IN_DOUBT)) } else { Ok(sender) }
+        if self.inner.peers.is_fenced() { Err(Status::permission_denied(SUSPECTED_ROLLBACK)) } else { Ok(sender) }
     }
 
     /// Returns the node named in the connection's certificate, which must belong to this cluster and epoch.
@@ -91,9 +91,9 @@ impl PeerService {
         if self.inner.is_removed(node) {
             return Err(eviction::removed());
         }
-        self.inner.must_be_of_this_life(request.metadata())?;
-        self.must_be_meant(request)?;
-        self.inner.peers.boots.hear(node, request.metadata())?;
+        self.inner.ensure_same_epoch(request.metadata())?;
+        self.ensure_addressed_to_self(request)?;
+        self.inner.peers.boots.observe_report(node, request.metadata())?;
         Ok(node)
     }
 
@@ -108,26 +108,26 @@ impl PeerService {
         }
     }
 
-    fn must_be_meant<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        if self.inner.peers.boots.is_told(request.metadata()) {
-            self.inner.peers.standing.doubt();
+    fn ensure_addressed_to_self<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        if self.inner.peers.boots.peer_reports_rollback(request.metadata()) {
+            self.inner.peers.standing.suspect_rollback();
         }
-        if self.inner.expelled().is_some_and(Expelled::is_mute) {
-            return Err(Status::permission_denied(IN_DOUBT));
+        if self.inner.eviction_reason().is_some_and(EvictionReason::is_fenced) {
+            return Err(Status::permission_denied(SUSPECTED_ROLLBACK));
         }
         let named = request.metadata().get(DATA_METADATA).map(|named| named.to_str().unwrap_or_default());
-        if eviction::is_meant(named, self.inner.data) {
+        if eviction::matches_data_dir(named, self.inner.data) {
             return Ok(());
         }
         // If this node has a membership, it still has its data and the caller is mistaken.
         if self.inner.members().is_empty() {
-            self.inner.peers.standing.is_not_meant();
+            self.inner.peers.standing.record_data_mismatch();
         }
         Err(eviction::other_data())
     }
 
     /// Wraps `message` in a response that carries this node's boot report.
-    fn answer<T>(&self, message: T) -> Response<T> {
+    fn respond<T>(&self, message: T) -> Response<T> {
         let mut response = Response::new(message);
         response.metadata_mut().insert(BOOTS_METADATA, self.inner.peers.boots.own_text());
         response
@@ -136,22 +136,26 @@ impl PeerService {
     /// Authenticates the caller, which must be a member unless this node has no membership yet.
     fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
-        if self.inner.may_command(sender) { Ok(sender) } else { Err(Status::permission_denied("not a member")) }
+        if self.inner.accepts_commands_from(sender) {
+            Ok(sender)
+        } else {
+            Err(Status::permission_denied("not a member"))
+        }
     }
 }
 
-impl ServingExchange for PeerService {
-    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> Exchanging<'a, Proven> {
+impl ServerExchange for PeerService {
+    fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication> {
         let caller_is_removed = self.inner.is_removed(caller.node);
         Box::pin(Serving::Open { barrier: &self.inner.barrier, caller_is_removed }.run(self.inner.id, caller, link))
     }
 
-    fn lasts(&self, proven: Proven, age: Duration) -> bool {
-        lasts(proven, age, self.inner.barrier.oldest_term())
+    fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
+        may_stay_open(proven, age, self.inner.barrier.oldest_term())
     }
 }
 
-fn must_be_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
+fn ensure_vote_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
     if vote.leader_id.node_id == sender {
         Ok(())
     } else {
@@ -160,11 +164,11 @@ fn must_be_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
 }
 
 /// Returns the log IDs that a request refers to.
-fn ids_of(request: &AppendRequest) -> impl Iterator<Item = LogId> {
+fn referenced_log_ids(request: &AppendRequest) -> impl Iterator<Item = LogId> {
     request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id))
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Handles a heartbeat, responding without waiting for the disk when that is safe.
     ///
     /// openraft responds only after all earlier appends are synced. But a leader that is confirming its leadership only
@@ -173,7 +177,10 @@ impl Inner {
     ///
     /// As a consequence, a leader stays in place even if its followers' disks hang: reads succeed, and writes fail with
     /// an unknown outcome.
-    async fn hear(&self, heartbeat: AppendRequest) -> Result<AppendResponse, openraft::error::RaftError<Config>> {
+    async fn handle_heartbeat(
+        &self,
+        heartbeat: AppendRequest,
+    ) -> Result<AppendResponse, openraft::error::RaftError<Config>> {
         let (vote, told) = (heartbeat.vote, heartbeat.prev_log_id);
         let raft = self.raft.clone();
         let mut answer = Box::pin(async move { raft.append_entries(heartbeat).await });
@@ -210,7 +217,7 @@ impl Inner {
     ///
     /// Raft rules this out, and openraft would stop the node. However, two nodes that have both lost acknowledged
     /// entries can elect each other, and then this node is the one that still has the acknowledged data.
-    fn must_keep_applied(&self, sender: NodeId, told: impl IntoIterator<Item = LogId>) -> Result<(), Status> {
+    fn ensure_applied_entries_kept(&self, sender: NodeId, told: impl IntoIterator<Item = LogId>) -> Result<(), Status> {
         let Some(applied) = self.raft.metrics().borrow_watched().last_applied else { return Ok(()) };
         if told.into_iter().all(|id| id.index > applied.index || id <= applied) {
             return Ok(());
@@ -239,13 +246,13 @@ impl Raft for PeerService {
         // End the stream at the first message that is malformed or carries another node's vote.
         let inner = self.inner.clone();
         let requests = request.into_inner().scan((), move |(), message| {
-            if inner.peers.is_mute() || inner.peers.boots.is_reverted(sender) {
+            if inner.peers.is_fenced() || inner.peers.boots.is_reverted(sender) {
                 return future::ready(None);
             }
             let request = message.and_then(|message| {
                 let request = wire::append_from(message)?;
-                must_be_from(sender, &request.vote)?;
-                inner.must_keep_applied(sender, ids_of(&request))?;
+                ensure_vote_from(sender, &request.vote)?;
+                inner.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
                 Ok(request)
             });
             if let Err(status) = &request {
@@ -257,7 +264,7 @@ impl Raft for PeerService {
             Ok(result) => Ok(wire::stream_result_to(result)),
             Err(error) => Err(fatal(error)),
         });
-        Ok(self.answer(Box::pin(results)))
+        Ok(self.respond(Box::pin(results)))
     }
 
     async fn heartbeat(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
@@ -265,28 +272,28 @@ impl Raft for PeerService {
         let mut request = request.into_inner();
         let note = std::mem::take(&mut request.trail_note);
         let request = wire::append_from(request)?;
-        must_be_from(sender, &request.vote)?;
-        self.inner.must_keep_applied(sender, ids_of(&request))?;
-        let response = wire::append_response_to(self.inner.hear(request).await.map_err(fatal)?);
+        ensure_vote_from(sender, &request.vote)?;
+        self.inner.ensure_applied_entries_kept(sender, referenced_log_ids(&request))?;
+        let response = wire::append_response_to(self.inner.handle_heartbeat(request).await.map_err(fatal)?);
         let is_witness = self.inner.witness(sender, &note);
         let trail_note = self.inner.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
-        Ok(self.answer(pb::AppendResponse { is_witness, trail_note, ..response }))
+        Ok(self.respond(pb::AppendResponse { is_witness, trail_note, ..response }))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
         let request = wire::vote_request_from(request.into_inner())?;
-        must_be_from(sender, &request.vote)?;
+        ensure_vote_from(sender, &request.vote)?;
         let response = self.inner.raft.vote(request).await.map_err(fatal)?;
-        Ok(self.answer(wire::vote_response_to(&response)))
+        Ok(self.respond(wire::vote_response_to(&response)))
     }
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
         let request = wire::vote_request_from(request.into_inner())?;
-        must_be_from(sender, &request.vote)?;
+        ensure_vote_from(sender, &request.vote)?;
         let response = self.inner.raft.pre_vote(request).await.map_err(fatal)?;
-        Ok(self.answer(wire::vote_response_to(&response)))
+        Ok(self.respond(wire::vote_response_to(&response)))
     }
 
     async fn snapshot(
@@ -305,15 +312,15 @@ impl Raft for PeerService {
             return Err(Malformed("the snapshot does not start with a vote").into());
         };
         let vote = wire::vote_from(Some(vote))?;
-        must_be_from(sender, &vote)?;
+        ensure_vote_from(sender, &vote)?;
         let snapshot = self.receive(parts).await?;
         if snapshot.meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
             return Err(Malformed("the snapshot is newer than the sender's Raft term").into());
         }
-        self.inner.must_keep_applied(sender, snapshot.meta.last_log_id)?;
+        self.inner.ensure_applied_entries_kept(sender, snapshot.meta.last_log_id)?;
         tracing::info!(%sender, index = snapshot.meta.last_log_id.map(|id| id.index), "snapshot received");
         let response = Box::pin(self.inner.raft.install_full_snapshot(vote, snapshot)).await.map_err(fatal)?;
-        Ok(self.answer(pb::SnapshotResponse { vote: Some(wire::vote_to(&response.vote)) }))
+        Ok(self.respond(pb::SnapshotResponse { vote: Some(wire::vote_to(&response.vote)) }))
     }
 
     async fn transfer_leader(
@@ -322,14 +329,14 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
         let sender = self.sender(&request)?;
         let request = wire::transfer_from(request.into_inner())?;
-        must_be_from(sender, request.from_leader())?;
+        ensure_vote_from(sender, request.from_leader())?;
         let response = self.inner.raft.handle_transfer_leader(request).await.map_err(fatal)?;
-        Ok(self.answer(wire::transfer_response_to(response)))
+        Ok(self.respond(wire::transfer_response_to(response)))
     }
 
     async fn propose(&self, request: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
         let follower = self.member(&request)?;
-        Ok(self.answer(self.inner.append_forwarded(follower, &request.into_inner().proposals).await))
+        Ok(self.respond(self.inner.append_forwarded(follower, &request.into_inner().proposals).await))
     }
 
     async fn read_index(
@@ -341,13 +348,13 @@ impl Raft for PeerService {
         let leader = self.inner.leader();
         if leader != Some(self.inner.id) {
             let answer = Answer::NotLeader(wire::not_leader_to(leader));
-            return Ok(self.answer(pb::ReadIndexResponse { result: Some(answer), ..Default::default() }));
+            return Ok(self.respond(pb::ReadIndexResponse { result: Some(answer), ..Default::default() }));
         }
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
         let index = self.inner.rounds.read_index(deadline).await.map_err(|e| Status::unavailable(e.to_string()))?;
         let access_index = if request.get_ref().access { self.inner.access_index(index).await } else { 0 };
         let is_witness = self.inner.witness(member, &request.get_ref().trail_note);
-        Ok(self.answer(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness }))
+        Ok(self.respond(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness }))
     }
 
     async fn supersede(
@@ -356,7 +363,7 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::SupersedeResponse>, Status> {
         self.node(&request)?;
         let told = request.into_inner();
-        Ok(Response::new(Box::pin(self.inner.hear_of_founding(&told)).await))
+        Ok(Response::new(Box::pin(self.inner.handle_supersede(&told)).await))
     }
 
     async fn local_status(
@@ -366,12 +373,12 @@ impl Raft for PeerService {
         self.member(&request)?;
         // Peers use this RPC to check whether they have been evicted, and an evicted node's view of them is no longer
         // updated.
-        if self.inner.expelled().is_some() {
+        if self.inner.eviction_reason().is_some() {
             return Err(Status::failed_precondition("this node no longer belongs to the cluster"));
         }
         let status = wire::status_to(&self.inner.status(), self.inner.version, self.inner.data);
-        let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.takes_records());
-        Ok(self.answer(pb::LocalStatusResponse { stopping, without_trail, ..status }))
+        let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.is_trail_ready());
+        Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, ..status }))
     }
 
     async fn local_clock(
@@ -379,8 +386,9 @@ impl Raft for PeerService {
         request: Request<pb::LocalClockRequest>,
     ) -> Result<Response<pb::LocalClockResponse>, Status> {
         self.member(&request)?;
-        let (now_ms, quorum_round_trip_us) = (self.inner.clock.now().as_millis(), self.inner.round_trips.told());
-        Ok(self.answer(pb::LocalClockResponse { now_ms, quorum_round_trip_us }))
+        let (now_ms, quorum_round_trip_us) =
+            (self.inner.clock.now().as_millis(), self.inner.round_trips.reported_micros());
+        Ok(self.respond(pb::LocalClockResponse { now_ms, quorum_round_trip_us }))
     }
 
     async fn local_checkpoint(
@@ -392,11 +400,11 @@ impl Raft for PeerService {
         let compacted = match (compact, level) {
             (false, _) => Ok(()),
             (true, 0) => Box::pin(self.inner.compact()).await,
-            (true, level) => upgrade::forget_above(self.inner.clone(), Level(level)).await,
+            (true, level) => upgrade::downgrade_files(self.inner.clone(), Level(level)).await,
         };
         compacted.map_err(|error| Status::aborted(error.to_string()))?;
         let checkpoint = self.inner.checkpoint_now().await.map_err(fatal)?;
-        Ok(self.answer(pb::LocalCheckpointResponse { checkpoint }))
+        Ok(self.respond(pb::LocalCheckpointResponse { checkpoint }))
     }
 
     async fn local_holdings(
@@ -405,7 +413,7 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::LocalHoldingsResponse>, Status> {
         self.member(&request)?;
         let holdings = self.inner.holdings().await.map_err(fatal)?;
-        Ok(self.answer(compaction::holdings_to(&holdings)))
+        Ok(self.respond(compaction::holdings_to(&holdings)))
     }
 
     async fn local_digest(
@@ -414,7 +422,7 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::LocalDigestResponse>, Status> {
         self.member(&request)?;
         let (applied, digest) = self.inner.digest().await;
-        Ok(self.answer(pb::LocalDigestResponse { applied, digest: digest.to_vec().into() }))
+        Ok(self.respond(pb::LocalDigestResponse { applied, digest: digest.to_vec().into() }))
     }
 
     async fn change_membership(
@@ -439,25 +447,26 @@ impl Raft for PeerService {
             Err(MembershipError::Refused(why)) => return Err(Status::aborted(why)),
             Err(MembershipError::Unfinished(why)) => return Err(Status::deadline_exceeded(why)),
         };
-        Ok(self.answer(pb::ChangeMembershipResponse { result: Some(answer) }))
+        Ok(self.respond(pb::ChangeMembershipResponse { result: Some(answer) }))
     }
 
     async fn hand_over(&self, request: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverResponse>, Status> {
         use pb::hand_over_response::Result as Answer;
         self.member(&request)?;
-        let answer = match self.inner.hand_over(wire::known(request.into_inner().to)).await {
-            Ok(leader) | Err(TransferError::AnotherLeads { leader, .. }) => Answer::Leader(leader.0),
+        let answer = match self.inner.hand_over(wire::nonzero_node_id(request.into_inner().to)).await {
+            Ok(leader) | Err(TransferError::OtherNodeElected { leader, .. }) => Answer::Leader(leader.0),
             Err(TransferError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
             Err(error) => return Err(error.into()),
         };
-        Ok(self.answer(pb::HandOverResponse { result: Some(answer) }))
+        Ok(self.respond(pb::HandOverResponse { result: Some(answer) }))
     }
 
     async fn backup(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         self.member(&request)?;
-        let backup = self.inner.make_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
+        let backup =
+            self.inner.start_local_backup(request.into_inner(), Instant::now() + limits::FORWARD_TIMEOUT).await;
         let backup = backup.map_err(|error| Status::aborted(error.to_string()))?;
-        Ok(self.answer(Box::pin(backup.into_messages())))
+        Ok(self.respond(Box::pin(backup.into_messages())))
     }
 
     async fn read_trail(
@@ -465,7 +474,7 @@ impl Raft for PeerService {
         request: Request<pb::ReadTrailRequest>,
     ) -> Result<Response<pb::ReadTrailResponse>, Status> {
         self.member(&request)?;
-        Ok(self.answer(self.inner.trail_after(request.into_inner()).await?))
+        Ok(self.respond(self.inner.trail_after(request.into_inner()).await?))
     }
 
     async fn verify_trail(
@@ -474,7 +483,7 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::VerifyTrailResponse>, Status> {
         self.member(&request)?;
         let chains = self.inner.verify_trail().await.map_err(|error| Status::aborted(error.to_string()))?;
-        Ok(self.answer(pb::VerifyTrailResponse { chains: chains.iter().map(audit_replication::chain_to).collect() }))
+        Ok(self.respond(pb::VerifyTrailResponse { chains: chains.iter().map(audit_replication::chain_to).collect() }))
     }
 
     async fn local_seal(
@@ -485,15 +494,15 @@ impl Raft for PeerService {
         tracing::warn!(%sender, "sealing this node at a peer's request");
         let custody = self.inner.custody.clone();
         tasks::blocking(move || custody.seal()).await.map_err(fatal)?.map_err(fatal)?;
-        Ok(self.answer(pb::LocalSealResponse {}))
+        Ok(self.respond(pb::LocalSealResponse {}))
     }
 
     async fn give_terms(
         &self,
         request: Request<pb::GiveTermsRequest>,
     ) -> Result<Response<pb::GiveTermsResponse>, Status> {
-        match Box::pin(self.terms_for(request)).await {
-            Ok(given) => Ok(self.answer(given)),
+        match Box::pin(self.handle_peer_unseal(request)).await {
+            Ok(given) => Ok(self.respond(given)),
             Err(status) => {
                 tracing::warn!(why = status.message(), "rejected a peer's request for the barrier key terms");
                 Err(status)
@@ -504,7 +513,10 @@ impl Raft for PeerService {
 
 impl PeerService {
     /// Handles peer unseal: returns the barrier key terms to a sealed member.
-    async fn terms_for(&self, request: Request<pb::GiveTermsRequest>) -> Result<pb::GiveTermsResponse, Status> {
+    async fn handle_peer_unseal(
+        &self,
+        request: Request<pb::GiveTermsRequest>,
+    ) -> Result<pb::GiveTermsResponse, Status> {
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
         let (Some(connection), request) = (connection, request.into_inner()) else {
             return Err(Status::unauthenticated("no node certificate"));
@@ -515,14 +527,14 @@ impl PeerService {
         if identity.cluster != self.inner.cluster {
             return Err(Status::permission_denied("the caller belongs to another cluster"));
         }
-        if !self.inner.custody.gives_terms() {
+        if !self.inner.custody.allows_peer_unseal() {
             return Err(Status::failed_precondition("peer unseal is disabled on this node"));
         }
-        if self.inner.peers.is_mute() || self.inner.peers.standing.current().is_some() {
+        if self.inner.peers.is_fenced() || self.inner.peers.standing.current().is_some() {
             return Err(Status::permission_denied("this node does not belong to the cluster"));
         }
         let binding = unseal::binding(asking, self.inner.id);
-        let message = unseal::signed(self.inner.cluster, &binding, &request.public_key);
+        let message = unseal::message_to_sign(self.inner.cluster, &binding, &request.public_key);
         if !net::tls::verify_node_signature(&leaf, &message, &request.signature) {
             return Err(Status::permission_denied("the transfer key's signature does not match the node certificate"));
         }
@@ -550,24 +562,24 @@ impl PeerService {
     }
 
     /// Installs the key terms that the following chunks may be encrypted under.
-    async fn take_keyring(&self, keyring: pb::Keyring) -> Result<(), Status> {
-        if !self.inner.barrier.lacks(&keyring.terms).map_err(receive_failed)? {
+    async fn install_keyring(&self, keyring: pb::Keyring) -> Result<(), Status> {
+        if !self.inner.barrier.lacks_chain_tip(&keyring.terms).map_err(receive_failed)? {
             return Ok(());
         }
         let (custody, keyring) = (self.inner.custody.clone(), wire::keyring_from(keyring));
-        let kept = tasks::blocking(move || custody.keep(&keyring));
+        let kept = tasks::blocking(move || custody.persist_keyring(&keyring));
         kept.await.map_err(fatal)?.map_err(receive_failed)
     }
 
     /// Receives a snapshot, decrypting and writing each chunk on a blocking thread.
     async fn receive(&self, mut parts: Streaming<pb::SnapshotRequest>) -> Result<Snapshot, Status> {
         let receiver = SnapshotReceiver::new(&self.inner.incoming, self.inner.barrier.clone());
-        let mut receiver = receiver.map_err(receive_failed)?.knowing(self.inner.level.known());
+        let mut receiver = receiver.map_err(receive_failed)?.with_supported_levels(self.inner.level.known());
         while let Some(part) = next_part(&mut parts).await? {
             let chunk = match part {
                 pb::snapshot_request::Part::Chunk(chunk) => chunk,
                 pb::snapshot_request::Part::Keyring(keyring) => {
-                    self.take_keyring(keyring).await?;
+                    self.install_keyring(keyring).await?;
                     continue;
                 }
                 pb::snapshot_request::Part::Vote(_) => return Err(Malformed("the snapshot contains two votes").into()),
@@ -575,7 +587,7 @@ impl PeerService {
             let pushed = tasks::blocking(move || receiver.push(&chunk).map(|()| receiver));
             receiver = pushed.await.map_err(fatal)?.map_err(|error| {
                 if let SnapshotError::Level(unknown) = error {
-                    self.inner.level.refuse(unknown);
+                    self.inner.level.fail_unsupported(unknown);
                 }
                 receive_failed(error)
             })?;

@@ -8,37 +8,37 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use crate::peer::client::Addressee;
-use crate::peer::handshake::Refused;
+use crate::peer::client::PeerInterceptor;
+use crate::peer::handshake::PeerHandshakeError;
 
 /// Maximum length of the version string accepted from a sealed peer, in characters.
 const VERSION_CHARS: usize = 64;
 
-pub(crate) type Calls = RaftClient<InterceptedService<Channel, Addressee>>;
+pub(crate) type PeerRpcClient = RaftClient<InterceptedService<Channel, PeerInterceptor>>;
 
 /// A client for a peer that has proven a barrier key term. If the peer is sealed instead, the RPCs that a sealed node
 /// serves fall back to a second connection.
 pub(crate) struct PeerClient {
-    proven: Calls,
-    sealed: Option<Calls>,
+    proven: PeerRpcClient,
+    sealed: Option<PeerRpcClient>,
 }
 
 impl Deref for PeerClient {
-    type Target = Calls;
+    type Target = PeerRpcClient;
 
-    fn deref(&self) -> &Calls {
+    fn deref(&self) -> &PeerRpcClient {
         &self.proven
     }
 }
 
 impl DerefMut for PeerClient {
-    fn deref_mut(&mut self) -> &mut Calls {
+    fn deref_mut(&mut self) -> &mut PeerRpcClient {
         &mut self.proven
     }
 }
 
 impl PeerClient {
-    pub(crate) const fn new(proven: Calls, sealed: Option<Calls>) -> Self {
+    pub(crate) const fn new(proven: PeerRpcClient, sealed: Option<PeerRpcClient>) -> Self {
         Self { proven, sealed }
     }
 
@@ -48,7 +48,9 @@ impl PeerClient {
         request: pb::LocalStatusRequest,
     ) -> Result<Response<pb::LocalStatusResponse>, Status> {
         match (self.proven.local_status(request).await, &mut self.sealed) {
-            (Err(refused), Some(sealed)) if Refused::of(&refused) == Some(Refused::Sealed) => {
+            (Err(refused), Some(sealed))
+                if PeerHandshakeError::find_in(&refused) == Some(PeerHandshakeError::Sealed) =>
+            {
                 // A sealed node that knows no key terms rejects the request, and reveals only that it is sealed.
                 let told = sealed.local_status(request).await.map(Response::into_inner).unwrap_or_default();
                 let version = told.version.chars().take(VERSION_CHARS).collect();
@@ -64,7 +66,9 @@ impl PeerClient {
         request: pb::LocalSealRequest,
     ) -> Result<Response<pb::LocalSealResponse>, Status> {
         match (self.proven.local_seal(request).await, &mut self.sealed) {
-            (Err(refused), Some(sealed)) if Refused::of(&refused) == Some(Refused::Sealed) => {
+            (Err(refused), Some(sealed))
+                if PeerHandshakeError::find_in(&refused) == Some(PeerHandshakeError::Sealed) =>
+            {
                 sealed.local_seal(request).await
             }
             (answer, _) => answer,

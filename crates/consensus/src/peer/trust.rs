@@ -15,9 +15,9 @@ use types::NodeId;
 
 use crate::peer::certificate_authority::trusted_authorities;
 use crate::raft::state_machine::Published;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for dropping the previous CA. The next poll retries.
 const DROP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -31,19 +31,19 @@ pub struct PeerTrust {
 }
 
 impl PeerTrust {
-    pub(crate) fn of(state: &State) -> Self {
+    pub(crate) fn from_state(state: &State) -> Self {
         let pins = state.node_certificates().map(|node| (node.node, node.keys.clone())).collect();
         Self { authorities: trusted_authorities(state, AuthorityRole::Node), pins }
     }
 
     /// Returns the trust roots that `dialer` currently uses.
-    pub(crate) fn given_to(dialer: &PeerDialer) -> Self {
+    pub(crate) fn from_dialer(dialer: &PeerDialer) -> Self {
         let (authorities, pins) = dialer.trusted();
         Self { authorities, pins }
     }
 
     /// Returns the union of `self` and `other`.
-    fn with(mut self, other: Self) -> Self {
+    fn merge(mut self, other: Self) -> Self {
         if other.authorities.contains(&self.authorities) {
             self.authorities = other.authorities;
         } else if !self.authorities.contains(&other.authorities) {
@@ -61,40 +61,40 @@ impl PeerTrust {
     ///
     /// # Errors
     /// Fails if the CA certificates cannot be parsed. The previous roots then remain in effect.
-    pub fn give(&self, to: &PeerDialer) -> Result<(), TlsError> {
+    pub fn apply_trust(&self, to: &PeerDialer) -> Result<(), TlsError> {
         to.trust(&self.authorities, self.pins.clone())
     }
 }
 
 /// Sets the trust roots at startup: those in `state`, plus those that the dialer already has.
-pub(crate) fn begin(state: &State, dialer: &PeerDialer) {
-    give(&PeerTrust::of(state).with(PeerTrust::given_to(dialer)), dialer);
+pub(crate) fn initialize_trust(state: &State, dialer: &PeerDialer) {
+    apply_trust(&PeerTrust::from_state(state).merge(PeerTrust::from_dialer(dialer)), dialer);
 }
 
 /// Once this node has caught up, keeps its trust roots in sync with the state alone. Runs until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut given = None;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
         if !inner.caught_up.load(Ordering::Relaxed) {
             continue;
         }
         let published = inner.publisher.current();
-        let trust = PeerTrust::of(&published.state);
+        let trust = PeerTrust::from_state(&published.state);
         if given.as_ref() != Some(&trust) {
-            give(&trust, &inner.peers.tls);
+            apply_trust(&trust, &inner.peers.tls);
             given = Some(trust);
         }
         inner.drop_former_authority(&published).await;
     }
 }
 
-fn give(trust: &PeerTrust, to: &PeerDialer) {
-    if let Err(error) = trust.give(to) {
+fn apply_trust(trust: &PeerTrust, to: &PeerDialer) {
+    if let Err(error) = trust.apply_trust(to) {
         tracing::error!(
             error = &error as &dyn std::error::Error,
             "cannot use the node certificate authorities in the replicated state"
@@ -102,7 +102,7 @@ fn give(trust: &PeerTrust, to: &PeerDialer) {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Drops the previous node CA if this node is the leader and no member still needs it.
     async fn drop_former_authority(&self, published: &Published) {
         let role = AuthorityRole::Node;
@@ -111,11 +111,14 @@ impl Inner {
         // A member that has just joined may not be in the state yet, so check both the membership and the state.
         let has_next = |id: &NodeId| published.state.certificates_of(*id).is_some_and(|it| it.peer.authority == number);
         let all_have = self.members().keys().all(has_next);
-        if self.leader() != Some(self.id) || !all_have || published.state.lacks_certificate_of(role).next().is_some() {
+        if self.leader() != Some(self.id)
+            || !all_have
+            || published.state.nodes_missing_certificate(role).next().is_some()
+        {
             return;
         }
         let end = Command::DropAuthority(DropAuthority { role, number });
-        match self.propose_own(end, published.applied_index, DROP_TIMEOUT).await.map(|receipt| receipt.outcome) {
+        match self.propose_as_system(end, published.applied_index, DROP_TIMEOUT).await.map(|receipt| receipt.outcome) {
             Ok(Ok(_)) => tracing::info!(
                 number,
                 "all nodes have certificates from the new CA; the previous CA is no longer trusted"
@@ -136,9 +139,9 @@ mod tests {
             let keys = keys.iter().map(|key| [*key; 32]).collect();
             PeerTrust { authorities: authorities.to_owned(), pins: Pins::from([(NodeId(1), keys)]) }
         };
-        let both = trust("old ", &[1, 2]).with(trust("new ", &[2, 3]));
+        let both = trust("old ", &[1, 2]).merge(trust("new ", &[2, 3]));
         assert_eq!(both, trust("old new ", &[1, 2, 3]));
-        assert_eq!(trust("old ", &[1, 2]).with(both.clone()), both);
-        assert_eq!(PeerTrust::default().with(both.clone()), both);
+        assert_eq!(trust("old ", &[1, 2]).merge(both.clone()), both);
+        assert_eq!(PeerTrust::default().merge(both.clone()), both);
     }
 }

@@ -14,18 +14,18 @@ use proto::raft::v1::raft_client::RaftClient;
 use storage::{Barrier, TransferKey};
 use types::{ClusterId, NodeId};
 
-use crate::peer::handshake::WithoutTerms;
+use crate::peer::handshake::SealedHandshake;
 use crate::peer::known_peers::KnownPeers;
 use crate::raft::wire;
 
 /// Timeout for one peer, which has to pass the read barrier and sync a record of the transfer.
-const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 const LABEL: &[u8] = b"conclave/peer-unseal/v1";
 
 /// No peer provided the key terms. Holds the reason for each peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no peer provided the barrier key terms: {}", list(.0))]
-pub struct TermsRefused(pub Vec<(NodeId, String)>);
+pub struct PeerUnsealError(pub Vec<(NodeId, String)>);
 
 fn list(refusals: &[(NodeId, String)]) -> String {
     if refusals.is_empty() {
@@ -40,30 +40,30 @@ pub(crate) fn binding(asking: NodeId, giving: NodeId) -> Vec<u8> {
 }
 
 /// Returns the message that the requester signs.
-pub(crate) fn signed(cluster: ClusterId, binding: &[u8], public_key: &[u8]) -> Vec<u8> {
+pub(crate) fn message_to_sign(cluster: ClusterId, binding: &[u8], public_key: &[u8]) -> Vec<u8> {
     [LABEL, &cluster.0, binding, public_key].concat()
 }
 
 /// Requests the barrier key terms from each peer in turn. Returns the first valid set, along with the keyring that must
 /// be persisted before the terms are used.
-pub async fn ask_for_terms(
+pub async fn request_terms(
     dialer: &PeerDialer,
     cluster: ClusterId,
     peers: &KnownPeers,
-) -> Result<(NodeId, Barrier, Option<state::Keyring>), TermsRefused> {
+) -> Result<(NodeId, Barrier, Option<state::Keyring>), PeerUnsealError> {
     let mut refusals = Vec::new();
     for (peer, address) in peers.members.iter().filter(|(peer, _)| **peer != dialer.node()) {
-        match tokio::time::timeout(ASK_TIMEOUT, ask(dialer, cluster, *peer, address)).await {
+        match tokio::time::timeout(PEER_TIMEOUT, request_terms_from(dialer, cluster, *peer, address)).await {
             Ok(Ok((barrier, keyring))) if peers.recognize(&barrier) => return Ok((*peer, barrier, keyring)),
             Ok(Ok(_)) => refusals.push((*peer, "its key terms do not belong to this cluster".to_owned())),
             Ok(Err(why)) => refusals.push((*peer, why)),
             Err(_) => refusals.push((*peer, "no response".to_owned())),
         }
     }
-    Err(TermsRefused(refusals))
+    Err(PeerUnsealError(refusals))
 }
 
-async fn ask(
+async fn request_terms_from(
     dialer: &PeerDialer,
     cluster: ClusterId,
     peer: NodeId,
@@ -71,9 +71,10 @@ async fn ask(
 ) -> Result<(Barrier, Option<state::Keyring>), String> {
     let tls = dialer.config_for(peer).map_err(|error| error.to_string())?;
     let channel =
-        net::connect::peer_channel(address, tls, Arc::new(WithoutTerms)).map_err(|error| error.to_string())?;
+        net::connect::peer_channel(address, tls, Arc::new(SealedHandshake)).map_err(|error| error.to_string())?;
     let (key, binding) = (TransferKey::generate(), binding(dialer.node(), peer));
-    let signature = dialer.sign(&signed(cluster, &binding, key.public())).map_err(|error| error.to_string())?;
+    let signature =
+        dialer.sign(&message_to_sign(cluster, &binding, key.public())).map_err(|error| error.to_string())?;
     let request = pb::GiveTermsRequest { public_key: key.public().to_vec().into(), signature: signature.into() };
     let given = RaftClient::new(channel).give_terms(request).await;
     let given = given.map_err(|status| status.message().to_owned())?.into_inner();

@@ -19,13 +19,13 @@ use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
 /// The maximum pace, which bounds the time to elect a new leader.
-pub(crate) const SLOWEST: u32 = 16;
+pub(crate) const MAX_PACE: u32 = 16;
 
 static CLOCK: LazyLock<RwLock<Clock>> = LazyLock::new(|| RwLock::new(Clock::new(Instant::now())));
 
 /// Returns the factor by which Raft's clock is slower than real time. Initially 1.
 pub(crate) fn current() -> u32 {
-    look(|clock| clock.pace)
+    with_clock(|clock| clock.pace)
 }
 
 /// Converts a duration in Raft time to real time at the current pace.
@@ -40,7 +40,7 @@ pub(crate) fn change(pace: u32) {
     clock.change(now, pace);
 }
 
-fn look<T>(look: impl FnOnce(&Clock) -> T) -> T {
+fn with_clock<T>(look: impl FnOnce(&Clock) -> T) -> T {
     look(&CLOCK.read().unwrap_or_else(PoisonError::into_inner))
 }
 
@@ -64,21 +64,21 @@ impl Clock {
     }
 
     fn change(&mut self, now: Instant, pace: u32) {
-        *self = Self { pace: pace.clamp(1, SLOWEST), changed: now, shown: self.at(now) };
+        *self = Self { pace: pace.clamp(1, MAX_PACE), changed: now, shown: self.at(now) };
     }
 }
 
 /// An instant on Raft's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment(Instant);
+pub(crate) struct RaftInstant(Instant);
 
-impl openraft::Instant for Moment {
+impl openraft::Instant for RaftInstant {
     fn now() -> Self {
-        look(|clock| Self(clock.at(Instant::now())))
+        with_clock(|clock| Self(clock.at(Instant::now())))
     }
 }
 
-impl Add<Duration> for Moment {
+impl Add<Duration> for RaftInstant {
     type Output = Self;
 
     fn add(self, duration: Duration) -> Self {
@@ -86,13 +86,13 @@ impl Add<Duration> for Moment {
     }
 }
 
-impl AddAssign<Duration> for Moment {
+impl AddAssign<Duration> for RaftInstant {
     fn add_assign(&mut self, duration: Duration) {
         self.0 += duration;
     }
 }
 
-impl Sub<Duration> for Moment {
+impl Sub<Duration> for RaftInstant {
     type Output = Self;
 
     fn sub(self, duration: Duration) -> Self {
@@ -100,13 +100,13 @@ impl Sub<Duration> for Moment {
     }
 }
 
-impl SubAssign<Duration> for Moment {
+impl SubAssign<Duration> for RaftInstant {
     fn sub_assign(&mut self, duration: Duration) {
         self.0 -= duration;
     }
 }
 
-impl Sub for Moment {
+impl Sub for RaftInstant {
     type Output = Duration;
 
     fn sub(self, earlier: Self) -> Duration {
@@ -116,13 +116,13 @@ impl Sub for Moment {
 
 /// The Tokio runtime with Raft's scaled clock.
 #[derive(Debug)]
-pub(crate) struct Paced(TokioRuntime);
+pub(crate) struct PacedRuntime(TokioRuntime);
 
-impl AsyncRuntime for Paced {
+impl AsyncRuntime for PacedRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
-    type Instant = Moment;
+    type Instant = RaftInstant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
@@ -145,16 +145,16 @@ impl AsyncRuntime for Paced {
         TokioRuntime::sleep(stretch(duration))
     }
 
-    fn sleep_until(deadline: Moment) -> Self::Sleep {
-        Self::sleep(deadline - <Moment as openraft::Instant>::now())
+    fn sleep_until(deadline: RaftInstant) -> Self::Sleep {
+        Self::sleep(deadline - <RaftInstant as openraft::Instant>::now())
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
         TokioRuntime::timeout(stretch(duration), future)
     }
 
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Moment, future: F) -> Self::Timeout<R, F> {
-        Self::timeout(deadline - <Moment as openraft::Instant>::now(), future)
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: RaftInstant, future: F) -> Self::Timeout<R, F> {
+        Self::timeout(deadline - <RaftInstant as openraft::Instant>::now(), future)
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {
@@ -193,8 +193,8 @@ mod tests {
         assert_eq!((clock.at(at(500)), clock.at(at(700))), (at(200), at(300)));
         clock.change(at(700), 0);
         assert_eq!((clock.pace, clock.at(at(800))), (1, at(400)));
-        clock.change(at(800), SLOWEST + 1);
-        assert_eq!(clock.pace, SLOWEST);
+        clock.change(at(800), MAX_PACE + 1);
+        assert_eq!(clock.pace, MAX_PACE);
         // An instant that another thread read before the change.
         assert_eq!(clock.at(at(0)), at(400));
     }

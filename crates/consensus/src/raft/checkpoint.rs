@@ -18,10 +18,10 @@ use crate::config::Custody;
 use crate::membership::codec;
 use crate::raft::log_store::{from_store, to_store};
 use crate::raft::type_config::{Config, Snapshot, SnapshotMeta, SnapshotState, StoredMembership};
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// How often log growth is checked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a forced checkpoint.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -43,8 +43,8 @@ impl Default for Retention {
         Self {
             log_bytes: limits::CHECKPOINT_LOG_BYTES,
             age: limits::CHECKPOINT_AGE,
-            kept_entries: limits::KEPT_LOG_ENTRIES,
-            kept_bytes: limits::KEPT_LOG_BYTES,
+            kept_entries: limits::RETAINED_LOG_ENTRIES,
+            kept_bytes: limits::RETAINED_LOG_BYTES,
         }
     }
 }
@@ -124,7 +124,7 @@ impl Checkpoints {
             return Ok(previous.clone());
         }
         let (store, head) = (self.store.clone(), head_of(&meta)?);
-        let written = self.noting_the_term(move || {
+        let written = self.write_recording_key_term(move || {
             store.checkpoint(previous.as_ref().map(|previous| &previous.state), &state, head)?;
             Ok(Arc::new(Checkpointed { meta, state }))
         });
@@ -138,19 +138,19 @@ impl Checkpoints {
         let _turn = self.turn.lock().await;
         let Some(last) = self.last() else { return Ok(()) };
         let (store, head) = (self.store.clone(), head_of(&last.meta)?);
-        self.noting_the_term(move || store.rewrite(&last.state, head)).await
+        self.write_recording_key_term(move || store.rewrite(&last.state, head)).await
     }
 
     /// Runs `write` on a blocking thread, recording the barrier key term before any file depends on it.
-    async fn noting_the_term<T: Send + 'static>(
+    async fn write_recording_key_term<T: Send + 'static>(
         &self,
         write: impl FnOnce() -> Result<T, StateStoreError> + Send + 'static,
     ) -> io::Result<T> {
         let custody = self.custody.clone();
         let written = tasks::blocking(move || {
-            custody.seals_checkpoint()?;
+            custody.record_checkpoint_term()?;
             let written = write().map_err(io::Error::other)?;
-            if let Err(error) = custody.seals_checkpoint() {
+            if let Err(error) = custody.record_checkpoint_term() {
                 tracing::warn!(%error, "cannot record the checkpoint's barrier key term; will retry later");
             }
             Ok::<T, io::Error>(written)
@@ -159,8 +159,8 @@ impl Checkpoints {
     }
 
     /// Returns the barrier key terms and log index in the checkpoint files. Blocks while a checkpoint is being written.
-    pub(crate) fn holdings(&self) -> storage::Holdings {
-        self.store.holdings()
+    pub(crate) fn holdings(&self) -> storage::RetainedData {
+        self.store.retained_data()
     }
 
     /// Waits until no checkpoint is being written.
@@ -214,7 +214,7 @@ impl RaftSnapshotBuilder<Config> for Builder {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Writes a checkpoint that covers at least the currently applied entries, then purges the log behind it. Returns
     /// the checkpoint's log index.
     pub(crate) async fn checkpoint_now(&self) -> Result<u64, CheckpointError> {
@@ -256,11 +256,11 @@ impl Inner {
 }
 
 /// Takes checkpoints by log size and age until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut last = None;
     let mut last_at = Instant::now();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
         let (checkpoint, applied, stopped) = {
             let metrics = inner.raft.metrics();

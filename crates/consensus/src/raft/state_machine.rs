@@ -54,7 +54,8 @@ impl Published {
 
     /// Returns the successor of this state, advancing the access index if identities, policies or keys changed.
     pub fn followed_by(&self, state: State, applied_index: u64) -> Self {
-        let access_index = if state.grants_the_same_as(&self.state) { self.access_index } else { applied_index };
+        let access_index =
+            if state.is_authorization_unchanged(&self.state) { self.access_index } else { applied_index };
         Self { state, applied_index, access_index }
     }
 }
@@ -178,8 +179,8 @@ impl StateMachine {
             Some(last) => (last.state.clone(), last.meta.clone()),
             None => (State::default(), SnapshotMeta::default()),
         };
-        level.note(state.level())?;
-        keep(&*custody, &state)?;
+        level.record(state.level())?;
+        persist_keyring(&*custody, &state)?;
         let publisher = Publisher::new(state.clone(), index_of(meta.last_log_id));
         let machine = Self {
             codec,
@@ -200,8 +201,8 @@ impl StateMachine {
             EntryPayload::Normal(command) => Some(self.apply_command(id.index, command).await?),
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(id), membership.clone());
-                self.state.keep_boots_of(|node| membership.get_node(&node).is_some());
-                self.state.keep_certificates_of(|node| membership.get_node(&node).is_some());
+                self.state.retain_boots(|node| membership.get_node(&node).is_some());
+                self.state.retain_certificates(|node| membership.get_node(&node).is_some());
                 None
             }
         };
@@ -220,31 +221,31 @@ impl StateMachine {
         if revision_of(&self.state) != revision {
             // Persist the keyring before this entry counts as applied, and before the next entry, which may be
             // encrypted under a new key term.
-            self.keep(&self.state).await?;
+            self.persist_keyring(&self.state).await?;
         }
         if self.state.level() != level {
             // Likewise for the level: a binary that does not support it must find out before reading any entry.
-            self.note_level(self.state.level()).await?;
+            self.record_level(self.state.level()).await?;
         }
         self.publisher.digests.applied(index, before, &self.state);
         Ok(Applied { proposal, outcome })
     }
 
     /// Records the level on a blocking thread, since this syncs to disk.
-    async fn note_level(&self, level: Level) -> io::Result<()> {
+    async fn record_level(&self, level: Level) -> io::Result<()> {
         let known = self.level.clone();
-        tasks::blocking(move || known.note(level)).await.map_err(io::Error::other)?
+        tasks::blocking(move || known.record(level)).await.map_err(io::Error::other)?
     }
 
     /// Persists the state's keyring on a blocking thread, since this syncs to disk.
-    async fn keep(&self, state: &State) -> io::Result<()> {
+    async fn persist_keyring(&self, state: &State) -> io::Result<()> {
         let Some(keyring) = state.keyring().cloned() else { return Ok(()) };
         let custody = self.custody.clone();
-        tasks::blocking(move || custody.keep(&keyring)).await.map_err(io::Error::other)?
+        tasks::blocking(move || custody.persist_keyring(&keyring)).await.map_err(io::Error::other)?
     }
 
     /// Returns the state and its log position.
-    pub(crate) fn whole(&self) -> (SnapshotMeta, State) {
+    pub(crate) fn capture(&self) -> (SnapshotMeta, State) {
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         (meta, self.state.clone())
     }
@@ -258,8 +259,8 @@ fn revision_of(state: &State) -> Option<u64> {
     state.keyring().map(|keyring| keyring.revision)
 }
 
-fn keep(custody: &dyn Custody, state: &State) -> io::Result<()> {
-    state.keyring().map_or(Ok(()), |keyring| custody.keep(keyring))
+fn persist_keyring(custody: &dyn Custody, state: &State) -> io::Result<()> {
+    state.keyring().map_or(Ok(()), |keyring| custody.persist_keyring(keyring))
 }
 
 fn index_of(id: Option<LogId>) -> u64 {
@@ -298,13 +299,13 @@ impl RaftStateMachine<Config> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let (meta, state) = self.whole();
+        let (meta, state) = self.capture();
         Builder::new(self.checkpoints.clone(), meta, state)
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotState) -> Result<(), io::Error> {
-        self.note_level(snapshot.level()).await?;
-        self.keep(&snapshot).await?;
+        self.record_level(snapshot.level()).await?;
+        self.persist_keyring(&snapshot).await?;
         self.checkpoints.write(meta.clone(), State::clone(&snapshot)).await?;
         self.state = *snapshot;
         self.applied = meta.last_log_id;

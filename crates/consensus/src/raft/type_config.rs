@@ -17,7 +17,7 @@ openraft::declare_raft_types!(
         R = Option<Applied>,
         NodeId = NodeId,
         Node = Node,
-        AsyncRuntime = crate::raft::adaptive_clock::Paced,
+        AsyncRuntime = crate::raft::adaptive_clock::PacedRuntime,
 );
 
 /// A node's addresses, as recorded in the membership.

@@ -36,7 +36,7 @@ pub(crate) fn is_node_id(id: NodeId) -> bool {
     id.0 != 0
 }
 
-pub(crate) fn known(id: u64) -> Option<NodeId> {
+pub(crate) fn nonzero_node_id(id: u64) -> Option<NodeId> {
     Some(NodeId(id)).filter(|id| is_node_id(*id))
 }
 
@@ -77,12 +77,12 @@ pub(crate) fn membership_to(membership: &Membership) -> pb::Membership {
                 data: data_to(node.data),
             })
             .collect(),
-        removed: removed(membership).into_iter().map(|id| id.0).collect(),
+        removed: removed_ids(membership).into_iter().map(|id| id.0).collect(),
     }
 }
 
 /// Returns the union of the removed node IDs known to the nodes of a membership.
-pub(crate) fn removed(membership: &Membership) -> BTreeSet<NodeId> {
+pub(crate) fn removed_ids(membership: &Membership) -> BTreeSet<NodeId> {
     membership.nodes().flat_map(|(_, node)| node.removed.iter().copied()).collect()
 }
 
@@ -342,7 +342,7 @@ pub(crate) fn status_from(response: pb::LocalStatusResponse) -> Result<PeerStatu
         committed: response.committed,
         applied: response.applied,
         checkpoint: response.checkpoint,
-        leader: known(response.leader),
+        leader: nonzero_node_id(response.leader),
         quorum: response.quorum,
         levels: LevelReport::read(&response),
         digest: HourlyDigest::read(&response),

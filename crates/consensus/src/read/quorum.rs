@@ -14,29 +14,29 @@ use types::NodeId;
 
 use crate::raft::adaptive_clock;
 use crate::raft::type_config::{LeaderId, LogId, Vote};
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// Probe if the last successful round is older than this.
-const ASK_AFTER: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a probe round.
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed round.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Overshooting a deadline by more than this means that the node itself was suspended, which says nothing about the
 /// quorum.
-const OVERSLEPT: Duration = Duration::from_secs(1);
+const SUSPEND_THRESHOLD: Duration = Duration::from_secs(1);
 /// The fictitious candidate that a leader votes for in order to step down. No node has this ID, and all real IDs are
 /// higher.
-const NOBODY: NodeId = NodeId(0);
+const PHANTOM_CANDIDATE: NodeId = NodeId(0);
 
 /// This node's view of the quorum.
 pub(crate) struct Quorum {
     patience: Duration,
-    seen: Mutex<Seen>,
+    seen: Mutex<QuorumState>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Seen {
+struct QuorumState {
     /// When the last successful round started.
     confirmed: Instant,
     lost: bool,
@@ -46,17 +46,17 @@ impl Quorum {
     /// The quorum counts as lost after `patience` without a successful round. The value is raised if necessary, because
     /// an idle node probes only periodically.
     pub(crate) fn new(patience: Duration) -> Self {
-        let patience = patience.max(ASK_AFTER + ASK_TIMEOUT);
-        Self { patience, seen: Mutex::new(Seen { confirmed: Instant::now(), lost: false }) }
+        let patience = patience.max(PROBE_INTERVAL + PROBE_TIMEOUT);
+        Self { patience, seen: Mutex::new(QuorumState { confirmed: Instant::now(), lost: false }) }
     }
 
     pub(crate) fn is_lost(&self) -> bool {
-        self.look(|seen| seen.lost)
+        self.with_state(|seen| seen.lost)
     }
 
     /// Records a successful round.
     pub(crate) fn confirm(&self, began: Instant) {
-        let found = self.look(|seen| {
+        let found = self.with_state(|seen| {
             seen.confirmed = seen.confirmed.max(began);
             std::mem::replace(&mut seen.lost, false)
         });
@@ -67,12 +67,12 @@ impl Quorum {
 
     /// Returns when the quorum will count as lost unless a round succeeds first.
     fn deadline(&self) -> Instant {
-        self.look(|seen| seen.confirmed) + adaptive_clock::stretch(self.patience)
+        self.with_state(|seen| seen.confirmed) + adaptive_clock::stretch(self.patience)
     }
 
     /// Marks the quorum as lost.
-    fn lose(&self) {
-        if !self.look(|seen| std::mem::replace(&mut seen.lost, true)) {
+    fn mark_lost(&self) {
+        if !self.with_state(|seen| std::mem::replace(&mut seen.lost, true)) {
             tracing::warn!(
                 after = ?adaptive_clock::stretch(self.patience),
                 "no quorum: this node cannot reach a leader that a quorum follows, and rejects requests until it can"
@@ -80,44 +80,44 @@ impl Quorum {
         }
     }
 
-    fn look<T>(&self, look: impl FnOnce(&mut Seen) -> T) -> T {
+    fn with_state<T>(&self, look: impl FnOnce(&mut QuorumState) -> T) -> T {
         // Poisoning is harmless: the value stays valid after a panic.
         look(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 /// Monitors the quorum until the replica is dropped.
-pub(crate) async fn watch(inner: Weak<Inner>) {
+pub(crate) async fn watch(inner: Weak<ReplicaCore>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        let pause = inner.look_for_quorum().await;
+        let pause = inner.probe_quorum().await;
         drop(inner);
         tokio::time::sleep(pause).await;
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Runs a round unless one succeeded recently. Returns the delay until the next probe.
-    async fn look_for_quorum(&self) -> Duration {
-        if !self.is_of_a_cluster() {
+    async fn probe_quorum(&self) -> Duration {
+        if !self.is_in_cluster() {
             // A node that is not in a cluster has no quorum to lose.
             self.quorum.confirm(Instant::now());
-            return ASK_AFTER;
+            return PROBE_INTERVAL;
         }
         let now = Instant::now();
-        let age = now.saturating_duration_since(self.quorum.look(|seen| seen.confirmed));
-        if age < ASK_AFTER {
-            return ASK_AFTER - age;
+        let age = now.saturating_duration_since(self.quorum.with_state(|seen| seen.confirmed));
+        if age < PROBE_INTERVAL {
+            return PROBE_INTERVAL - age;
         }
-        let (soon, last) = (now + adaptive_clock::stretch(ASK_TIMEOUT), self.quorum.deadline());
+        let (soon, last) = (now + adaptive_clock::stretch(PROBE_TIMEOUT), self.quorum.deadline());
         let deadline = if self.quorum.is_lost() { soon } else { soon.min(last) };
         if self.rounds.round(deadline).await.is_ok() {
-            return ASK_AFTER;
+            return PROBE_INTERVAL;
         }
         let now = Instant::now();
-        if now > deadline.max(last) + OVERSLEPT && !self.quorum.is_lost() {
-            self.quorum.look(|seen| seen.confirmed = now);
+        if now > deadline.max(last) + SUSPEND_THRESHOLD && !self.quorum.is_lost() {
+            self.quorum.with_state(|seen| seen.confirmed = now);
         } else if now >= last {
-            self.quorum.lose();
+            self.quorum.mark_lost();
             self.step_down().await;
         }
         RETRY_PAUSE
@@ -138,7 +138,10 @@ impl Inner {
             server.vote
         };
         let request = VoteRequest {
-            vote: Vote { leader_id: LeaderId { term: leader_id.term + 1, node_id: NOBODY }, committed: false },
+            vote: Vote {
+                leader_id: LeaderId { term: leader_id.term + 1, node_id: PHANTOM_CANDIDATE },
+                committed: false,
+            },
             // Claim a log longer than any voter's, whatever is being appended.
             last_log_id: Some(LogId::new(leader_id, u64::MAX)),
             leadership_transfer: false,
@@ -161,9 +164,9 @@ mod tests {
         let start = Instant::now();
         quorum.confirm(start);
         assert!(quorum.deadline() >= start + Duration::from_secs(4));
-        quorum.lose();
+        quorum.mark_lost();
         assert!(quorum.is_lost());
-        quorum.lose();
+        quorum.mark_lost();
         assert!(quorum.is_lost());
         // A round that completes out of order still counts, and does not move the deadline back.
         quorum.confirm(start - Duration::from_millis(1));

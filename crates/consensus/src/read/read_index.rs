@@ -24,7 +24,7 @@ use crate::peer::client::Traffic;
 use crate::raft::adaptive_clock;
 use crate::raft::state_machine::{Published, Publisher};
 use crate::read::stale::Marks;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// The read barrier was not passed before the deadline, for lack of a leader or a quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,11 +34,11 @@ pub struct NoQuorum;
 /// Timeout for one round.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a round and its waiting reads while this node has no quorum.
-const HOPELESS_TIMEOUT: Duration = Duration::from_secs(1);
+const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed round, so that a node without a leader does not spin.
 const FAILED_ROUND_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum number of reads dequeued in one call.
-const TAKEN_AT_ONCE: usize = 1_024;
+const DEQUEUE_BATCH: usize = 1_024;
 
 /// The result of a read index round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,12 +77,12 @@ pub(crate) struct ReadIndexRounds {
 }
 
 /// The receiving end of the queue, consumed by [`run_rounds`].
-pub(crate) struct Waiting(mpsc::Receiver<Waiter>);
+pub(crate) struct WaiterQueue(mpsc::Receiver<Waiter>);
 
 impl ReadIndexRounds {
-    pub(crate) fn channel() -> (Self, Waiting) {
+    pub(crate) fn channel() -> (Self, WaiterQueue) {
         let (waiting, rounds) = mpsc::channel(limits::BARRIER_WAITERS);
-        (Self { waiting, marks: Mutex::default() }, Waiting(rounds))
+        (Self { waiting, marks: Mutex::default() }, WaiterQueue(rounds))
     }
 
     /// Returns an index that covers every write acknowledged before this call.
@@ -114,9 +114,9 @@ impl ReadIndexRounds {
 }
 
 /// Runs rounds until the replica is dropped.
-pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) {
+pub(crate) async fn run_rounds(inner: Weak<ReplicaCore>, WaiterQueue(mut queue): WaiterQueue) {
     let mut waiters = Vec::new();
-    while queue.recv_many(&mut waiters, TAKEN_AT_ONCE).await > 0 {
+    while queue.recv_many(&mut waiters, DEQUEUE_BATCH).await > 0 {
         // Yield so that requests that arrived together with the first one can share its round.
         tokio::task::yield_now().await;
         while let Ok(waiter) = queue.try_recv() {
@@ -124,7 +124,7 @@ pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) 
         }
         let Some(inner) = inner.upgrade() else { return };
         if let Some(trail) = inner.trail.get() {
-            trail.hasten();
+            trail.flush_soon();
         }
         let first = Instant::now();
         while inner.has_waiters(&mut waiters) {
@@ -132,10 +132,10 @@ pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) 
             if let Some(round) = inner.read_index_round(access).await {
                 inner.quorum.confirm(round.began);
                 inner.rounds.marks(|marks| marks.add(round, inner.publisher.current().applied_index));
-                answer(&inner.publisher, round, std::mem::take(&mut waiters));
+                complete_waiters(&inner.publisher, round, std::mem::take(&mut waiters));
                 break;
             }
-            if inner.quorum.is_lost() && first.elapsed() >= HOPELESS_TIMEOUT {
+            if inner.quorum.is_lost() && first.elapsed() >= NO_QUORUM_TIMEOUT {
                 // Fail the reads now, while clients still have time to try another node.
                 waiters.clear();
                 break;
@@ -150,7 +150,7 @@ pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) 
 }
 
 /// Completes the waiters: followers get the index, and local reads get the state once the index is applied.
-fn answer(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
+fn complete_waiters(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     let current = publisher.current();
     let index = round.index;
     let applied = current.applied_index >= index;
@@ -177,7 +177,7 @@ fn answer(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     });
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Passes the read barrier and returns one state to use for the whole request.
     pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         if cfg!(feature = "unsafe-without-read-barrier") {
@@ -187,12 +187,12 @@ impl Inner {
                 return Ok(current);
             }
         }
-        self.abreast(deadline).await
+        self.linearizable_state(deadline).await
     }
 
     /// Returns a state that contains every write acknowledged before this call, even in builds that disable the read
     /// barrier.
-    pub(crate) async fn abreast(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
+    pub(crate) async fn linearizable_state(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         let state = self.rounds.state(deadline).await?;
         if !self.caught_up.load(Ordering::Relaxed) && !self.caught_up.swap(true, Ordering::Relaxed) {
             tracing::info!(applied = state.applied_index, "the node has caught up");
@@ -205,7 +205,7 @@ impl Inner {
     /// Only the leader serves followers. If this node has lost leadership, the follower must retry: it may be the next
     /// leader, and would otherwise wait for itself.
     fn has_waiters(&self, waiters: &mut Vec<Waiter>) -> bool {
-        if !self.is_of_a_cluster() || self.has_stopped() {
+        if !self.is_in_cluster() || self.has_stopped() {
             waiters.clear();
         }
         let leads = self.leader() == Some(self.id);
@@ -218,11 +218,11 @@ impl Inner {
 
     /// Runs one round. Returns `None` if it failed and can be retried.
     async fn read_index_round(&self, access: bool) -> Option<Round> {
-        let timeout = adaptive_clock::stretch(if self.quorum.is_lost() { HOPELESS_TIMEOUT } else { ROUND_TIMEOUT });
-        tokio::time::timeout(timeout, self.ask_read_index(access)).await.ok().flatten()
+        let timeout = adaptive_clock::stretch(if self.quorum.is_lost() { NO_QUORUM_TIMEOUT } else { ROUND_TIMEOUT });
+        tokio::time::timeout(timeout, self.request_read_index(access)).await.ok().flatten()
     }
 
-    async fn ask_read_index(&self, access: bool) -> Option<Round> {
+    async fn request_read_index(&self, access: bool) -> Option<Round> {
         let leader = self.leader()?;
         let began = Instant::now();
         if leader == self.id {
@@ -236,7 +236,7 @@ impl Inner {
         let mut client = self.peer_client(leader, Traffic::Forward)?;
         let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
         let response = client.read_index(pb::ReadIndexRequest { access, trail_note }).await;
-        let response = response.inspect_err(|status| self.peers.heard(status)).ok()?.into_inner();
+        let response = response.inspect_err(|status| self.peers.inspect_response(status)).ok()?.into_inner();
         answered(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {

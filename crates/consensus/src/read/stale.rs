@@ -29,10 +29,10 @@ use std::time::{Duration, Instant};
 
 use crate::raft::state_machine::Published;
 use crate::read::read_index::{NoQuorum, Round};
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 
 /// Maximum number of rounds retained. Beyond this they are thinned out, which makes ages coarser but never too small.
-const MARKS: usize = 256;
+const MAX_MARKS: usize = 256;
 /// Approximate upper bound on the number of marks left after thinning.
 const INTERVALS: u32 = 128;
 /// How long the leader waits for its own state to catch up when asked for the access index.
@@ -59,7 +59,7 @@ impl Replica {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
         let round = self.rounds.round(deadline).await?;
         let needed = self.rounds.marks(|marks| marks.needed(round, max_age));
@@ -112,7 +112,7 @@ impl Marks {
         }
         if self.marks.len() <= 2 {
             self.spacing = Duration::ZERO;
-        } else if self.marks.len() > MARKS {
+        } else if self.marks.len() > MAX_MARKS {
             self.thin_out();
         }
     }
@@ -239,7 +239,7 @@ mod tests {
         let mut rounds = Rounds::new();
         for at_ms in 0..10_000 {
             rounds.add(at_ms, at_ms + 100, 0);
-            assert!(rounds.marks.marks.len() <= MARKS);
+            assert!(rounds.marks.marks.len() <= MAX_MARKS);
         }
         assert!(rounds.marks.marks.iter().all(|mark| mark.at == rounds.round(mark.index - 100, 0).began));
         // The whole period is covered, in steps of about one percent.

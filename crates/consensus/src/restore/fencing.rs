@@ -26,41 +26,41 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 use types::Timestamp;
 
-use crate::data_dir::tombstone::NextLife;
-use crate::membership::eviction::Expelled;
+use crate::data_dir::tombstone::NextEpoch;
+use crate::membership::eviction::EvictionReason;
 use crate::peer::client::Traffic;
 use crate::raft::type_config::{Member, Node};
-use crate::replica::{Inner, Replica};
+use crate::replica::{Replica, ReplicaCore};
 use crate::status::STATUS_TIMEOUT;
 
 /// Metadata key for the sender's lineage, which identifies its cluster epoch. Absent in the first epoch.
 pub(crate) const LINEAGE_METADATA: &str = "conclave-lineage";
 
 /// Interval between rounds of notifications.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const NOTIFY_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Replica {
     /// Returns the client address of a node from the previous epoch that is still serving, if one was found.
-    pub fn rival(&self) -> Option<String> {
+    pub fn split_brain_peer(&self) -> Option<String> {
         self.inner.rival.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 /// Notifies former members that they have been superseded, until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>) {
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     loop {
-        tokio::time::sleep(TELL_EVERY).await;
+        tokio::time::sleep(NOTIFY_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
-        if inner.has_stopped() || inner.expelled().is_some() {
+        if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
-        inner.tell_former_members().await;
+        inner.fence_former_members().await;
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Rejects a request from a node in another cluster epoch.
-    pub(crate) fn must_be_of_this_life(&self, metadata: &MetadataMap) -> Result<(), Status> {
+    pub(crate) fn ensure_same_epoch(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let own = self.publisher.current().state.lineage();
         let named = metadata.get(LINEAGE_METADATA);
         let is_same = match (named, own) {
@@ -77,14 +77,14 @@ impl Inner {
         ))
     }
 
-    pub(crate) async fn tell_former_members(&self) {
+    pub(crate) async fn fence_former_members(&self) {
         let published = self.publisher.current();
         let Some(founding) = published.state.founding().filter(|_| !self.quorum.is_lost()) else { return };
         // A new node may have reused a former node's address.
         let own: BTreeSet<String> = self.members().into_values().map(|member| member.peer_address).collect();
         let mut calls = Vec::new();
         for former in founding.former.iter().filter(|former| !own.contains(&*former.peer_address)) {
-            calls.push(self.tell(founding, former));
+            calls.push(self.fence_former_member(founding, former));
         }
         let rival = join_all(calls).await.into_iter().flatten().find(|at| !at.is_empty());
         let mut known = self.rival.lock().unwrap_or_else(PoisonError::into_inner);
@@ -100,7 +100,7 @@ impl Inner {
 
     /// Notifies one former member. Returns its client address if it keeps serving, an empty string if it does not, and
     /// `None` if there is no response.
-    async fn tell(&self, founding: &Founding, former: &FormerMember) -> Option<String> {
+    async fn fence_former_member(&self, founding: &Founding, former: &FormerMember) -> Option<String> {
         let member = Member { peer_address: former.peer_address.to_string(), client_address: String::new() };
         let node = Node { member, ..Node::default() };
         let mut client = self.peers.calls(former.node, &node, Traffic::Command).ok()?;
@@ -117,7 +117,7 @@ impl Inner {
 
     /// Handles a notification that the cluster was restored without this node. Evicts the node unless its own epoch is
     /// still live.
-    pub(crate) async fn hear_of_founding(&self, told: &pb::SupersedeRequest) -> pb::SupersedeResponse {
+    pub(crate) async fn handle_supersede(&self, told: &pb::SupersedeRequest) -> pb::SupersedeResponse {
         let published = self.publisher.current();
         let is_own = Lineage::from_bytes(&told.lineage) == published.state.lineage();
         if is_own || told.epoch <= published.state.epoch() {
@@ -125,17 +125,17 @@ impl Inner {
         }
         let founded = Timestamp::from_millis(told.founded_ms);
         let has_outlasted = self.lived_until > founded && self.status().quorum;
-        if has_outlasted || self.has_lived_for(Duration::from_millis(told.age_ms)).await {
+        if has_outlasted || self.has_run_for(Duration::from_millis(told.age_ms)).await {
             let own = self.members().remove(&self.id).unwrap_or_default();
             return pb::SupersedeResponse { serves_at: own.client_address };
         }
-        let life = NextLife { epoch: told.epoch, at: founded };
-        self.peers.expel(Expelled::Superseded(life));
+        let life = NextEpoch { epoch: told.epoch, at: founded };
+        self.peers.evict(EvictionReason::Superseded(life));
         pb::SupersedeResponse::default()
     }
 
     /// Returns whether this node or a reachable voter has a quorum and has been running for at least `age`.
-    async fn has_lived_for(&self, age: Duration) -> bool {
+    async fn has_run_for(&self, age: Duration) -> bool {
         let own = self.status();
         if !own.quorum {
             return false;

@@ -21,13 +21,13 @@ use crate::raft::wire;
 
 /// Number of node IDs per epoch. Each epoch starts at the next hundred, because nodes may have been added after the
 /// backups were taken.
-const IDS_OF_A_LIFE: u64 = 100;
+const IDS_PER_EPOCH: u64 = 100;
 
 /// Why the data directory could not be created.
 #[derive(Debug, thiserror::Error)]
-pub enum FoundError {
+pub enum FirstNodeError {
     #[error("the state was not produced by a restore")]
-    NotFounded,
+    NotRestored,
     #[error("cannot read the membership in the backup")]
     Members,
     #[error("cannot write the log")]
@@ -44,24 +44,24 @@ pub enum FoundError {
 
 /// A cluster's nodes and Raft term, as recorded in backups.
 #[derive(Clone, Debug, Default)]
-pub struct Remains {
+pub struct PriorMembership {
     members: BTreeMap<NodeId, Member>,
     removed: BTreeSet<NodeId>,
     term: u64,
 }
 
-impl Remains {
+impl PriorMembership {
     /// Reads the membership and Raft term from a backup's header.
-    pub fn of(head: &Head) -> Result<Self, FoundError> {
+    pub fn from_head(head: &Head) -> Result<Self, FirstNodeError> {
         let membership = codec::decode(&head.membership);
-        let membership = membership.map_err(|_| FoundError::Members)?;
+        let membership = membership.map_err(|_| FirstNodeError::Members)?;
         let members = membership.nodes().map(|(id, node)| (*id, node.member.clone())).collect();
-        Ok(Self { members, removed: wire::removed(&membership), term: head.last.term })
+        Ok(Self { members, removed: wire::removed_ids(&membership), term: head.last.term })
     }
 
     /// Merges in the record from an earlier backup. For members that appear in both, `self` takes precedence.
     #[must_use]
-    pub fn and(mut self, mut earlier: Self) -> Self {
+    pub fn merge(mut self, mut earlier: Self) -> Self {
         self.removed.append(&mut earlier.removed);
         for (id, member) in earlier.members {
             if !self.removed.contains(&id) {
@@ -86,20 +86,20 @@ impl Remains {
 
     /// Returns the ID of the next epoch's first node.
     pub fn next_id(&self) -> NodeId {
-        NodeId(self.ids_of_last_life().1.saturating_add(1))
+        NodeId(self.previous_epoch_ids().1.saturating_add(1))
     }
 
     /// Returns the first and last node ID of the previous epoch.
-    fn ids_of_last_life(&self) -> (u64, u64) {
+    fn previous_epoch_ids(&self) -> (u64, u64) {
         let highest = self.members.keys().chain(&self.removed).max().map_or(1, |id| id.0.max(1));
-        let before = (highest - 1) / IDS_OF_A_LIFE * IDS_OF_A_LIFE;
-        (before + 1, before.saturating_add(IDS_OF_A_LIFE))
+        let before = (highest - 1) / IDS_PER_EPOCH * IDS_PER_EPOCH;
+        (before + 1, before.saturating_add(IDS_PER_EPOCH))
     }
 
     /// Returns the IDs that must never be reused: all known IDs, and those that may have been assigned since the
     /// backup.
-    fn ids(&self) -> BTreeSet<NodeId> {
-        let (first, last) = self.ids_of_last_life();
+    fn retired_ids(&self) -> BTreeSet<NodeId> {
+        let (first, last) = self.previous_epoch_ids();
         let known = self.members.keys().chain(&self.removed).copied();
         known.chain((first..=last).map(NodeId)).collect()
     }
@@ -112,23 +112,23 @@ impl Remains {
 ///
 /// # Errors
 /// After a failure the directory is unusable.
-pub fn found_node(
+pub fn create_first_node(
     dir: &Path,
     barrier: &Arc<Barrier>,
     state: &State,
     member: Member,
-    remains: &Remains,
-) -> Result<NodeId, FoundError> {
-    let index = state.founding().ok_or(FoundError::NotFounded)?.index;
+    remains: &PriorMembership,
+) -> Result<NodeId, FirstNodeError> {
+    let index = state.founding().ok_or(FirstNodeError::NotRestored)?.index;
     let (cluster, node) = (barrier.cluster(), remains.next_id());
     let log = SegmentLog::open(&dir.join("log"), cluster, node)?;
     let (store, loaded) = SledStateStore::open(&dir.join("state"), barrier.clone())?;
-    let mut owner = Claim::check(dir, cluster, node)?.settle(loaded.is_some())?;
-    owner.note_level(state.level())?;
+    let mut owner = Claim::check(dir, cluster, node)?.finalize(loaded.is_some())?;
+    owner.record_level(state.level())?;
 
-    let entry = Node { member, data: Some(owner.id()), removed: Arc::new(remains.ids()) };
+    let entry = Node { member, data: Some(owner.id()), removed: Arc::new(remains.retired_ids()) };
     let membership = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, entry)]));
-    let membership = membership.map_err(|_| FoundError::Members)?;
+    let membership = membership.map_err(|_| FirstNodeError::Members)?;
     let last = LogId { term: remains.term.saturating_add(1), leader: node, index };
     let membership = codec::encode(&membership);
     store.checkpoint(None, state, Head { last, membership_log_id: Some(last), membership })?;
@@ -148,9 +148,9 @@ fn save_vote(log: &SegmentLog, vote: Vote) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn remains(members: &[u64], removed: &[u64], term: u64) -> Remains {
+    fn remains(members: &[u64], removed: &[u64], term: u64) -> PriorMembership {
         let member = |id: &u64| (NodeId(*id), Member { peer_address: format!("{id}:{term}"), ..Member::default() });
-        Remains {
+        PriorMembership {
             members: members.iter().map(member).collect(),
             removed: removed.iter().copied().map(NodeId).collect(),
             term,
@@ -164,7 +164,7 @@ mod tests {
         for (members, removed, next) in cases {
             let remains = remains(members, removed, 1);
             assert_eq!(remains.next_id(), NodeId(next), "{members:?} {removed:?}");
-            let ids = remains.ids();
+            let ids = remains.retired_ids();
             assert!(members.iter().chain(removed).all(|id| ids.contains(&NodeId(*id))));
             assert!(ids.contains(&NodeId(next - 1)) && !ids.contains(&NodeId(next)));
         }
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn merged_backups_cover_all_nodes() {
-        let both = remains(&[1, 4], &[2], 5).and(remains(&[1, 2, 3], &[], 9));
+        let both = remains(&[1, 4], &[2], 5).merge(remains(&[1, 2, 3], &[], 9));
         assert_eq!(both.members().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 3, 4]);
         assert_eq!((both.members[&NodeId(1)].peer_address.as_str(), both.term), ("1:5", 9));
         assert_eq!(both.former().len(), 3);

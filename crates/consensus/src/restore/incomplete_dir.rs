@@ -16,19 +16,19 @@ const LOST_AND_FOUND: &str = "lost+found";
 
 /// Why a directory cannot be created.
 #[derive(Debug, thiserror::Error)]
-pub enum MakeError {
+pub enum CreateDirError {
     #[error("{} is not empty, so nothing was changed: specify an empty or new directory", .0.display())]
     NotEmpty(PathBuf),
     #[error("cannot {what} {}", path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
 }
 
-fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> MakeError + 'a {
-    move |source| MakeError::Io { what, path: path.to_owned(), source }
+fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> CreateDirError + 'a {
+    move |source| CreateDirError::Io { what, path: path.to_owned(), source }
 }
 
 /// Returns whether a command was interrupted while creating `dir`.
-pub fn is_half_made(dir: &Path) -> io::Result<bool> {
+pub fn is_incomplete_dir(dir: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(dir.join(MARK)) {
         Ok(_) => Ok(true),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
@@ -38,19 +38,19 @@ pub fn is_half_made(dir: &Path) -> io::Result<bool> {
 
 /// A set of directories under construction.
 #[derive(Debug)]
-pub struct HalfMade {
+pub struct IncompleteDirs {
     /// The first directory is completed last.
     dirs: Vec<PathBuf>,
 }
 
-impl HalfMade {
+impl IncompleteDirs {
     /// Marks the directories as incomplete and clears them. Each must be empty, missing, or left over from an
     /// interrupted command, and one may be nested in another. Files for which `is_nothing` returns `true`, such as an
     /// example configuration, do not count as content and are deleted.
     ///
     /// # Errors
     /// If a directory is not empty, fails without changing anything.
-    pub fn begin(first: &Path, others: &[&Path], is_nothing: impl Fn(&Path) -> bool) -> Result<Self, MakeError> {
+    pub fn begin(first: &Path, others: &[&Path], is_nothing: impl Fn(&Path) -> bool) -> Result<Self, CreateDirError> {
         let dirs = Self::check(first, others, is_nothing)?;
         let names: Vec<_> = others.iter().map(|dir| dir.to_string_lossy()).collect();
         for dir in &dirs {
@@ -67,15 +67,15 @@ impl HalfMade {
         first: &Path,
         others: &[&Path],
         is_nothing: impl Fn(&Path) -> bool,
-    ) -> Result<Vec<PathBuf>, MakeError> {
+    ) -> Result<Vec<PathBuf>, CreateDirError> {
         let companions = fs::read_to_string(first.join(MARK)).unwrap_or_default();
         let mut dirs = vec![first.to_owned()];
         dirs.extend(others.iter().map(|dir| dir.to_path_buf()));
         for dir in &dirs {
-            let is_left = is_half_made(dir).map_err(failed("read", dir))?
+            let is_left = is_incomplete_dir(dir).map_err(failed("read", dir))?
                 || companions.lines().any(|line| Path::new(line) == dir);
             if !is_left && !content(dir, &dirs)?.iter().all(|path| is_nothing(path)) {
-                return Err(MakeError::NotEmpty(dir.clone()));
+                return Err(CreateDirError::NotEmpty(dir.clone()));
             }
         }
         Ok(dirs)
@@ -85,7 +85,7 @@ impl HalfMade {
     ///
     /// # Errors
     /// After a failure the command must be run again.
-    pub fn finish(self) -> Result<(), MakeError> {
+    pub fn finish(self) -> Result<(), CreateDirError> {
         for dir in self.dirs.iter().rev() {
             let path = dir.join(MARK);
             let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -101,7 +101,7 @@ impl HalfMade {
     }
 
     /// Removes everything that was created. Call this when the command has failed.
-    pub fn give_up(self) -> Result<(), MakeError> {
+    pub fn abort(self) -> Result<(), CreateDirError> {
         for dir in self.dirs.iter().rev() {
             clear(dir, &self.dirs)?;
             fs::remove_file(dir.join(MARK)).map_err(failed("clear", dir))?;
@@ -123,7 +123,7 @@ fn mark(dir: &Path, names: &str) -> io::Result<()> {
     sync(dir)
 }
 
-fn clear(dir: &Path, dirs: &[PathBuf]) -> Result<(), MakeError> {
+fn clear(dir: &Path, dirs: &[PathBuf]) -> Result<(), CreateDirError> {
     for path in content(dir, dirs)?.into_iter().filter(|path| !path.ends_with(MARK)) {
         let is_dir = fs::symlink_metadata(&path).is_ok_and(|it| it.is_dir());
         let removed = if is_dir { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
@@ -133,7 +133,7 @@ fn clear(dir: &Path, dirs: &[PathBuf]) -> Result<(), MakeError> {
 }
 
 /// Lists the entries of `dir`, except those that lead to another of `dirs`. A missing directory counts as empty.
-fn content(dir: &Path, dirs: &[PathBuf]) -> Result<Vec<PathBuf>, MakeError> {
+fn content(dir: &Path, dirs: &[PathBuf]) -> Result<Vec<PathBuf>, CreateDirError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -161,14 +161,16 @@ mod tests {
     fn directory_is_incomplete_until_finished() {
         let root = tempfile::tempdir().unwrap();
         let (data, config) = (root.path().join("data"), root.path().join("config"));
-        let made = HalfMade::begin(&data, &[&config], |_| false).unwrap();
-        assert!(is_half_made(&data).unwrap() && is_half_made(&config).unwrap());
+        let made = IncompleteDirs::begin(&data, &[&config], |_| false).unwrap();
+        assert!(is_incomplete_dir(&data).unwrap() && is_incomplete_dir(&config).unwrap());
         fs::write(data.join("db"), "").unwrap();
         fs::write(config.join("conclave.toml"), "").unwrap();
         made.finish().unwrap();
-        assert!(!is_half_made(&data).unwrap() && !is_half_made(&config).unwrap());
+        assert!(!is_incomplete_dir(&data).unwrap() && !is_incomplete_dir(&config).unwrap());
         assert_eq!((names(&data), names(&config)), (vec!["db".into()], vec!["conclave.toml".into()]));
-        assert!(matches!(HalfMade::begin(&data, &[], |_| false), Err(MakeError::NotEmpty(dir)) if dir == data));
+        assert!(
+            matches!(IncompleteDirs::begin(&data, &[], |_| false), Err(CreateDirError::NotEmpty(dir)) if dir == data)
+        );
     }
 
     #[test]
@@ -176,7 +178,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let (data, config) = (root.path().join("data"), root.path().join("config"));
         let begin = || {
-            HalfMade::begin(&data, &[&config], |_| false).unwrap();
+            IncompleteDirs::begin(&data, &[&config], |_| false).unwrap();
             fs::create_dir(data.join("log")).unwrap();
             fs::write(config.join("conclave.toml"), "").unwrap();
         };
@@ -185,7 +187,7 @@ mod tests {
         begin();
         fs::remove_file(config.join(MARK)).unwrap();
         begin();
-        HalfMade::begin(&data, &[&config], |_| false).unwrap().give_up().unwrap();
+        IncompleteDirs::begin(&data, &[&config], |_| false).unwrap().abort().unwrap();
         assert!(names(&data).is_empty() && names(&config).is_empty());
     }
 
@@ -195,10 +197,14 @@ mod tests {
         let (config, data) = (root.path().join("config"), root.path().join("config/data"));
         fs::create_dir(&config).unwrap();
         fs::write(config.join("example"), "").unwrap();
-        let begin = || HalfMade::begin(&data, &[&config], |path| path.ends_with("example"));
+        let begin = || IncompleteDirs::begin(&data, &[&config], |path| path.ends_with("example"));
         for _ in 0..2 {
             begin().unwrap();
-            assert!(is_half_made(&data).unwrap() && is_half_made(&config).unwrap() && !config.join("example").exists());
+            assert!(
+                is_incomplete_dir(&data).unwrap()
+                    && is_incomplete_dir(&config).unwrap()
+                    && !config.join("example").exists()
+            );
             fs::write(data.join("db"), "").unwrap();
         }
         begin().unwrap().finish().unwrap();
@@ -211,10 +217,10 @@ mod tests {
         let (data, config) = (root.path().join("data"), root.path().join("config"));
         fs::create_dir(&config).unwrap();
         fs::write(config.join("mine"), "").unwrap();
-        assert!(matches!(HalfMade::begin(&data, &[&config], |_| false), Err(MakeError::NotEmpty(_))));
+        assert!(matches!(IncompleteDirs::begin(&data, &[&config], |_| false), Err(CreateDirError::NotEmpty(_))));
         assert!(!data.exists() && config.join("mine").exists());
         fs::create_dir_all(data.join(LOST_AND_FOUND)).unwrap();
-        HalfMade::begin(&data, &[], |_| false).unwrap().finish().unwrap();
+        IncompleteDirs::begin(&data, &[], |_| false).unwrap().finish().unwrap();
         assert!(data.join(LOST_AND_FOUND).exists());
     }
 }

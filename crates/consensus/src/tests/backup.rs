@@ -6,20 +6,20 @@ use storage::backup::{BackupHeader, BackupReader, CheckedBackup};
 use types::limits;
 
 use super::harness::{Cluster, LIMIT, soon};
-use crate::{MadeBy, Series};
+use crate::{BackupBase, Series};
 
 /// Requests a backup from a node and verifies it.
 async fn backup(cluster: &Cluster, id: u64) -> CheckedBackup {
     let backup = cluster.node(id).backup(Series::default(), soon()).await.unwrap();
     let secrets = backup.secrets();
-    let pieces: Vec<_> = backup.into_pieces().try_collect().await.unwrap();
+    let pieces: Vec<_> = backup.into_chunks().try_collect().await.unwrap();
     let checked = BackupReader::begin(&pieces.concat()[..]).unwrap().check(&cluster.barrier).unwrap();
     assert_eq!(checked.content.count(RecordKind::Secret), secrets);
     checked
 }
 
 /// Returns the nodes that have created backups since the last call.
-fn makers(cluster: &Cluster) -> Vec<u64> {
+fn backup_sources(cluster: &Cluster) -> Vec<u64> {
     let made = cluster.custody.iter().filter(|(_, custody)| custody.backups.swap(0, Ordering::Relaxed) > 0);
     made.map(|(id, _)| *id).collect()
 }
@@ -33,33 +33,33 @@ async fn backup_is_complete_and_offloaded_from_leader() {
         let checked = backup(&cluster, asked).await;
         assert_eq!(checked.content.count(RecordKind::Secret), count);
         assert!(checked.content.head.last.index >= receipt.index);
-        let mut makers = makers(&cluster);
+        let mut makers = backup_sources(&cluster);
         // A leader that has briefly lost contact with its followers creates the backup itself.
         while asked == leader && makers == [leader] {
             backup(&cluster, leader).await;
-            makers = self::makers(&cluster);
+            makers = backup_sources(&cluster);
         }
         assert!(makers == [asked] || asked == leader && makers.len() == 1, "{makers:?} for {asked}");
     }
 
     // Use up the followers' backup slots.
-    let all = u32::try_from(limits::BACKUPS_AT_ONCE).unwrap();
+    let all = u32::try_from(limits::CONCURRENT_BACKUPS).unwrap();
     let mut busy = Vec::new();
     for follower in followers {
         busy.push(cluster.node(follower).inner.backups.clone().acquire_many_owned(all).await.unwrap());
     }
     backup(&cluster, leader).await;
-    assert_eq!(makers(&cluster), [leader]);
+    assert_eq!(backup_sources(&cluster), [leader]);
 }
 
 /// Takes the next backup in a series and returns its header and the node that created it.
-async fn next_of(cluster: &Cluster, id: u64, since: Option<MadeBy>) -> (BackupHeader, MadeBy) {
+async fn next_of(cluster: &Cluster, id: u64, since: Option<BackupBase>) -> (BackupHeader, BackupBase) {
     let backup = cluster.node(id).backup(Series { since, remember: LIMIT }, soon()).await.unwrap();
-    let node = backup.maker();
-    let pieces: Vec<_> = backup.into_pieces().try_collect().await.unwrap();
+    let node = backup.source_node();
+    let pieces: Vec<_> = backup.into_chunks().try_collect().await.unwrap();
     let header = BackupReader::begin(&pieces[0][..]).unwrap().header().clone();
     let index = header.index;
-    (header, MadeBy { node, index })
+    (header, BackupBase { node, index })
 }
 
 #[tokio::test]

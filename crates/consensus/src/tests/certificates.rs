@@ -32,7 +32,7 @@ async fn report(cluster: &Cluster, id: u64, authority: u32, keys: Vec<KeyDigest>
         clients: Vec::new(),
     };
     let report = Command::NoteCertificates(NoteCertificates { certificates });
-    cluster.node(id).propose_own(report, LIMIT).await.unwrap().outcome.unwrap();
+    cluster.node(id).propose_as_system(report, LIMIT).await.unwrap().outcome.unwrap();
 }
 
 /// Installs a CA and waits until every node has applied it.
@@ -43,7 +43,7 @@ async fn set(cluster: &Cluster, number: u32, authority: &CertificateAuthority, b
     let by_former = by_former.map(Into::into);
     let new = NewAuthority { role: ROLE, number, certificate: certificate.into(), key: key.into(), by_former };
     let command = Command::SetAuthorities(SetAuthorities { authorities: vec![new] });
-    cluster.node(1).propose_own(command, LIMIT).await.unwrap().outcome.unwrap();
+    cluster.node(1).propose_as_system(command, LIMIT).await.unwrap().outcome.unwrap();
     cluster.converge().await;
 }
 

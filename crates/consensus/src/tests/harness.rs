@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
-use net::pki::{CertificateAuthority, Issued};
+use net::pki::{CertificateAndKey, CertificateAuthority};
 use net::tls::PeerDialer;
 use net::{ListenerLimits, ServeHandle};
 use state::{Bootstrap, Command, CreateSecret, Level, Levels, PutResourcePolicy, Secret, State};
-use storage::log::{Done, LogOptions};
+use storage::log::{IoCallback, LogOptions};
 use storage::{Barrier, Keyring, scratch};
 use tempfile::TempDir;
 use tokio::io::copy_bidirectional;
@@ -29,7 +29,7 @@ use super::intercepted_log::AlteredLog;
 use crate::raft::type_config::Config;
 use crate::replica::{Stores, Tuning};
 use crate::{
-    Clock, Custody, Member, Patience, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Role, StartError, Timing,
+    Clock, Custody, Member, Proposal, ProposeError, Receipt, Replica, ReplicaConfig, Role, StartError, Timeouts, Timing,
 };
 
 pub(super) const CLUSTER: ClusterId = ClusterId([7; 16]);
@@ -45,14 +45,14 @@ pub(super) const FAST: Timing = Timing {
 };
 
 /// Ten elections in two seconds, for a partitioned node.
-pub(super) const HASTY: Timing = Timing {
+pub(super) const RAPID_ELECTIONS: Timing = Timing {
     heartbeat: Duration::from_millis(20),
     election_min: Duration::from_millis(60),
     election_max: Duration::from_millis(120),
 };
 
 /// For tests that wait for a peer timeout.
-const BRIEF: Patience = Patience {
+const SHORT_TIMEOUTS: Timeouts = Timeouts {
     newcomer: Duration::from_secs(1),
     sign_of_life: Duration::from_secs(1),
     successor: Duration::from_secs(1),
@@ -86,17 +86,17 @@ pub(super) struct TestCustody {
 }
 
 impl Custody for TestCustody {
-    fn keep(&self, keyring: &state::Keyring) -> io::Result<()> {
+    fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()> {
         self.kept.lock().unwrap().push(keyring.revision);
         Ok(())
     }
 
-    fn first_keyring(&self) -> io::Result<Keyring> {
+    fn read_keyring_file(&self) -> io::Result<Keyring> {
         self.backups.fetch_add(1, Ordering::Relaxed);
         Ok(scratch::keyring(CLUSTER))
     }
 
-    fn seals_checkpoint(&self) -> io::Result<()> {
+    fn record_checkpoint_term(&self) -> io::Result<()> {
         Ok(())
     }
 
@@ -105,7 +105,7 @@ impl Custody for TestCustody {
         Ok(())
     }
 
-    fn gives_terms(&self) -> bool {
+    fn allows_peer_unseal(&self) -> bool {
         self.gives_terms.load(Ordering::Relaxed)
     }
 
@@ -167,7 +167,7 @@ pub(super) struct Cluster {
     pub(super) barrier: Arc<Barrier>,
     /// Applies to nodes started from now on.
     pub(super) timing: Timing,
-    patience: Patience,
+    patience: Timeouts,
     tuning: Tuning,
     links: HashMap<(u64, u64), Link>,
     clocks: BTreeMap<u64, Arc<TestClock>>,
@@ -193,18 +193,18 @@ impl Cluster {
     }
 
     /// Starts a cluster with fast elections and short peer timeouts.
-    pub(super) async fn start_impatient() -> Self {
-        let cluster = Self::start_all(FAST, BRIEF, Tuning::default()).await;
+    pub(super) async fn start_with_short_timeouts() -> Self {
+        let cluster = Self::start_all(FAST, SHORT_TIMEOUTS, Tuning::default()).await;
         cluster.bootstrap().await;
         cluster
     }
 
     /// Starts a cluster without bootstrapping it.
     pub(super) async fn start_empty(timing: Timing, tuning: Tuning) -> Self {
-        Self::start_all(timing, Patience::default(), tuning).await
+        Self::start_all(timing, Timeouts::default(), tuning).await
     }
 
-    async fn start_all(timing: Timing, patience: Patience, mut tuning: Tuning) -> Self {
+    async fn start_all(timing: Timing, patience: Timeouts, mut tuning: Tuning) -> Self {
         tuning.log = LogOptions { segment_bytes: 1 << 20, ..tuning.log };
         let authority = CertificateAuthority::create("node CA", SystemTime::now()).unwrap();
         let mut cluster = Self {
@@ -218,7 +218,7 @@ impl Cluster {
             links: HashMap::new(),
             clocks: (1..=4).map(|id| (id, Arc::default())).collect(),
             custody: (1..=4).map(|id| (id, Arc::default())).collect(),
-            levels: (1..=4).map(|id| (id, Levels::KNOWN)).collect(),
+            levels: (1..=4).map(|id| (id, Levels::SUPPORTED)).collect(),
             disks: (1..=4).map(|id| (id, Arc::default())).collect(),
             nodes: BTreeMap::new(),
         };
@@ -332,7 +332,7 @@ impl Cluster {
         let open = move || Stores::open(&dir, CLUSTER, NodeId(id), barrier, levels, options);
         let stores = tokio::task::spawn_blocking(open).await.unwrap()?;
         let disk = self.disks[&id].clone();
-        let when_free = move |done: Done| -> Done {
+        let when_free = move |done: IoCallback| -> IoCallback {
             let disk = disk.clone();
             Box::new(move |result| {
                 result.iter().for_each(|()| drop(disk.blocking_lock()));
@@ -369,7 +369,7 @@ impl Cluster {
     }
 
     /// Redirects connections for node `id` to node `to`.
-    pub(super) fn mislead(&self, id: u64, to: u64) {
+    pub(super) fn redirect(&self, id: u64, to: u64) {
         let address =
             self.links.iter().find(|((_, target), _)| *target == to).and_then(|(_, link)| *link.target.borrow());
         for ((_, target), link) in &self.links {
@@ -383,7 +383,7 @@ impl Cluster {
         self.dir.path().join(id.to_string())
     }
 
-    pub(super) fn issue(&self, cluster: ClusterId, id: u64) -> Issued {
+    pub(super) fn issue(&self, cluster: ClusterId, id: u64) -> CertificateAndKey {
         self.authority.issue_node(cluster, NodeId(id), &[], SystemTime::now()).unwrap()
     }
 
@@ -438,7 +438,7 @@ impl Cluster {
 
 /// Returns a dialer with a newly issued node certificate.
 pub(super) fn dialer(authority: &CertificateAuthority, id: u64, now: SystemTime) -> PeerDialer {
-    let Issued { certificate, key } = authority.issue_node(CLUSTER, NodeId(id), &[], now).unwrap();
+    let CertificateAndKey { certificate, key } = authority.issue_node(CLUSTER, NodeId(id), &[], now).unwrap();
     PeerDialer::new(authority.to_pem().0, &certificate, &key, CLUSTER).unwrap()
 }
 
@@ -455,13 +455,13 @@ pub(super) fn config(
         data_dir,
         dial: BTreeMap::new(),
         timing: Timing::default(),
-        patience: Patience::default(),
+        patience: Timeouts::default(),
         barrier,
         dialer: dialer(authority, id, SystemTime::now()),
         clock: Arc::new(TestClock::default()),
         custody: Arc::new(TestCustody::default()),
         version: "test",
-        levels: Levels::KNOWN,
+        levels: Levels::SUPPORTED,
     }
 }
 

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use storage::log::{Done, LogEntry, LogError, LogId, LogState, LogStore, Vote};
+use storage::log::{IoCallback, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
 /// A log whose appended entries and completion callbacks can be replaced.
 pub(super) struct AlteredLog<D> {
@@ -22,12 +22,12 @@ impl<D> AlteredLog<D> {
     }
 }
 
-impl<D: Fn(Done) -> Done + Send + Sync> LogStore for AlteredLog<D> {
-    fn append(&self, entries: Vec<LogEntry>, done: Done) {
+impl<D: Fn(IoCallback) -> IoCallback + Send + Sync> LogStore for AlteredLog<D> {
+    fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         self.log.append((self.entries)(self.log.as_ref(), entries), (self.done)(done));
     }
 
-    fn save_vote(&self, vote: Vote, done: Done) {
+    fn save_vote(&self, vote: Vote, done: IoCallback) {
         self.log.save_vote(vote, (self.done)(done));
     }
 

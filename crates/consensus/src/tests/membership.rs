@@ -19,7 +19,7 @@ use crate::data_dir::node_file::DataId;
 use crate::membership::eviction::DATA_METADATA;
 use crate::replica::Tuning;
 use crate::{
-    Expelled, MembershipError, ProposeError, Replica, Role, StartError, TrailParcel, TrailSource, TransferError,
+    EvictionReason, MembershipError, ProposeError, Replica, Role, StartError, TrailParcel, TrailSource, TransferError,
 };
 
 fn not_ready(id: u64, why: &str) -> Result<NodeId, TransferError> {
@@ -76,7 +76,7 @@ impl Load {
     }
 
     /// Waits until the load has made substantial progress.
-    async fn goes_on(&self) {
+    async fn wait_for_progress(&self) {
         let before = self.done.load(Ordering::Relaxed);
         until("progress", || self.done.load(Ordering::Relaxed) > before + 100).await;
     }
@@ -92,7 +92,7 @@ async fn no_request_fails_during_leadership_transfer() {
     let cluster = Cluster::start().await;
     let load = Load::start(cluster.all());
     for _ in 0..3 {
-        load.goes_on().await;
+        load.wait_for_progress().await;
         let (leader, followers) = cluster.leader_and_followers().await;
         let asked = cluster.node(followers[0]);
         let term = asked.status().term;
@@ -101,7 +101,7 @@ async fn no_request_fails_during_leadership_transfer() {
         wait(&asked, "the other one follows, too", |m| m.current_leader == Some(NodeId(followers[1]))).await;
         assert_eq!(asked.status().term, term + 1);
     }
-    load.goes_on().await;
+    load.wait_for_progress().await;
     assert_eq!(load.failures().await, [""; 0]);
     cluster.converge().await;
 }
@@ -111,11 +111,11 @@ async fn leader_shutdown_fails_no_requests_elsewhere() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let load = Load::start(followers.iter().map(|id| cluster.node(*id)));
-    load.goes_on().await;
+    load.wait_for_progress().await;
     cluster.node(leader).resign().await;
     assert_ne!(cluster.node(leader).status().role, Role::Leader);
     Box::pin(cluster.stop_node(leader)).await;
-    load.goes_on().await;
+    load.wait_for_progress().await;
     assert_eq!(load.failures().await, [""; 0]);
     cluster.converge().await;
 }
@@ -153,7 +153,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     assert_eq!(ids(cluster.node(leader).remove_node(NodeId(gone)).await.unwrap()), remaining);
     until("the other one knows it", || ids(cluster.node(other).members().into_keys()) == remaining).await;
 
-    until("the removed node notices", || removed.expelled() == Some(Expelled::Removed)).await;
+    until("the removed node notices", || removed.eviction_reason() == Some(EvictionReason::Removed)).await;
     assert_eq!(removed.propose(create("refused"), soon()).await.unwrap_err(), ProposeError::Unavailable);
     assert!(removed.read_barrier(soon()).await.is_err());
     let again = cluster.node(leader).add_node(NodeId(gone), member(gone)).await;
@@ -177,7 +177,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     drop(removed);
     Box::pin(cluster.stop_node(gone)).await;
     Box::pin(cluster.start_node(gone)).await;
-    until("it notices again", || cluster.node(gone).expelled().is_some()).await;
+    until("it notices again", || cluster.node(gone).eviction_reason().is_some()).await;
     assert_eq!(cluster.node(leader).status().term, term);
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
     Box::pin(cluster.stop_node(gone)).await;
@@ -195,7 +195,7 @@ async fn node_removed_while_offline_does_not_disrupt() {
     // The node still believes that it is a voter and starts elections.
     Box::pin(cluster.start_node(followers[0])).await;
     let back = cluster.node(followers[0]);
-    until("it notices", || back.expelled() == Some(Expelled::Removed)).await;
+    until("it notices", || back.eviction_reason() == Some(EvictionReason::Removed)).await;
     assert!(!back.has_caught_up());
     assert_eq!(cluster.node(leader).status().term, term);
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
@@ -206,18 +206,18 @@ async fn leader_can_be_removed_and_replaced() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let load = Load::start(followers.iter().map(|id| cluster.node(*id)));
-    load.goes_on().await;
+    load.wait_for_progress().await;
     let voters = cluster.node(leader).remove_node(NodeId(leader)).await.unwrap();
     assert_eq!(ids(voters), followers);
     let removed = cluster.node(leader);
-    until("it notices", || removed.expelled() == Some(Expelled::Removed)).await;
+    until("it notices", || removed.eviction_reason() == Some(EvictionReason::Removed)).await;
     Box::pin(cluster.stop_node(leader)).await;
 
     Box::pin(cluster.start_node(4)).await;
     let voters = cluster.node(followers[0]).add_node(NodeId(4), member(4)).await.unwrap();
     assert_eq!(ids(voters), [followers[0], followers[1], 4]);
     until("the new node has caught up", || cluster.node(4).has_caught_up()).await;
-    load.goes_on().await;
+    load.wait_for_progress().await;
     assert_eq!(load.failures().await, [""; 0]);
     // The new node also knows the removed IDs.
     let why = cluster.node(4).add_node(NodeId(leader), member(leader)).await;
@@ -227,7 +227,7 @@ async fn leader_can_be_removed_and_replaced() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removal_that_loses_quorum_is_rejected() {
-    let mut cluster = Cluster::start_impatient().await;
+    let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
     let refused = |answer: Result<_, MembershipError>, why: &str| match answer {
@@ -238,7 +238,8 @@ async fn removal_that_loses_quorum_is_rejected() {
 
     // With one of three nodes down, only that node may be removed.
     Box::pin(cluster.stop_node(followers[0])).await;
-    wait(&replica, "silence", |_| replica.inner.answering().is_some_and(|answering| answering.len() == 2)).await;
+    wait(&replica, "silence", |_| replica.inner.responsive_voters().is_some_and(|answering| answering.len() == 2))
+        .await;
     refused(replica.remove_node(NodeId(followers[1])).await, "no quorum");
     refused(cluster.node(followers[1]).remove_node(NodeId(followers[1])).await, "no quorum");
     cluster.write(leader, "unharmed").await;
@@ -274,7 +275,7 @@ async fn removing_unused_id_bans_it_permanently() {
 /// The node acknowledges heartbeats but cannot help commit an entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hung_disk_does_not_count_toward_quorum() {
-    let cluster = Cluster::start_impatient().await;
+    let cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
     let disk = cluster.hold_disk(followers[0]).await;
@@ -304,7 +305,7 @@ async fn wiped_node_is_rejected_under_old_id() {
     std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
     Box::pin(cluster.start_node(lost)).await;
     let empty = cluster.node(lost);
-    until("it notices", || empty.expelled() == Some(Expelled::OtherData)).await;
+    until("it notices", || empty.eviction_reason() == Some(EvictionReason::OtherData)).await;
     assert_eq!(empty.status().last_log, 0);
     assert_eq!(empty.status().term, 0, "it voted");
     cluster.write(leader, "after").await;
@@ -328,7 +329,7 @@ async fn request_for_other_data_directory_is_rejected() {
     assert_eq!(ask(cluster.node(3).inner.data).await, None);
     assert_eq!(ask(DataId([5; 16])).await, Some(Code::PermissionDenied));
     // Node 3 has its data, so a caller that names another directory is mistaken.
-    assert_eq!(cluster.node(3).expelled(), None);
+    assert_eq!(cluster.node(3).eviction_reason(), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -346,7 +347,7 @@ async fn node_is_ready_only_after_catching_up() {
     let back = cluster.node(followers[0]);
     // The node has recovered everything it had before it stopped, but that is not enough.
     assert!(back.status().applied < applied);
-    assert!(back.inner.abreast(Instant::now() + Duration::from_millis(500)).await.is_err());
+    assert!(back.inner.linearizable_state(Instant::now() + Duration::from_millis(500)).await.is_err());
     assert!(!back.has_caught_up());
     cluster.isolate(followers[0], false);
     until("it has caught up", || back.has_caught_up()).await;
@@ -366,7 +367,7 @@ async fn node_without_log_does_not_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_node_is_not_added() {
-    let mut cluster = Cluster::start_impatient().await;
+    let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let before = cluster.node(leader).status().last_log;
     let asked = [leader, followers[0]].map(|asked| cluster.node(asked));
@@ -379,7 +380,7 @@ async fn unreachable_node_is_not_added() {
             other => panic!("{other:?}"),
         }
     }
-    cluster.mislead(4, followers[0]);
+    cluster.redirect(4, followers[0]);
     let misled = cluster.node(leader).add_node(NodeId(4), member(4)).await;
     let other = "node 4 does not answer at node-4.invalid:1: another node does";
     assert!(matches!(&misled, Err(MembershipError::NotAllowed(why)) if why.contains(other)), "{misled:?}");
@@ -391,19 +392,19 @@ async fn unreachable_node_is_not_added() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lagging_node_stays_learner_until_retry() {
-    let mut cluster = Cluster::start_impatient().await;
+    let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, _) = cluster.leader_and_followers().await;
     Box::pin(cluster.start_node(4)).await;
     let replica = cluster.node(leader);
     let inner = &replica.inner;
-    let newcomer = inner.newcomer(NodeId(4), &member(4)).await.unwrap();
-    assert!(inner.how_far(NodeId(4)).contains("was not added"));
+    let newcomer = inner.probe_joining_node(NodeId(4), &member(4)).await.unwrap();
+    assert!(inner.describe_add_progress(NodeId(4)).contains("was not added"));
 
     cluster.isolate(4, true);
     let added = inner.make_voter(NodeId(4), member(4), newcomer);
     assert!(tokio::time::timeout(Duration::from_millis(500), added).await.is_err());
     assert_eq!(ids(inner.voters()), [1, 2, 3]);
-    let said = inner.how_far(NodeId(4));
+    let said = inner.describe_add_progress(NodeId(4));
     assert!(said.contains("node 4 is a learner now") && said.contains("remove-node 4"), "{said}");
 
     // An immediate retry is rejected. Once the node is reachable again, a retry completes the change.
@@ -420,7 +421,7 @@ async fn leadership_is_not_transferred_to_stopping_nodes() {
     for id in &followers {
         cluster.node(*id).resign().await;
     }
-    assert_eq!(replica.transfer_leader(None).await, Err(TransferError::NobodyReady));
+    assert_eq!(replica.transfer_leader(None).await, Err(TransferError::NoEligibleVoter));
     let to_stopping = replica.transfer_leader(Some(NodeId(followers[0]))).await;
     assert_eq!(to_stopping, not_ready(followers[0], "it is about to stop"));
     assert_eq!(replica.status().role, Role::Leader);
@@ -435,9 +436,9 @@ impl TrailSource for FullTrail {
         false
     }
 
-    fn hasten(&self) {}
+    fn flush_soon(&self) {}
 
-    fn forget_above(&self, _: Level) -> BoxFuture<'_, io::Result<()>> {
+    fn downgrade_to(&self, _: Level) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async { Err(io::ErrorKind::StorageFull.into()) })
     }
 
@@ -455,7 +456,7 @@ async fn leader_with_failed_audit_trail_transfers_leadership() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for id in [leader, followers[1]] {
-        cluster.node(id).show_trail(Arc::new(FullTrail));
+        cluster.node(id).register_trail(Arc::new(FullTrail));
     }
     let (former, next) = (cluster.node(leader), cluster.node(followers[0]));
     until("another leader", || next.status().role == Role::Leader).await;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use net::peer_handshake::CallingExchange;
-use net::pki::Issued;
+use net::peer_handshake::ClientExchange;
+use net::pki::CertificateAndKey;
 use net::tls::PeerDialer;
 use proto::raft::v1 as pb;
 use proto::raft::v1::change_membership_request::Change;
@@ -16,17 +16,17 @@ use types::{ClusterId, NodeId};
 
 use super::harness::{CLUSTER, Cluster, create, member, wait};
 use crate::data_dir::rollback_detection::KNOWN_METADATA;
-use crate::peer::handshake::Refused;
-use crate::{HolderOfTerms, WithoutTerms};
+use crate::peer::handshake::PeerHandshakeError;
+use crate::{SealedHandshake, UnsealedHandshake};
 
 /// Returns a client for node `to` that has node `id`'s certificate and the cluster's barrier keys.
 pub(super) fn client(cluster: &Cluster, id: u64, to: u64) -> RaftClient<Channel> {
-    client_with(cluster, id, to, HolderOfTerms::new(cluster.barrier.clone(), NodeId(id), NodeId(to)))
+    client_with(cluster, id, to, UnsealedHandshake::new(cluster.barrier.clone(), NodeId(id), NodeId(to)))
 }
 
 /// Returns a client for node `to` that has node `id`'s certificate and uses the given handshake.
-fn client_with(cluster: &Cluster, id: u64, to: u64, exchange: impl CallingExchange + 'static) -> RaftClient<Channel> {
-    let Issued { certificate, key } = cluster.issue(CLUSTER, id);
+fn client_with(cluster: &Cluster, id: u64, to: u64, exchange: impl ClientExchange + 'static) -> RaftClient<Channel> {
+    let CertificateAndKey { certificate, key } = cluster.issue(CLUSTER, id);
     let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, CLUSTER).unwrap();
     let tls = dialer.config_for(NodeId(to)).unwrap();
     RaftClient::new(net::connect::peer_channel(&cluster.address_of(to), tls, Arc::new(exchange)).unwrap())
@@ -88,10 +88,10 @@ async fn non_member_cannot_send_commands() {
 async fn node_of_another_cluster_is_rejected() {
     let cluster = Cluster::start().await;
     let other = ClusterId([8; 16]);
-    let Issued { certificate, key } = cluster.issue(other, 2);
+    let CertificateAndKey { certificate, key } = cluster.issue(other, 2);
     let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, other).unwrap();
     let tls = dialer.config_for(NodeId(1)).unwrap();
-    let exchange = Arc::new(HolderOfTerms::new(cluster.barrier.clone(), NodeId(2), NodeId(1)));
+    let exchange = Arc::new(UnsealedHandshake::new(cluster.barrier.clone(), NodeId(2), NodeId(1)));
     let mut client = RaftClient::new(net::connect::peer_channel(&cluster.address_of(1), tls, exchange).unwrap());
     assert!(client.local_status(pb::LocalStatusRequest {}).await.is_err());
 }
@@ -99,18 +99,18 @@ async fn node_of_another_cluster_is_rejected() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proof_binds_term_cluster_and_nodes() {
     let cluster = Cluster::start().await;
-    let status = async |exchange: HolderOfTerms| {
+    let status = async |exchange: UnsealedHandshake| {
         let answer = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest {}).await;
-        answer.map(drop).map_err(|refused| Refused::of(&refused))
+        answer.map(drop).map_err(|refused| PeerHandshakeError::find_in(&refused))
     };
     let barrier = || cluster.barrier.clone();
-    assert_eq!(status(HolderOfTerms::new(barrier(), NodeId(2), NodeId(3))).await, Ok(()));
-    let refused = Err(Some(Refused::Caller));
-    assert_eq!(status(HolderOfTerms::new(barrier(), NodeId(1), NodeId(3))).await, refused, "another caller");
-    assert_eq!(status(HolderOfTerms::new(barrier(), NodeId(2), NodeId(1))).await, refused, "another server");
+    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(2), NodeId(3))).await, Ok(()));
+    let refused = Err(Some(PeerHandshakeError::Caller));
+    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(1), NodeId(3))).await, refused, "another caller");
+    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(2), NodeId(1))).await, refused, "another server");
     for other in [CLUSTER, ClusterId([8; 16])] {
         let other = Arc::new(Barrier::ephemeral(other));
-        assert_eq!(status(HolderOfTerms::new(other, NodeId(2), NodeId(3))).await, refused, "another barrier");
+        assert_eq!(status(UnsealedHandshake::new(other, NodeId(2), NodeId(3))).await, refused, "another barrier");
     }
 }
 
@@ -120,7 +120,7 @@ async fn certificate_alone_cannot_propose_or_evict() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(leader);
-    let mut thief = client_with(&cluster, followers[0], leader, WithoutTerms);
+    let mut thief = client_with(&cluster, followers[0], leader, SealedHandshake);
     let refused = Some(Code::Unauthenticated);
     // A plaintext principal and command, which the leader must reject.
     let proposal = encode_proposal(&create("stolen"));
@@ -131,8 +131,8 @@ async fn certificate_alone_cannot_propose_or_evict() {
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
     assert_eq!(code(thief.local_status(request).await), refused);
     assert!(!cluster.sees(leader, "stolen").await);
-    assert!(!node.inner.peers.is_mute());
-    assert_eq!(node.expelled(), None);
+    assert!(!node.inner.peers.is_fenced());
+    assert_eq!(node.eviction_reason(), None);
 }
 
 /// The caller holds a key term, but sends a proposal that was encrypted by another node or not at all.

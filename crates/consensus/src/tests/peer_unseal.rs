@@ -5,31 +5,31 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use net::pki::Issued;
+use net::pki::CertificateAndKey;
 use net::tls::PeerDialer;
 use state::{Command, SetKeyring};
 use storage::Barrier;
 use types::{ClusterId, NodeId};
 
 use super::harness::{CLUSTER, Cluster, LIMIT, member, proposal, wait};
-use crate::{KnownPeers, TermsRefused, ask_for_terms};
+use crate::{KnownPeers, PeerUnsealError, request_terms};
 
 /// Requests the terms as sealed node `asking` would, with only its certificate and the address of one peer.
-async fn ask(cluster: &Cluster, asking: u64, giving: u64) -> Result<Barrier, String> {
-    ask_as(cluster, CLUSTER, asking, giving).await
+async fn request_unseal(cluster: &Cluster, asking: u64, giving: u64) -> Result<Barrier, String> {
+    request_unseal_as(cluster, CLUSTER, asking, giving).await
 }
 
-async fn ask_as(cluster: &Cluster, of: ClusterId, asking: u64, giving: u64) -> Result<Barrier, String> {
-    let Issued { certificate, key } = cluster.issue(of, asking);
+async fn request_unseal_as(cluster: &Cluster, of: ClusterId, asking: u64, giving: u64) -> Result<Barrier, String> {
+    let CertificateAndKey { certificate, key } = cluster.issue(of, asking);
     let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, of).unwrap();
     let members = BTreeMap::from([(NodeId(giving), cluster.address_of(giving))]);
     let peers = KnownPeers { members, ..cluster.node(giving).known_peers(&KnownPeers::default()) };
-    match ask_for_terms(&dialer, of, &peers).await {
+    match request_terms(&dialer, of, &peers).await {
         Ok((peer, barrier, _)) => {
             assert_eq!(peer, NodeId(giving));
             Ok(barrier)
         }
-        Err(TermsRefused(refusals)) => Err(refusals.into_iter().map(|(_, why)| why).collect()),
+        Err(PeerUnsealError(refusals)) => Err(refusals.into_iter().map(|(_, why)| why).collect()),
     }
 }
 
@@ -46,16 +46,16 @@ async fn peer_unseal_is_opt_in_and_rate_limited() {
     let (asking, giving) = (followers[0], followers[1]);
     cluster.stop_node(asking).await;
 
-    let refused = ask(&cluster, asking, giving).await.unwrap_err();
+    let refused = request_unseal(&cluster, asking, giving).await.unwrap_err();
     assert!(refused.contains("peer unseal is off"), "{refused}");
     allow(&cluster, giving, 2);
     for _ in 0..2 {
-        let given = ask(&cluster, asking, giving).await.unwrap();
+        let given = request_unseal(&cluster, asking, giving).await.unwrap();
         assert_eq!(given.terms(), cluster.barrier.terms());
         let sealed = cluster.barrier.seal(key_kind(), b"key", b"value");
         assert_eq!(given.open(key_kind(), b"key", &sealed).unwrap().as_slice(), b"value");
     }
-    let refused = ask(&cluster, asking, giving).await.unwrap_err();
+    let refused = request_unseal(&cluster, asking, giving).await.unwrap_err();
     assert!(refused.contains("too often"), "{refused}");
 }
 
@@ -65,26 +65,26 @@ fn key_kind() -> storage::SealedKind {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn peer_unseal_requires_membership_and_quorum() {
-    let mut cluster = Cluster::start_impatient().await;
+    let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for id in [leader, followers[0], followers[1]] {
         allow(&cluster, id, 9);
     }
     // A node from the same CA that was never added, and a node from another cluster.
-    let refused = ask(&cluster, 4, leader).await.unwrap_err();
+    let refused = request_unseal(&cluster, 4, leader).await.unwrap_err();
     assert!(refused.contains("not a member"), "{refused}");
-    ask_as(&cluster, ClusterId([9; 16]), 4, leader).await.unwrap_err();
+    request_unseal_as(&cluster, ClusterId([9; 16]), 4, leader).await.unwrap_err();
 
     cluster.node(leader).remove_node(NodeId(followers[0])).await.unwrap();
     for giving in [leader, followers[1]] {
-        let refused = ask(&cluster, followers[0], giving).await.unwrap_err();
+        let refused = request_unseal(&cluster, followers[0], giving).await.unwrap_err();
         assert!(refused.contains("was removed"), "{refused}");
     }
 
     // The remaining node has the requester in its membership, but cannot confirm that this is still current.
     cluster.stop_node(followers[1]).await;
     cluster.stop_node(followers[0]).await;
-    let refused = ask(&cluster, followers[1], leader).await.unwrap_err();
+    let refused = request_unseal(&cluster, followers[1], leader).await.unwrap_err();
     assert!(refused.contains("quorum") || refused.contains("no answer"), "{refused}");
     assert_eq!(cluster.custody[&leader].transfers.load(Ordering::Relaxed), 9, "nothing was counted");
 }

@@ -12,12 +12,12 @@ use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::harness::{Cluster, bootstrap, create, find, has, namespace, soon};
 use crate::maintenance::clock_agreement::{Agreement, CHECKS};
-use crate::maintenance::purge::{Due, plan};
+use crate::maintenance::purge::{PurgePlan, plan};
 use crate::{Purged, Replica};
 
 impl Cluster {
     /// Proposes a command on the leader, based on its current state. Returns the leader's ID.
-    async fn carry_out(&self, command: Command) -> u64 {
+    async fn propose_on_leader(&self, command: Command) -> u64 {
         let (leader, _) = self.leader_and_followers().await;
         let decided_at = self.node(leader).local_state().applied_index;
         let receipt = self.propose_on(leader, Proposal { command, decided_at, ..create("any") }).await.unwrap();
@@ -26,14 +26,14 @@ impl Cluster {
     }
 
     async fn delete(&self, name: &str, days: u32) {
-        let leader = self.carry_out(create(name).command).await;
+        let leader = self.propose_on_leader(create(name).command).await;
         let target = find(&self.node(leader).local_state().state, name).unwrap().arn.clone();
-        self.carry_out(Command::DeleteSecret(DeleteSecret { target, mode: DeleteMode::Window { days } })).await;
+        self.propose_on_leader(Command::DeleteSecret(DeleteSecret { target, mode: DeleteMode::Window { days } })).await;
     }
 
     async fn delete_key(&self, key: KeyId, days: u32) {
-        self.carry_out(create_key(key)).await;
-        self.carry_out(change(key, KeyChange::ScheduleDeletion { window_days: days })).await;
+        self.propose_on_leader(create_key(key)).await;
+        self.propose_on_leader(change(key, KeyChange::ScheduleDeletion { window_days: days })).await;
     }
 
     async fn sees_key(&self, id: u64, key: KeyId) -> bool {
@@ -43,7 +43,7 @@ impl Cluster {
     /// Runs more than enough purge passes on every node.
     async fn purge(&self) {
         for node in self.all() {
-            turns(&node, CHECKS + 2).await;
+            run_purge_passes(&node, CHECKS + 2).await;
         }
     }
 
@@ -54,7 +54,7 @@ impl Cluster {
     }
 }
 
-async fn turns(node: &Replica, turns: u32) {
+async fn run_purge_passes(node: &Replica, turns: u32) {
     let mut agreement = Agreement::default();
     for _ in 0..turns {
         Box::pin(node.inner.purge_due(&mut agreement)).await;
@@ -69,7 +69,7 @@ async fn one_fast_clock_purges_nothing() {
         cluster.set_days_ahead(id, 400);
         cluster.purge().await;
         // The leader's clock timestamps the entry and so advances log time.
-        let leader = cluster.carry_out(create(&format!("while-{id}-is-ahead")).command).await;
+        let leader = cluster.propose_on_leader(create(&format!("while-{id}-is-ahead")).command).await;
         cluster.purge().await;
         assert!(cluster.sees(leader, "deleted").await, "node {id} was ahead, and {leader} led");
         cluster.set_days_ahead(id, 0);
@@ -95,7 +95,7 @@ async fn no_purge_without_clock_quorum() {
     for follower in followers {
         cluster.set_days_ahead(follower, 0);
     }
-    turns(&leader, CHECKS + 2).await;
+    run_purge_passes(&leader, CHECKS + 2).await;
     assert!(has(&leader.local_state().state, "deleted"));
 }
 
@@ -106,9 +106,9 @@ async fn purge_needs_repeated_checks_and_survives_failover() {
     cluster.delete("second", 14).await;
     cluster.pass_days(8);
     let (leader, followers) = cluster.leader_and_followers().await;
-    turns(&cluster.node(leader), CHECKS - 1).await;
+    run_purge_passes(&cluster.node(leader), CHECKS - 1).await;
     assert!(cluster.sees(leader, "first").await);
-    turns(&cluster.node(leader), CHECKS).await;
+    run_purge_passes(&cluster.node(leader), CHECKS).await;
     assert!(!cluster.sees(leader, "first").await && cluster.sees(leader, "second").await);
 
     let next = cluster.node(leader).transfer_leader(Some(types::NodeId(followers[0]))).await.unwrap();
@@ -132,13 +132,13 @@ async fn one_pass_purges_and_reports_everything_due() {
     let (leader, _) = cluster.leader_and_followers().await;
     let told = Arc::new(Mutex::new(BTreeSet::new()));
     let witness = told.clone();
-    cluster.node(leader).witness_purges(move |purged| {
+    cluster.node(leader).on_purge(move |purged| {
         witness.lock().unwrap().insert(match purged {
             Purged::Secret(secret) => secret.name.as_str().to_owned(),
             Purged::Key(key) => key.id.to_string(),
         });
     });
-    turns(&cluster.node(leader), CHECKS).await;
+    run_purge_passes(&cluster.node(leader), CHECKS).await;
     let state = cluster.node(leader).read_barrier(soon()).await.unwrap().state.clone();
     assert!(keys.iter().all(|key| state.encryption_key(key).is_none() && state.destroyed_key(key).is_some()));
     let gone: BTreeSet<String> = keys.iter().map(KeyId::to_string).chain(["deleted".to_owned()]).collect();
@@ -171,7 +171,7 @@ async fn key_destruction_requires_clock_agreement() {
     for id in 1..=3 {
         cluster.set_days_ahead(id, 400);
         cluster.purge().await;
-        let leader = cluster.carry_out(create(&format!("while-{id}-is-ahead")).command).await;
+        let leader = cluster.propose_on_leader(create(&format!("while-{id}-is-ahead")).command).await;
         cluster.purge().await;
         assert!(cluster.sees_key(leader, key).await, "node {id} was ahead, and {leader} led");
         cluster.set_days_ahead(id, 0);
@@ -232,7 +232,7 @@ fn keys_purge_at_once_and_grants_in_batches() {
     let mut state = state_with_keys(&[limits::GRANTS_PURGED_PER_COMMAND + 1, 1]);
     let mut left = Vec::new();
     for index in 1_000_000.. {
-        let Due { keys, .. } = plan(&state, end);
+        let PurgePlan { keys, .. } = plan(&state, end);
         if keys.is_empty() {
             break;
         }

@@ -11,7 +11,7 @@ use crate::{NoQuorum, ProposeError, Replica, Role, TransferError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_leader_steps_down_and_rejoins_quietly() {
-    let cluster = Cluster::start_impatient().await;
+    let cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (old, other) = (cluster.node(leader), cluster.node(followers[0]));
     until("all have a quorum", || cluster.all().iter().all(|node| node.has_quorum() && node.status().quorum)).await;
@@ -41,7 +41,7 @@ async fn isolated_leader_steps_down_and_rejoins_quietly() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_is_elected_when_quorum_returns() {
-    let cluster = Cluster::start_impatient().await;
+    let cluster = Cluster::start_with_short_timeouts().await;
     cluster.write(1, "before").await;
     for id in 1..=3 {
         cluster.isolate(id, true);

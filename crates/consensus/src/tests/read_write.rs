@@ -6,12 +6,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use net::pki::CertificateAuthority;
 use state::{Command, DeleteMode, DeleteSecret, Levels, Refusal};
-use storage::log::{Done, LogOptions};
+use storage::log::{IoCallback, LogOptions};
 use storage::{Barrier, scratch};
 use tokio::task::JoinSet;
 use types::NodeId;
 
-use super::harness::{CLUSTER, Cluster, FAST, HASTY, LIMIT, config, create, find, has, member, soon, wait};
+use super::harness::{CLUSTER, Cluster, FAST, LIMIT, RAPID_ELECTIONS, config, create, find, has, member, soon, wait};
 use super::intercepted_log::AlteredLog;
 use super::membership::until;
 use crate::raft::checkpoint::Retention;
@@ -164,11 +164,11 @@ async fn partitioned_node_keeps_its_term() {
     let term = cluster.node(followers[0]).status().term;
     cluster.isolate(followers[0], true);
     Box::pin(cluster.stop_node(followers[0])).await;
-    cluster.timing = HASTY;
+    cluster.timing = RAPID_ELECTIONS;
     Box::pin(cluster.start_node(followers[0])).await;
     let lonely = cluster.node(followers[0]);
     // The sleep checks that nothing happens: it is long enough for the node to start ten elections.
-    tokio::time::sleep((HASTY.election_max + HASTY.election_max) * 10).await;
+    tokio::time::sleep((RAPID_ELECTIONS.election_max + RAPID_ELECTIONS.election_max) * 10).await;
     assert_eq!(lonely.status().term, term);
     assert_ne!(lonely.status().role, Role::Leader);
 
@@ -258,7 +258,7 @@ async fn retried_proposal_is_applied_once() {
     }
     let (leader, _) = cluster.leader_and_followers().await;
     let leader = cluster.node(leader);
-    leader.inner.forget(leader.local_state().applied_index).await;
+    leader.inner.collect_garbage(leader.local_state().applied_index).await;
     assert!(leader.local_state().state.proposals().len() < 20);
     let late = cluster.propose_on(1, delete).await.unwrap();
     assert_eq!(late.outcome, Err(Refusal::Forgotten));
@@ -303,10 +303,10 @@ async fn failed_sync_stops_node_with_unknown_outcome() {
     let authority = CertificateAuthority::create("node CA", SystemTime::now()).unwrap();
     let barrier = Arc::new(Barrier::ephemeral(CLUSTER));
     let options = LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() };
-    let mut stores = Stores::open(dir.path(), CLUSTER, NodeId(1), barrier.clone(), Levels::KNOWN, options).unwrap();
+    let mut stores = Stores::open(dir.path(), CLUSTER, NodeId(1), barrier.clone(), Levels::SUPPORTED, options).unwrap();
     let broken = Arc::new(AtomicBool::new(false));
     let is_broken = broken.clone();
-    let fails = move |done: Done| -> Done {
+    let fails = move |done: IoCallback| -> IoCallback {
         let broken = is_broken.clone();
         let failed = || std::io::Error::other("the disk is gone");
         Box::new(move |result| done(if broken.load(Ordering::Relaxed) { Err(failed()) } else { result }))

@@ -4,13 +4,15 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use openraft::async_runtime::watch::WatchReceiver;
-use state::{Found, Level, Lineage, State};
+use state::{Level, Lineage, RestoreParams, State};
 use storage::{Head, log, scratch};
 use types::{NodeId, Timestamp};
 
 use super::harness::{Cluster, FAST, config, create, has, member, soon, wait};
 use crate::membership::codec;
-use crate::{DataDirError, Expelled, Remains, Replica, ReplicaConfig, StartError, Tuning, found_node};
+use crate::{
+    DataDirError, EvictionReason, PriorMembership, Replica, ReplicaConfig, StartError, Tuning, create_first_node,
+};
 
 const FIRST: u64 = 101;
 
@@ -20,15 +22,15 @@ fn now() -> Timestamp {
 }
 
 /// Returns the cluster's membership as a backup would record it.
-fn remains(replica: &Replica) -> Remains {
+fn prior_membership(replica: &Replica) -> PriorMembership {
     let server = replica.inner.server.borrow_watched();
     let last = log::LogId { term: server.vote.leader_id.term, leader: NodeId(1), index: 9 };
     let membership = codec::encode(server.membership_config.membership());
-    Remains::of(&Head { last, membership_log_id: None, membership }).unwrap()
+    PriorMembership::from_head(&Head { last, membership_log_id: None, membership }).unwrap()
 }
 
-fn found(cluster: &Cluster, state: State, remains: &Remains, dir: &Path) {
-    let found = Found {
+fn restore_first_node(cluster: &Cluster, state: State, remains: &PriorMembership, dir: &Path) {
+    let found = RestoreParams {
         lineage: Lineage([1; 16]),
         at: now(),
         from_index: 0,
@@ -38,8 +40,8 @@ fn found(cluster: &Cluster, state: State, remains: &Remains, dir: &Path) {
         former: remains.former(),
         keyring: None,
     };
-    let state = state.found(found).unwrap();
-    let node = found_node(dir, &cluster.barrier, &state, member(FIRST), remains).unwrap();
+    let state = state.start_epoch(found).unwrap();
+    let node = create_first_node(dir, &cluster.barrier, &state, member(FIRST), remains).unwrap();
     assert_eq!(node, NodeId(FIRST));
 }
 
@@ -48,9 +50,9 @@ async fn restored_cluster_fences_previous_epoch() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
     let (state, remains) =
-        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), remains(&cluster.node(1)));
+        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
     let dir = scratch::directory();
-    found(&cluster, state, &remains, dir.path());
+    restore_first_node(&cluster, state, &remains, dir.path());
 
     let dial = (1..=3).map(|id| (NodeId(id), cluster.address_of(id))).collect();
     let own = config(FIRST, dir.path().to_owned(), cluster.barrier.clone(), &cluster.authority);
@@ -65,8 +67,8 @@ async fn restored_cluster_fences_previous_epoch() {
     assert!(restored.applied_index > 1 << 40);
 
     // The old nodes have been running for longer than the new epoch has existed, which indicates operator error.
-    first.inner.tell_former_members().await;
-    assert!(first.rival().is_some_and(|at| at.ends_with(".invalid:2")), "{:?}", first.rival());
+    first.inner.fence_former_members().await;
+    assert!(first.split_brain_peer().is_some_and(|at| at.ends_with(".invalid:2")), "{:?}", first.split_brain_peer());
     cluster.node(1).read_barrier(soon()).await.unwrap();
 
     // After a restart they have no command newer than the restore, so their epoch ended before it.
@@ -75,18 +77,20 @@ async fn restored_cluster_fences_previous_epoch() {
     }
     for id in 1..=3 {
         Box::pin(cluster.start_node(id)).await;
-        while cluster.node(id).expelled().is_none() {
-            first.inner.tell_former_members().await;
+        while cluster.node(id).eviction_reason().is_none() {
+            first.inner.fence_former_members().await;
         }
-        assert!(matches!(cluster.node(id).expelled(), Some(Expelled::Superseded(life)) if life.epoch == 2));
-        let why = tokio::time::timeout_at(soon().into(), cluster.node(id).condemned()).await.unwrap();
+        assert!(
+            matches!(cluster.node(id).eviction_reason(), Some(EvictionReason::Superseded(life)) if life.epoch == 2)
+        );
+        let why = tokio::time::timeout_at(soon().into(), cluster.node(id).tombstoned()).await.unwrap();
         assert!(matches!(why, DataDirError::Superseded { .. }), "{why}");
         Box::pin(cluster.stop_node(id)).await;
         let again = cluster.try_start(id).await;
         assert!(matches!(again, Err(StartError::DataDir(DataDirError::Superseded { .. }))), "{again:?}");
     }
-    first.inner.tell_former_members().await;
-    assert_eq!((first.rival(), first.members().len()), (None, 1));
+    first.inner.fence_former_members().await;
+    assert_eq!((first.split_brain_peer(), first.members().len()), (None, 1));
     first.stop().await;
 }
 
@@ -95,9 +99,9 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
     let (state, remains) =
-        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), remains(&cluster.node(1)));
+        (cluster.node(1).read_barrier(soon()).await.unwrap().state.clone(), prior_membership(&cluster.node(1)));
     let dir = scratch::directory();
-    found(&cluster, state, &remains, dir.path());
+    restore_first_node(&cluster, state, &remains, dir.path());
     cluster.write(1, "goes-on").await;
     for id in 1..=3 {
         cluster.node(id).read_barrier(soon()).await.unwrap();
@@ -112,9 +116,9 @@ async fn live_cluster_survives_restored_copy_and_restarts() {
     let copy = Box::pin(Replica::start(config, Tuning::default())).await.unwrap();
     wait(&copy, "a leader", |m| m.current_leader == Some(NodeId(FIRST))).await;
     cluster.node(1).read_barrier(soon()).await.unwrap();
-    copy.inner.tell_former_members().await;
-    assert!(copy.rival().is_some());
+    copy.inner.fence_former_members().await;
+    assert!(copy.split_brain_peer().is_some());
     cluster.write(1, "still").await;
-    assert!((1..=3).all(|id| cluster.node(id).expelled().is_none()));
+    assert!((1..=3).all(|id| cluster.node(id).eviction_reason().is_none()));
     copy.stop().await;
 }

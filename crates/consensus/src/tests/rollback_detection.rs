@@ -16,7 +16,7 @@ use super::membership::until;
 use super::peer_auth::{client, code};
 use crate::data_dir::rollback_detection::{BOOTS_METADATA, KNOWN_METADATA};
 use crate::replica::Tuning;
-use crate::{DataDirError, Expelled, Replica, Role, StartError};
+use crate::{DataDirError, EvictionReason, Replica, Role, StartError};
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
@@ -29,7 +29,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-fn put_back(saved: &Path, dir: &Path) {
+fn restore_copy(saved: &Path, dir: &Path) {
     fs::remove_dir_all(dir).unwrap();
     copy(saved, dir);
 }
@@ -45,7 +45,7 @@ fn own(node: &Replica) -> Boot {
 
 impl Cluster {
     /// Waits until all running nodes have applied the latest boot of `node`.
-    async fn registered(&self, node: u64) -> Boot {
+    async fn wait_registered(&self, node: u64) -> Boot {
         let boot = own(&self.node(node));
         for at in self.all() {
             until("the boot is known", || known(&at, node) == Some(boot)).await;
@@ -58,8 +58,8 @@ impl Cluster {
         Box::pin(self.start_node(id)).await;
     }
 
-    fn is_well(&self, id: u64) {
-        assert_eq!(self.node(id).expelled(), None, "node {id}");
+    fn assert_healthy(&self, id: u64) {
+        assert_eq!(self.node(id).eviction_reason(), None, "node {id}");
     }
 }
 
@@ -69,20 +69,20 @@ async fn copy_from_before_last_start_is_rejected() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, saved) = (followers[0], scratch::directory());
     cluster.write(leader, "in-the-copy").await;
-    cluster.registered(id).await;
+    cluster.wait_registered(id).await;
     Box::pin(cluster.stop_node(id)).await;
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
-    let boot = cluster.registered(id).await;
+    let boot = cluster.wait_registered(id).await;
     cluster.write(leader, "after-the-copy").await;
     Box::pin(cluster.stop_node(id)).await;
 
-    put_back(saved.path(), &cluster.data_dir(id));
+    restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
     let back = cluster.node(id);
-    until("it notices", || back.expelled() == Some(Expelled::OlderCopy)).await;
-    let why = tokio::time::timeout_at(soon().into(), back.condemned()).await.unwrap().to_string();
+    until("it notices", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
+    let why = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
     assert!(why.contains("older copy") && why.contains("server --rejoin"), "{why}");
     drop(back);
     Box::pin(cluster.stop_node(id)).await;
@@ -97,7 +97,7 @@ async fn copy_from_before_last_start_is_rejected() {
     cluster.converge().await;
 
     // The copy is still detected, however often it is started before it contacts another node.
-    put_back(saved.path(), &cluster.data_dir(id));
+    restore_copy(saved.path(), &cluster.data_dir(id));
     cluster.isolate(id, true);
     for _ in 0..5 {
         Box::pin(cluster.start_node(id)).await;
@@ -105,9 +105,9 @@ async fn copy_from_before_last_start_is_rejected() {
     }
     Box::pin(cluster.start_node(id)).await;
     assert!(own(&cluster.node(id)).counter > boot.counter);
-    cluster.is_well(id);
+    cluster.assert_healthy(id);
     cluster.isolate(id, false);
-    until("it notices again", || cluster.node(id).expelled() == Some(Expelled::OlderCopy)).await;
+    until("it notices again", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
 }
 
@@ -119,7 +119,7 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, saved) = (followers[0], scratch::directory());
     for node in 1..=3 {
-        cluster.registered(node).await;
+        cluster.wait_registered(node).await;
     }
     cluster.write(leader, "in-the-copy").await;
     cluster.converge().await;
@@ -132,10 +132,10 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     until("it has acknowledged", || follower.status().last_log >= last).await;
     drop(follower);
     Box::pin(cluster.stop_node(id)).await;
-    put_back(saved.path(), &cluster.data_dir(id));
+    restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
-    until("it notices", || cluster.node(id).expelled() == Some(Expelled::OlderCopy)).await;
+    until("it notices", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     let state = cluster.node(leader);
     until("it is marked", || state.local_state().state.node_boot(NodeId(id)).is_some_and(|known| known.reverted)).await;
     cluster.write(leader, "after-all").await;
@@ -145,10 +145,10 @@ async fn truncated_log_is_rejected_without_harming_leader() {
 
     // Later leaders reject it too.
     Box::pin(cluster.stop_node(id)).await;
-    put_back(saved.path(), &cluster.data_dir(id));
+    restore_copy(saved.path(), &cluster.data_dir(id));
     cluster.node(leader).transfer_leader(Some(NodeId(followers[1]))).await.unwrap();
     Box::pin(cluster.start_node(id)).await;
-    until("it notices again", || cluster.node(id).expelled() == Some(Expelled::OlderCopy)).await;
+    until("it notices again", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     cluster.write(followers[1], "after-the-leader").await;
 }
 
@@ -157,11 +157,11 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
-    cluster.registered(id).await;
+    cluster.wait_registered(id).await;
     Box::pin(cluster.stop_node(id)).await;
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
-    cluster.registered(id).await;
+    cluster.wait_registered(id).await;
     // This write ensures that the lagging node knows after its restart which entries are committed.
     cluster.write(leader, "before").await;
     cluster.converge().await;
@@ -170,18 +170,18 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     Box::pin(cluster.stop_node(leader)).await;
     Box::pin(cluster.stop_node(id)).await;
 
-    put_back(saved.path(), &cluster.data_dir(id));
+    restore_copy(saved.path(), &cluster.data_dir(id));
     Box::pin(cluster.start_node(lags)).await;
     Box::pin(cluster.start_node(id)).await;
     // One peer's claim is not enough for eviction, but is enough to stop participating in Raft.
-    until("the copy is in doubt", || cluster.node(id).inner.peers.is_mute()).await;
-    cluster.is_well(id);
+    until("the copy is in doubt", || cluster.node(id).inner.peers.is_fenced()).await;
+    cluster.assert_healthy(id);
     assert_ne!(cluster.node(lags).status().role, Role::Leader);
     Box::pin(cluster.start_node(leader)).await;
-    until("the copy notices", || cluster.node(id).expelled() == Some(Expelled::OlderCopy)).await;
+    until("the copy notices", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     assert!(cluster.sees(lags, "acknowledged").await);
-    cluster.is_well(leader);
-    cluster.is_well(lags);
+    cluster.assert_healthy(leader);
+    cluster.assert_healthy(lags);
 }
 
 /// The accuser is a member and holds a barrier key term, but it is only one of three nodes.
@@ -200,8 +200,8 @@ async fn single_peer_cannot_evict_a_node() {
         };
         assert_eq!(code(accuse().await), None);
         // All voters are polled, including the accuser, and their states do not support the claim.
-        until("it is sure again", || !node.inner.peers.is_mute()).await;
-        cluster.is_well(accused);
+        until("it is sure again", || !node.inner.peers.is_fenced()).await;
+        cluster.assert_healthy(accused);
         cluster.write(accused, &format!("after-the-claim-{accused}")).await;
     }
     cluster.converge().await;
@@ -215,7 +215,7 @@ async fn node_survives_leader_that_lost_acked_writes() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
     for node in 1..=3 {
-        cluster.registered(node).await;
+        cluster.wait_registered(node).await;
     }
     cluster.write(leader, "before").await;
     cluster.converge().await;
@@ -227,7 +227,7 @@ async fn node_survives_leader_that_lost_acked_writes() {
     Box::pin(cluster.stop_node(id)).await;
     Box::pin(cluster.stop_node(leader)).await;
 
-    put_back(saved.path(), &cluster.data_dir(id));
+    restore_copy(saved.path(), &cluster.data_dir(id));
     Box::pin(cluster.start_node(id)).await;
     Box::pin(cluster.start_node(lags)).await;
     until("the two have a leader", || {
@@ -248,14 +248,14 @@ async fn normal_restarts_are_never_rejected() {
     // Restart too quickly for the leader to register every boot.
     for _ in 0..5 {
         cluster.restart(followers[0]).await;
-        cluster.is_well(followers[0]);
+        cluster.assert_healthy(followers[0]);
     }
     cluster.isolate(followers[0], true);
     for _ in 0..5 {
         cluster.restart(followers[0]).await;
     }
     cluster.isolate(followers[0], false);
-    cluster.registered(followers[0]).await;
+    cluster.wait_registered(followers[0]).await;
     // Restart all nodes at once, in several orders, so that no leader knows any of the new boots.
     for order in [[1, 2, 3], [3, 1, 2]] {
         for id in order {
@@ -268,10 +268,10 @@ async fn normal_restarts_are_never_rejected() {
         cluster.write(leader, &format!("after-{order:?}").replace(['[', ']', ',', ' '], "")).await;
     }
     for id in 1..=3 {
-        let boot = cluster.registered(id).await;
+        let boot = cluster.wait_registered(id).await;
         let node = cluster.node(id);
         until("what is known is forgotten", || node.inner.peers.boots.own_first() == boot).await;
-        cluster.is_well(id);
+        cluster.assert_healthy(id);
     }
     cluster.converge().await;
 }
@@ -282,14 +282,14 @@ async fn boots_advance_while_running_and_clear_on_removal() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let mut before = Vec::new();
     for id in 1..=3 {
-        before.push(cluster.registered(id).await);
+        before.push(cluster.wait_registered(id).await);
     }
     (1..=3).for_each(|id| cluster.set_days_ahead(id, 1));
     for (id, before) in (1..=3).zip(before) {
         until("the count goes on", || own(&cluster.node(id)).counter == before.counter + 1).await;
-        let raised = cluster.registered(id).await;
+        let raised = cluster.wait_registered(id).await;
         assert_ne!(raised.nonce, before.nonce);
-        cluster.is_well(id);
+        cluster.assert_healthy(id);
     }
     cluster.node(leader).remove_node(NodeId(followers[0])).await.unwrap();
     for id in [leader, followers[1]] {
@@ -304,7 +304,7 @@ async fn only_contradictory_boot_reports_are_rejected() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, voter) = (followers[0], followers[1]);
-    let boot = cluster.registered(id).await;
+    let boot = cluster.wait_registered(id).await;
     let data = cluster.node(id).inner.data;
     let mut as_node = client(&cluster, id, voter);
     let mut ask = async |boots: String| {
@@ -333,6 +333,6 @@ async fn only_contradictory_boot_reports_are_rejected() {
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
     assert_eq!(code(to_node.local_status(request).await), None);
     tokio::time::timeout(Duration::from_secs(30), cluster.converge()).await.unwrap();
-    cluster.is_well(id);
-    cluster.is_well(leader);
+    cluster.assert_healthy(id);
+    cluster.assert_healthy(leader);
 }

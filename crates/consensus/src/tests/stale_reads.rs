@@ -6,7 +6,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::harness::{Cluster, LIMIT, create, find, has, put_policy, soon, wait};
 use crate::NoQuorum;
-use crate::peer::server::EARLY_ANSWERS;
+use crate::peer::server::MAX_EARLY_RESPONSES;
 use crate::replica::Tuning;
 use crate::{Replica, Timing};
 
@@ -105,7 +105,7 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     writing.await.unwrap().unwrap().outcome.unwrap();
     assert!(cluster.sees(leader, "after").await);
     for answers in kept {
-        drop(answers.acquire_many(EARLY_ANSWERS.try_into().unwrap()).await.unwrap());
+        drop(answers.acquire_many(MAX_EARLY_RESPONSES.try_into().unwrap()).await.unwrap());
     }
 }
 

@@ -23,7 +23,7 @@ async fn upgraded() -> Cluster {
 }
 
 /// Restarts a node with a binary that supports `levels`.
-async fn replace_program(cluster: &mut Cluster, id: u64, levels: Levels) {
+async fn replace_binary(cluster: &mut Cluster, id: u64, levels: Levels) {
     Box::pin(cluster.stop_node(id)).await;
     cluster.levels.insert(id, levels);
     Box::pin(cluster.start_node(id)).await;
@@ -41,7 +41,7 @@ async fn until_all_have(cluster: &Cluster, level: Level) {
 }
 
 /// Runs one automatic upgrade check on the leader, as if a day had passed.
-async fn look_of_leader(cluster: &Cluster) -> Replica {
+async fn run_upgrade_check(cluster: &Cluster) -> Replica {
     let (leader, _) = cluster.leader_and_followers().await;
     let leader = cluster.node(leader);
     leader.inner.raise_after(Duration::ZERO, &mut BTreeMap::new()).await;
@@ -51,16 +51,16 @@ async fn look_of_leader(cluster: &Cluster) -> Replica {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_and_downgrade_restore_old_binary() {
     let mut cluster = upgraded().await;
-    replace_program(&mut cluster, 3, Levels::UNNAMED).await;
+    replace_binary(&mut cluster, 3, Levels::LEGACY).await;
     cluster.write(3, "through-the-old-one").await;
-    look_of_leader(&cluster).await;
+    run_upgrade_check(&cluster).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
     assert!(said.contains("node 3 runs conclave test, which knows level 1 and not level 3"), "{said}");
     assert!(refused(cluster.node(1).hold_upgrade().await).contains("level 1 cannot be held"));
     until_all_have(&cluster, Level::FIRST).await;
 
-    replace_program(&mut cluster, 3, Levels::KNOWN).await;
-    look_of_leader(&cluster).await;
+    replace_binary(&mut cluster, 3, Levels::SUPPORTED).await;
+    run_upgrade_check(&cluster).await;
     until_all_have(&cluster, SECOND).await;
     let held = cluster.node(2).hold_upgrade().await.unwrap();
     assert!(held.held && held.level == SECOND);
@@ -72,18 +72,18 @@ async fn upgrade_and_downgrade_restore_old_binary() {
 
     // The old binary detects the level before anything else, and a node running it cannot be added.
     Box::pin(cluster.stop_node(3)).await;
-    cluster.levels.insert(3, Levels::UNNAMED);
+    cluster.levels.insert(3, Levels::LEGACY);
     let old = cluster.try_start(3).await;
     assert!(matches!(old, Err(StartError::DataDir(DataDirError::Level(_)))), "{old:?}");
     assert!(refused(cluster.node(1).revert_upgrade(SECOND).await).contains("node 3 does not answer"));
-    cluster.levels.insert(4, Levels::UNNAMED);
+    cluster.levels.insert(4, Levels::LEGACY);
     Box::pin(cluster.start_node(4)).await;
     let (leader, _) = cluster.leader_and_followers().await;
     let added = cluster.node(leader).add_node(NodeId(4), member(4)).await;
     assert!(matches!(&added, Err(MembershipError::NotAllowed(why)) if why.contains("another release")), "{added:?}");
     Box::pin(cluster.stop_node(4)).await;
 
-    cluster.levels.insert(3, Levels::KNOWN);
+    cluster.levels.insert(3, Levels::SUPPORTED);
     Box::pin(cluster.start_node(3)).await;
     let back = cluster.node(3);
     until("the node is level", || back.has_caught_up()).await;
@@ -92,9 +92,9 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     assert_eq!(reverted.level, Level::FIRST);
     let in_files: Vec<_> = reverted.nodes.values().map(|node| node.as_ref().unwrap().report.in_files).collect();
     assert_eq!(in_files, [Level::FIRST; 3]);
-    replace_program(&mut cluster, 3, Levels::UNNAMED).await;
+    replace_binary(&mut cluster, 3, Levels::LEGACY).await;
     // After a downgrade, the cluster accepts only proposals based on a newer state.
-    cluster.node(3).propose_own(create("after-the-way-back").command, LIMIT).await.unwrap().outcome.unwrap();
+    cluster.node(3).propose_as_system(create("after-the-way-back").command, LIMIT).await.unwrap().outcome.unwrap();
     assert!(cluster.sees(1, "through-the-old-one").await);
     cluster.converge().await;
 }
@@ -102,7 +102,7 @@ async fn upgrade_and_downgrade_restore_old_binary() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsupported_level_stops_node_with_error() {
     let mut cluster = upgraded().await;
-    replace_program(&mut cluster, 3, Levels::UNNAMED).await;
+    replace_binary(&mut cluster, 3, Levels::LEGACY).await;
     let old = cluster.node(3);
     // No node would propose this while a member does not support the level.
     let rise = SetLevel { from: Level::FIRST, to: SECOND, held: false };
@@ -110,7 +110,7 @@ async fn unsupported_level_stops_node_with_error() {
     let said = tokio::time::timeout(LIMIT, old.failed()).await.unwrap();
     assert!(said.starts_with("this data has level 2: conclave "), "{said}");
     drop(old);
-    replace_program(&mut cluster, 3, Levels::KNOWN).await;
+    replace_binary(&mut cluster, 3, Levels::SUPPORTED).await;
     until_all_have(&cluster, SECOND).await;
     cluster.converge().await;
 }
@@ -134,7 +134,7 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
         tokio::time::timeout(LIMIT, compared).await.expect("the digests are compared");
     };
     tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
-    assert_eq!(look_of_leader(&cluster).await.local_state().state.level(), Level::FIRST);
+    assert_eq!(run_upgrade_check(&cluster).await.local_state().state.level(), Level::FIRST);
     // The mismatch stands while the digests are from different hours.
     tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);

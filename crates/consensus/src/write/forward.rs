@@ -10,24 +10,24 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use types::limits;
 
 use crate::peer::client::Traffic;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 use crate::write::propose::Attempt;
 
 /// Maximum concurrent RPCs to the leader. While all are in flight, proposals accumulate for the next one.
-const CALLS: usize = 4;
+const MAX_CONCURRENT_CALLS: usize = 4;
 /// Maximum proposals per RPC.
 const PROPOSALS_PER_CALL: usize = 256;
 
-struct Waiting {
+struct QueuedProposal {
     proposal: Bytes,
     attempt: oneshot::Sender<Attempt>,
 }
 
 /// The queue of proposals to forward to the leader.
-pub(crate) struct Forward(mpsc::Sender<Waiting>);
+pub(crate) struct Forward(mpsc::Sender<QueuedProposal>);
 
 /// The receiving end of the queue, consumed by [`run`].
-pub(crate) struct Queue(mpsc::Receiver<Waiting>);
+pub(crate) struct Queue(mpsc::Receiver<QueuedProposal>);
 
 impl Forward {
     pub(crate) fn channel() -> (Self, Queue) {
@@ -42,7 +42,7 @@ impl Forward {
             return Attempt::Busy;
         }
         let (attempt, made) = oneshot::channel();
-        if self.0.try_send(Waiting { proposal, attempt }).is_err() {
+        if self.0.try_send(QueuedProposal { proposal, attempt }).is_err() {
             return Attempt::Busy;
         }
         made.await.unwrap_or(Attempt::Unknown)
@@ -51,7 +51,7 @@ impl Forward {
 
 impl Queue {
     /// Returns the next batch, or `None` once the queue is closed.
-    async fn next(&mut self) -> Option<Vec<Waiting>> {
+    async fn next(&mut self) -> Option<Vec<QueuedProposal>> {
         let first = self.0.recv().await?;
         // Yield so that requests that arrived together with the first one can share its RPC.
         tokio::task::yield_now().await;
@@ -69,8 +69,8 @@ impl Queue {
 }
 
 /// Forwards proposals until the replica is dropped.
-pub(crate) async fn run(inner: Weak<Inner>, mut queue: Queue) {
-    let calls = Arc::new(Semaphore::new(CALLS));
+pub(crate) async fn run(inner: Weak<ReplicaCore>, mut queue: Queue) {
+    let calls = Arc::new(Semaphore::new(MAX_CONCURRENT_CALLS));
     while let Ok(call) = calls.clone().acquire_owned().await {
         let Some(batch) = queue.next().await else { return };
         if batch.is_empty() {
@@ -85,7 +85,7 @@ pub(crate) async fn run(inner: Weak<Inner>, mut queue: Queue) {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     async fn forward_all(&self, proposals: Vec<Bytes>, waiting: Vec<oneshot::Sender<Attempt>>) {
         let answer = match self.call_leader(proposals).await {
             Ok(response) => response.results,
@@ -110,7 +110,7 @@ impl Inner {
         match tokio::time::timeout(limits::FORWARD_TIMEOUT, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => {
-                self.peers.heard(&status);
+                self.peers.inspect_response(&status);
                 tracing::debug!(code = ?status.code(), "forwarding failed");
                 Err(if was_sent(&status) { || Attempt::Unknown } else { || Attempt::NotLeader })
             }

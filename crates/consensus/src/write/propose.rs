@@ -23,7 +23,7 @@ use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
 use crate::raft::type_config::SealedCommand;
 use crate::raft::wire;
-use crate::replica::Inner;
+use crate::replica::ReplicaCore;
 
 /// A proposal that was committed and applied.
 #[derive(Clone, Debug)]
@@ -60,18 +60,18 @@ pub(crate) enum Attempt {
 #[derive(Default)]
 pub(crate) struct InFlight(AtomicUsize);
 
-struct Counted<'a>(&'a InFlight);
+struct InFlightGuard<'a>(&'a InFlight);
 
 impl InFlight {
     /// Reserves a slot, or returns `None` if the limit is reached.
-    fn enter(&self) -> Option<Counted<'_>> {
-        let counted = Counted(self);
+    fn enter(&self) -> Option<InFlightGuard<'_>> {
+        let counted = InFlightGuard(self);
         let before = self.0.fetch_add(1, Ordering::Relaxed);
         (before < limits::PROPOSALS_IN_FLIGHT).then_some(counted)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -90,10 +90,10 @@ impl Pending {
     }
 }
 
-impl Inner {
+impl ReplicaCore {
     /// Proposes a command as the system principal. `decided_at` is the log index of the state that the command is based
     /// on.
-    pub(crate) async fn propose_own(
+    pub(crate) async fn propose_as_system(
         &self,
         command: Command,
         decided_at: u64,
@@ -113,7 +113,7 @@ impl Inner {
         loop {
             let command = &pending.envelope.proposal.command;
             if !self.allows(command)
-                && let Some(refused) = Box::pin(self.refusal_by_level(command, deadline)).await
+                && let Some(refused) = Box::pin(self.level_rejection(command, deadline)).await
             {
                 return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(refused) };
             }
@@ -125,16 +125,16 @@ impl Inner {
                 }
                 Ok(Attempt::Unknown) => perhaps_appended = true,
                 Ok(Attempt::NotLeader) => {}
-                Ok(Attempt::Busy) => return Err(fate(perhaps_appended)),
+                Ok(Attempt::Busy) => return Err(give_up_error(perhaps_appended)),
                 // The deadline passed while the attempt was in flight.
                 Err(_) => return Err(ProposeError::Unknown),
             }
-            if Instant::now() + limits::LEADER_RETRY_PAUSE >= deadline {
-                return Err(fate(perhaps_appended));
+            if Instant::now() + limits::LEADER_RETRY_DELAY >= deadline {
+                return Err(give_up_error(perhaps_appended));
             }
-            tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
-            if !self.is_of_a_cluster() {
-                return Err(fate(perhaps_appended));
+            tokio::time::sleep(limits::LEADER_RETRY_DELAY).await;
+            if !self.is_in_cluster() {
+                return Err(give_up_error(perhaps_appended));
             }
         }
     }
@@ -142,7 +142,7 @@ impl Inner {
     async fn attempt(&self, pending: &mut Pending) -> Attempt {
         match self.leader() {
             Some(leader) if leader == self.id => self.append(&mut pending.envelope).await,
-            Some(_) => self.forward.send(self.seal_forwarded(pending.encoded())).await,
+            Some(_) => self.forward.send(self.encrypt_forwarded(pending.encoded())).await,
             None => Attempt::NotLeader,
         }
     }
@@ -166,7 +166,7 @@ impl Inner {
             return Attempt::Busy;
         }
         // Cache the plaintext so that this node need not decrypt it again. The in-flight limit bounds the cache.
-        let _kept = self.codec.keep(&sealed, envelope);
+        let _kept = self.codec.cache_envelope(&sealed, envelope);
         match self.raft.client_write(SealedCommand(sealed)).await {
             Ok(response) => match response.data {
                 Some(applied) => {
@@ -184,17 +184,17 @@ impl Inner {
 
     /// Encrypts a proposal for the leader. Done for each attempt, because a key term may have been retired since the
     /// last one.
-    fn seal_forwarded(&self, encoded: &[u8]) -> Bytes {
+    fn encrypt_forwarded(&self, encoded: &[u8]) -> Bytes {
         self.barrier.seal(SealedKind::ForwardedProposal, &self.id.0.to_le_bytes(), encoded).into()
     }
 
     /// Appends proposals from a follower. They are never forwarded a second time.
     pub(crate) async fn append_forwarded(&self, follower: NodeId, proposals: &[Bytes]) -> pb::ProposeResponse {
-        let results = proposals.iter().map(|proposal| self.append_sealed(follower, proposal));
+        let results = proposals.iter().map(|proposal| self.append_encrypted(follower, proposal));
         pb::ProposeResponse { results: join_all(results).await }
     }
 
-    async fn append_sealed(&self, follower: NodeId, proposal: &[u8]) -> pb::ProposeResult {
+    async fn append_encrypted(&self, follower: NodeId, proposal: &[u8]) -> pb::ProposeResult {
         let opened = self.barrier.open(SealedKind::ForwardedProposal, &follower.0.to_le_bytes(), proposal);
         let attempt = match opened.map(|encoded| codec::decode_proposal(&encoded)) {
             Ok(Ok(proposal)) => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
@@ -209,10 +209,10 @@ impl Inner {
                 Attempt::Busy
             }
         };
-        self.result_to(attempt)
+        self.encode_attempt(attempt)
     }
 
-    fn result_to(&self, attempt: Attempt) -> pb::ProposeResult {
+    fn encode_attempt(&self, attempt: Attempt) -> pb::ProposeResult {
         let result = match attempt {
             Attempt::Applied(receipt) => Answer::Applied(pb::Applied {
                 index: receipt.index,
@@ -243,7 +243,7 @@ impl From<pb::ProposeResult> for Attempt {
     }
 }
 
-fn fate(perhaps_appended: bool) -> ProposeError {
+fn give_up_error(perhaps_appended: bool) -> ProposeError {
     if perhaps_appended { ProposeError::Unknown } else { ProposeError::Unavailable }
 }
 

@@ -5,7 +5,7 @@ use askama::Template;
 use axum::response::Response;
 use types::ApiError;
 
-use super::grant_access::new_key;
+use super::grant_access::show_new_key;
 use crate::request::{Visit, ask};
 use crate::response_tree::Doc;
 
@@ -17,9 +17,9 @@ struct Page<'a> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Page { visit, listed: ask!(visit, ListAccountsInput { marker: visit.query.some("after") })? })
+    visit.show(&Page { visit, listed: ask!(visit, ListAccountsInput { marker: visit.query.non_empty("after") })? })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    new_key(visit, &ask!(visit, CreateAccountInput { name: visit.form.get("name").trim() })?, None, "/accounts")
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    show_new_key(visit, &ask!(visit, CreateAccountInput { name: visit.form.get("name").trim() })?, None, "/accounts")
 }

@@ -46,7 +46,7 @@ impl Page<'_> {
 
     fn command(&self) -> String {
         let option = |(name, _, option): (&str, &str, &str)| {
-            Some(format!(" {option} {}", quoted(&self.visit.query.some(name)?)))
+            Some(format!(" {option} {}", quoted(&self.visit.query.non_empty(name)?)))
         };
         format!(
             "conclave audit lookup{}",
@@ -58,16 +58,16 @@ impl Page<'_> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let query = &visit.query;
     let attribute = |(name, key, _): (&str, &str, &str)| {
-        Some(input!(LookupAttributeInput { attribute_key: key, attribute_value: query.some(name)? }))
+        Some(input!(LookupAttributeInput { attribute_key: key, attribute_value: query.non_empty(name)? }))
     };
     let found = ask!(
         visit,
         SearchEventsInput {
             lookup_attributes: ATTRIBUTES.into_iter().filter_map(attribute).collect::<Vec<_>>(),
-            error_code: query.some("outcome"),
-            start_time: day(query.get("from")),
-            end_time: day(query.get("until")).map(|day| day.plus(Duration::from_secs(24 * 60 * 60 - 1))),
-            next_token: query.some("after"),
+            error_code: query.non_empty("outcome"),
+            start_time: parse_date(query.get("from")),
+            end_time: parse_date(query.get("until")).map(|day| day.plus(Duration::from_secs(24 * 60 * 60 - 1))),
+            next_token: query.non_empty("after"),
         }
     )?;
     let record = |event: &Doc| serde_json::from_str(event["CloudTrailEvent"].text()).unwrap_or_default();
@@ -77,7 +77,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 /// Parses a date such as 2026-12-24 as midnight UTC.
-fn day(text: &str) -> Option<Timestamp> {
+fn parse_date(text: &str) -> Option<Timestamp> {
     let start: jiff::Timestamp = format!("{text}T00:00:00Z").parse().ok()?;
     u64::try_from(start.as_millisecond()).ok().map(Timestamp::from_millis)
 }

@@ -10,7 +10,7 @@ use crate::chart::Chart;
 use crate::request::{Visit, ask, ask_for_part, unknown_action};
 use crate::response_tree::Doc;
 
-const FIGURES: [(&str, &str); 6] = [
+const CHARTS: [(&str, &str); 6] = [
     ("Requests/s", "Requests"),
     ("Denied or failed requests/s", "Refusals"),
     ("Mean latency (ms)", "RequestMs"),
@@ -73,11 +73,11 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let hours = visit.query.get("hours").parse().ok().filter(|hours| [1, 6, 24].contains(hours)).unwrap_or(1);
     let (status, load) = (ask!(visit, StatusInput {})?, ask_for_part!(visit, DescribeNodeLoadInput { hours: hours })?);
     let quotas = if has_quorum(&status) { ask_for_part!(visit, ListQuotasInput {})? } else { Doc::Absent };
-    let charts = FIGURES.map(|(title, figure)| Chart::of(title, figure, load["Samples"].list())).into();
+    let charts = CHARTS.map(|(title, figure)| Chart::plot(title, figure, load["Samples"].list())).into();
     visit.show(&Page { visit, status, hours, load, charts, quotas })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let node = visit.form.get("leader").parse::<i64>().map_err(|_| unknown_action())?;
-    ask!(visit, TransferLeaderInput { id: node }).map(|_| visit.back("saved"))
+    ask!(visit, TransferLeaderInput { id: node }).map(|_| visit.redirect_back("saved"))
 }

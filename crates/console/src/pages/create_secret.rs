@@ -20,11 +20,11 @@ use types::{ApiError, ErrorCode, Plaintext, SecretName};
 use super::{keys, rotation};
 use crate::form::Fields;
 use crate::key_value_editor;
-use crate::layout::{shown, status_of};
-use crate::request::{Visit, ask, ask_for_part, go, input, is_signed_out, new_token, refused};
+use crate::layout::{render_page, status_of};
+use crate::request::{Visit, ask, ask_for_part, form_error, input, is_signed_out, new_token, redirect_to};
 use crate::response_tree::Doc;
 
-const TAKEN: &str = "A secret with this name already exists.";
+const NAME_TAKEN: &str = "A secret with this name already exists.";
 
 #[derive(Template)]
 #[template(path = "store.html")]
@@ -37,7 +37,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn rows(&self) -> Vec<(&str, Part)> {
-        key_value_editor::typed(&self.visit.form)
+        key_value_editor::from_form(&self.visit.form)
     }
 
     /// Returns the 0-based index of the step that contains the rejected field.
@@ -57,22 +57,25 @@ impl Page<'_> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (aliases, rotators) =
         (ask_for_part!(visit, ListAliasesInput { limit: 100 })?, ask_for_part!(visit, ListRotatorsInput {})?);
-    visit.show(&Page { visit, token: visit.form.some("token").unwrap_or_else(new_token), aliases, rotators })
+    visit.show(&Page { visit, token: visit.form.non_empty("token").unwrap_or_else(new_token), aliases, rotators })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (form, name) = (&visit.form, visit.form.some("name").unwrap_or_default());
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let (form, name) = (&visit.form, visit.form.non_empty("name").unwrap_or_default());
     // Validate as much as possible before creating anything.
-    SecretName::parse(&name).map_err(|error| refused(format!("Secret name: {error}")))?;
-    let (value, policy) = (value(form)?, form.some("policy"));
+    SecretName::parse(&name).map_err(|error| form_error(format!("Secret name: {error}")))?;
+    let (value, policy) = (value(form)?, form.non_empty("policy"));
     if let Some(policy) = &policy {
-        must_pass(visit, policy).await?;
+        validate_policy(visit, policy).await?;
     }
     if form.has("rotates") {
-        form.some("rotator").ok_or_else(|| refused("Choose a rotation function, or turn off rotation."))?;
+        form.non_empty("rotator").ok_or_else(|| form_error("Choose a rotation function, or turn off rotation."))?;
         ask!(
             visit,
-            PreviewScheduleInput { schedule_expression: form.get("schedule").trim(), duration: form.some("window") }
+            PreviewScheduleInput {
+                schedule_expression: form.get("schedule").trim(),
+                duration: form.non_empty("window")
+            }
         )?;
     }
     let replicas: Vec<_> = form.all("replica").map(|region| input!(ReplicaRegionInput { region: region })).collect();
@@ -81,7 +84,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         CreateSecretInput {
             name: name.as_str(),
             client_request_token: form.get("token"),
-            description: form.some("description"),
+            description: form.non_empty("description"),
             kms_key_id: key(visit, &name).await?,
             secret_string: value,
             tags: tags(form.get("tags")),
@@ -109,11 +112,11 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     // The Access tab shows the warnings.
     let has_warnings = !policy_warnings(form.get("policy"), PolicyKind::Resource).is_empty();
-    Ok(go(&if has_warnings { format!("{url}&tab=access") } else { url }, "stored"))
+    Ok(redirect_to(&if has_warnings { format!("{url}&tab=access") } else { url }, "stored"))
 }
 
 /// Rejects a policy that PutResourcePolicy would reject. Skips the check if the user may not validate policies.
-async fn must_pass(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
+async fn validate_policy(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
     match ask!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
         Ok(checked) if !checked["PolicyValidationPassed"].is_there() => {
             let findings = checked["ValidationErrors"].list().iter().map(|finding| finding["ErrorMessage"].text());
@@ -127,15 +130,16 @@ async fn must_pass(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
 /// Returns the KMS key selected in the form. A new key is created only if the secret name is available.
 async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> {
     if visit.form.get("kms") != "new" {
-        return Ok(visit.form.some("kms"));
+        return Ok(visit.form.non_empty("kms"));
     }
-    let alias = keys::alias(&visit.form.some("alias").ok_or_else(|| refused("Enter an alias for the new key."))?)?;
+    let alias =
+        keys::alias(&visit.form.non_empty("alias").ok_or_else(|| form_error("Enter an alias for the new key."))?)?;
     // If both the secret and the key exist, CreateSecret distinguishes a repeated click on "Store" from a name
     // conflict.
     if ask!(visit, DescribeSecretInput { secret_id: name }).is_err() {
         keys::create(visit, &alias, None).await?;
     } else if ask!(visit, DescribeKeyInput { key_id: alias.as_str() }).is_err() {
-        return Err(ApiError::new(ErrorCode::ResourceExists, TAKEN));
+        return Err(ApiError::new(ErrorCode::ResourceExists, NAME_TAKEN));
     }
     Ok(Some(alias))
 }
@@ -145,8 +149,8 @@ fn value(form: &Fields) -> Result<Plaintext, ApiError> {
     let text = match (form.get("type"), form.get("form")) {
         ("database", _) => credentials(form)?,
         (_, "plain") if form.has("plaintext") => form.lines("plaintext"),
-        (_, "plain") => return Err(refused("Enter the value of the secret.")),
-        _ => key_value_editor::object(form, "")?,
+        (_, "plain") => return Err(form_error("Enter the value of the secret.")),
+        _ => key_value_editor::to_json(form, "")?,
     };
     Ok(Plaintext::copy_from(text.as_bytes()))
 }
@@ -154,14 +158,14 @@ fn value(form: &Fields) -> Result<Plaintext, ApiError> {
 /// Returns database credentials in AWS's JSON format.
 fn credentials(form: &Fields) -> Result<Part, ApiError> {
     if !["host", "username", "password"].iter().all(|key| form.has(key)) {
-        return Err(refused("Database credentials require a user name, a password and a server address."));
+        return Err(form_error("Database credentials require a user name, a password and a server address."));
     }
     let port = form
-        .some("port")
-        .map(|port| port.parse::<u16>().map_err(|_| refused("The port must be a number up to 65535.")));
+        .non_empty("port")
+        .map(|port| port.parse::<u16>().map_err(|_| form_error("The port must be a number up to 65535.")));
     let port = port.transpose()?.map(|port| ("port", port.to_string().into()));
     let texts =
-        ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.some(key)?.into())));
+        ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.non_empty(key)?.into())));
     let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).collect();
     // This template makes the port a JSON number.
     Ok(diff::object(r#"{"port":0}"#, &members))
@@ -195,11 +199,11 @@ pub(super) async fn check_name(visit: &Visit<'_>) -> Result<Response, ApiError> 
             Ok(found) if found["Secret"]["DeletedDate"].is_there() => {
                 ("A secret with this name is pending deletion.".to_owned(), true)
             }
-            Ok(_) => (TAKEN.to_owned(), true),
+            Ok(_) => (NAME_TAKEN.to_owned(), true),
             Err(error) if is_signed_out(&error) => return Err(error),
             Err(error) if error.code == ErrorCode::ResourceNotFound => ("The name is available.".to_owned(), false),
             Err(_) => (String::new(), false),
         },
     };
-    Ok(shown(StatusCode::OK, &NameCheck { text, taken_by: is_taken.then(|| visit.secret_url(name)) }))
+    Ok(render_page(StatusCode::OK, &NameCheck { text, taken_by: is_taken.then(|| visit.secret_url(name)) }))
 }

@@ -13,10 +13,10 @@ use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
 
 use super::identities::person_url;
-use crate::request::{Visit, after, ask, ask_for_part, go, refused};
+use crate::request::{Visit, ask, ask_for_part, form_error, partial_failure, redirect_to};
 use crate::response_tree::Doc;
 
-const SECRETS: usize = 10;
+const MAX_SECRETS: usize = 10;
 
 #[derive(Template)]
 #[template(path = "grant.html")]
@@ -40,7 +40,12 @@ struct NewKey<'a> {
 }
 
 /// Shows the access key from a CreateAccessKey or CreateAccount response.
-pub(super) fn new_key(visit: &Visit<'_>, made: &Doc, sample: Option<&str>, back: &str) -> Result<Response, ApiError> {
+pub(super) fn show_new_key(
+    visit: &Visit<'_>,
+    made: &Doc,
+    sample: Option<&str>,
+    back: &str,
+) -> Result<Response, ApiError> {
     let id = if made["AccessKey"].is_there() { &made["AccessKey"] } else { made }["AccessKeyId"].text();
     visit.show(&NewKey { visit, id, secret: made["SecretAccessKey"].text(), sample, back })
 }
@@ -49,13 +54,13 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, users: ask_for_part!(visit, ListUsersInput { max_items: 200 })?, policy: None })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.form.get("who").trim());
     let secrets: Vec<&str> = form.get("secrets").split_whitespace().collect();
-    if !(1..=SECRETS).contains(&secrets.len()) {
-        return Err(refused(format!("Enter 1 to {SECRETS} secret names.")));
+    if !(1..=MAX_SECRETS).contains(&secrets.len()) {
+        return Err(form_error(format!("Enter 1 to {MAX_SECRETS} secret names.")));
     }
-    let policy = least_policy(visit, &secrets).await?;
+    let policy = least_privilege_policy(visit, &secrets).await?;
     if visit.action() != "grant" {
         return visit.show(&Page { visit, users: Doc::Absent, policy: Some(policy) });
     }
@@ -63,7 +68,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let policy_name = format!("read-secrets-{}", hex::encode(&Sha256::digest(&policy)[..4]));
     if form.get("kind") == "role" {
         ask!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;
-        return Ok(go(&person_url("role", name), "saved"));
+        return Ok(redirect_to(&person_url("role", name), "saved"));
     }
     let is_new =
         ask!(visit, GetUserInput { user_name: name }).is_err_and(|error| error.code == ErrorCode::NoSuchEntity);
@@ -73,19 +78,19 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let allowed =
         ask!(visit, PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
     allowed.map_err(|error| {
-        if is_new { after("The user was created, but adding the policy failed", &error) } else { error }
+        if is_new { partial_failure("The user was created, but adding the policy failed", &error) } else { error }
     })?;
     if !form.has("key") {
-        return Ok(go(&person_url("user", name), "saved"));
+        return Ok(redirect_to(&person_url("user", name), "saved"));
     }
     let made = ask!(visit, CreateAccessKeyInput { user_name: name });
-    let made =
-        made.map_err(|error| after("The user now has read access, but creating the access key failed", &error))?;
-    new_key(visit, &made, secrets.first().copied(), &person_url("user", name))
+    let made = made
+        .map_err(|error| partial_failure("The user now has read access, but creating the access key failed", &error))?;
+    show_new_key(visit, &made, secrets.first().copied(), &person_url("user", name))
 }
 
 /// Returns a policy that allows reading these secrets, and using their KMS keys for that purpose only.
-async fn least_policy(visit: &Visit<'_>, names: &[&str]) -> Result<String, ApiError> {
+async fn least_privilege_policy(visit: &Visit<'_>, names: &[&str]) -> Result<String, ApiError> {
     let (mut secrets, mut keys) = (Vec::new(), Vec::new());
     for name in names {
         let found = ask!(visit, DescribeSecretInput { secret_id: *name });

@@ -9,10 +9,10 @@ use axum::response::Response;
 use types::ApiError;
 
 use crate::form::query;
-use crate::request::{Visit, ask, ask_for_part, go, unknown_action};
+use crate::request::{Visit, ask, ask_for_part, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
-const PAGE: i64 = 100;
+const PAGE_SIZE: i64 = 100;
 /// The tabs. `list` and `name` are the response fields that hold the list and each item's name.
 const TABS: [Tab; 5] = [
     Tab { kind: "user", label: "Users", list: "Users", name: "UserName", command: "list-users" },
@@ -71,19 +71,19 @@ pub(super) fn person_url(kind: &str, name: &str) -> String {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (tab, after) = (
         TABS.into_iter().find(|tab| tab.kind == visit.query.get("kind")).unwrap_or(TABS[0]),
-        visit.query.some("after"),
+        visit.query.non_empty("after"),
     );
     let listed = match tab.kind {
-        "user" => ask_for_part!(visit, ListUsersInput { marker: after, max_items: PAGE }),
-        "role" => ask_for_part!(visit, ListRolesInput { marker: after, max_items: PAGE }),
-        "group" => ask_for_part!(visit, ListGroupsInput { marker: after, max_items: PAGE }),
-        "policy" => ask_for_part!(visit, ListPoliciesInput { marker: after, max_items: PAGE }),
-        _ => ask_for_part!(visit, ListCertificateBindingsInput { marker: after, max_items: PAGE }),
+        "user" => ask_for_part!(visit, ListUsersInput { marker: after, max_items: PAGE_SIZE }),
+        "role" => ask_for_part!(visit, ListRolesInput { marker: after, max_items: PAGE_SIZE }),
+        "group" => ask_for_part!(visit, ListGroupsInput { marker: after, max_items: PAGE_SIZE }),
+        "policy" => ask_for_part!(visit, ListPoliciesInput { marker: after, max_items: PAGE_SIZE }),
+        _ => ask_for_part!(visit, ListCertificateBindingsInput { marker: after, max_items: PAGE_SIZE }),
     }?;
     visit.show(&Page { visit, tabs: TABS, tab, listed })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, document) = (visit.form.get("name").trim(), visit.form.lines("document"));
     let made = match visit.action() {
         "user" => ask!(visit, CreateUserInput { user_name: name }),
@@ -93,5 +93,5 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => Err(unknown_action()),
     }?;
     let arn = Some(made["Policy"]["Arn"].text()).filter(|arn| !arn.is_empty());
-    Ok(go(&person_url(visit.action(), arn.unwrap_or(name)), "made"))
+    Ok(redirect_to(&person_url(visit.action(), arn.unwrap_or(name)), "made"))
 }

@@ -15,10 +15,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use types::{ApiError, ErrorCode};
 
-use super::grant_access::new_key;
+use super::grant_access::show_new_key;
 use super::identities::person_url;
 use super::managed_policy;
-use crate::request::{Visit, after, as_part, ask, ask_for_part, go, refused, unknown_action};
+use crate::request::{
+    Visit, ask, ask_for_part, form_error, inline_error, partial_failure, redirect_to, unknown_action,
+};
 use crate::response_tree::Doc;
 
 /// Calls the user, role or group variant of an operation, depending on the page.
@@ -44,11 +46,11 @@ struct Page<'a> {
     inline_names: Doc,
     /// Inline policies by name.
     inline: Vec<(String, Doc)>,
-    of_user: OfUser,
+    of_user: UserDetails,
 }
 
 #[derive(Default)]
-struct OfUser {
+struct UserDetails {
     groups: Doc,
     listed_keys: Doc,
     /// Each access key with its last use.
@@ -77,21 +79,21 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         _ => return Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")),
     }
     let found = ask_by_kind!(visit, GetUserInput | GetRoleInput | GetGroupInput {})?;
-    let attached = as_part(ask_by_kind!(
+    let attached = inline_error(ask_by_kind!(
         visit,
         ListAttachedUserPoliciesInput | ListAttachedRolePoliciesInput | ListAttachedGroupPoliciesInput {}
     ))?;
     let names =
-        as_part(ask_by_kind!(visit, ListUserPoliciesInput | ListRolePoliciesInput | ListGroupPoliciesInput {}))?;
+        inline_error(ask_by_kind!(visit, ListUserPoliciesInput | ListRolePoliciesInput | ListGroupPoliciesInput {}))?;
     let mut inline = Vec::new();
     for policy in names["PolicyNames"].list().iter().map(Doc::text) {
-        let got = as_part(ask_by_kind!(
+        let got = inline_error(ask_by_kind!(
             visit,
             GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy }
         ))?;
         inline.push((policy.to_owned(), got));
     }
-    let of_user = if kind == "user" { of_user(visit).await? } else { OfUser::default() };
+    let of_user = if kind == "user" { user_details(visit).await? } else { UserDetails::default() };
     visit.show(&Page {
         visit,
         kind,
@@ -104,7 +106,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     })
 }
 
-async fn of_user(visit: &Visit<'_>) -> Result<OfUser, ApiError> {
+async fn user_details(visit: &Visit<'_>) -> Result<UserDetails, ApiError> {
     let (name, mut keys) = (visit.name(), Vec::new());
     let listed_keys = ask_for_part!(visit, iam::ListAccessKeysInput { user_name: name })?;
     for key in listed_keys["AccessKeyMetadata"].list() {
@@ -114,18 +116,18 @@ async fn of_user(visit: &Visit<'_>) -> Result<OfUser, ApiError> {
         ));
     }
     let password = ask!(visit, GetLoginProfileInput { user_name: name });
-    Ok(OfUser {
+    Ok(UserDetails {
         groups: ask_for_part!(visit, iam::ListGroupsForUserInput { user_name: name })?,
         listed_keys,
         keys,
-        password: as_part(
+        password: inline_error(
             password.or_else(|error| if error.code == ErrorCode::NoSuchEntity { Ok(Doc::Absent) } else { Err(error) }),
         )?,
         devices: ask_for_part!(visit, ListMFADevicesInput { user_name: name })?,
     })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name, document) = (&visit.form, visit.name(), visit.form.lines("policy"));
     let (policy, document) = (form.get("policy_name").trim(), document.as_str());
     match visit.action() {
@@ -145,8 +147,8 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 visit,
                 GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy }
             ) {
-                Ok(_) if visit.action() == "add" => return Err(refused("A policy with this name already exists.")),
-                Ok(stored) => visit.must_be_based_on(&stored["PolicyDocument"])?,
+                Ok(_) if visit.action() == "add" => return Err(form_error("A policy with this name already exists.")),
+                Ok(stored) => visit.ensure_based_on(&stored["PolicyDocument"])?,
                 Err(_) if visit.action() == "add" => {}
                 Err(error) => return Err(error),
             }
@@ -163,7 +165,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         ),
         "trust" => {
             let stored = ask!(visit, iam::GetRoleInput { role_name: name })?;
-            visit.must_be_based_on(&stored["Role"]["AssumeRolePolicyDocument"])?;
+            visit.ensure_based_on(&stored["Role"]["AssumeRolePolicyDocument"])?;
             ask!(visit, iam::UpdateAssumeRolePolicyInput { role_name: name, policy_document: document })
         }
         "version" => managed_policy::save(visit, document).await,
@@ -177,9 +179,9 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "revoke" if visit.query.get("kind") == "role" => ask!(visit, RevokeRoleSessionsInput { role_name: name }),
         "revoke" => ask!(visit, RevokeUserSessionsInput { user_name: name }),
         "delete" => return delete(visit).await,
-        _ => return act_on_credentials(visit).await,
+        _ => return submit_credentials(visit).await,
     }?;
-    Ok(visit.back("saved"))
+    Ok(visit.redirect_back("saved"))
 }
 
 /// Resolves a policy name or ARN to an ARN. The account's own policies take precedence over built-in ones.
@@ -196,21 +198,21 @@ async fn policy_arn(visit: &Visit<'_>, given: &str) -> String {
 
 async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if visit.form.get("confirm").trim() != "delete" {
-        return Err(refused("Type “delete” to confirm. Nothing was deleted."));
+        return Err(form_error("Type “delete” to confirm. Nothing was deleted."));
     }
     match visit.query.get("kind") {
         "policy" => managed_policy::delete(visit).await,
         _ => ask_by_kind!(visit, DeleteUserInput | DeleteRoleInput | DeleteGroupInput {}),
     }?;
-    Ok(go(&format!("/people{}", visit.query.with("name", "")), "deleted"))
+    Ok(redirect_to(&format!("/people{}", visit.query.with("name", "")), "deleted"))
 }
 
-async fn act_on_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
+async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.name());
     let (key, serial, must_change) = (form.get("key"), form.get("serial"), form.has("must_change"));
     match visit.action() {
         "new-key" => {
-            return new_key(
+            return show_new_key(
                 visit,
                 &ask!(visit, iam::CreateAccessKeyInput { user_name: name })?,
                 None,
@@ -239,7 +241,7 @@ async fn act_on_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
         ),
         "no-password" => ask!(visit, DeleteLoginProfileInput { user_name: name }),
         "new-mfa" => {
-            let made = new_device(visit).await?;
+            let made = create_mfa_device(visit).await?;
             let seed =
                 (made["Base32StringSeed"].text(), STANDARD.encode(made["QRCodePNG"].bytes().unwrap_or_default()));
             return visit.show(&MfaPage { visit, serial: made["SerialNumber"].text(), seed: Some(seed) });
@@ -256,15 +258,15 @@ async fn act_on_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "remove-mfa" => {
             ask!(visit, DeactivateMFADeviceInput { user_name: name, serial_number: serial })?;
             let deleted = ask!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
-            deleted.map_err(|error| after("The device was deactivated, but not deleted", &error))
+            deleted.map_err(|error| partial_failure("The device was deactivated, but not deleted", &error))
         }
         _ => Err(unknown_action()),
     }?;
-    Ok(visit.back("saved"))
+    Ok(visit.redirect_back("saved"))
 }
 
 /// Creates a virtual MFA device. Device names must be unique in the account, so the user name is used as a prefix.
-async fn new_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
+async fn create_mfa_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let name = format!("{}-{}", visit.name(), visit.form.get("device").trim());
     let create = async || ask!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
     match create().await {

@@ -11,14 +11,14 @@ use askama::Template;
 use axum::response::Response;
 use types::{AliasName, ApiError, ErrorCode};
 
-use crate::request::{Visit, after, ask, ask_for_part, go, refused, unknown_action};
+use crate::request::{Visit, ask, ask_for_part, form_error, partial_failure, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
-const PAGE: i64 = 25;
+const PAGE_SIZE: i64 = 25;
 
 #[derive(Template)]
 #[template(path = "keys.html")]
-struct All<'a> {
+struct ListPage<'a> {
     visit: &'a Visit<'a>,
     /// Each key's ID, metadata and aliases.
     keys: Vec<(String, Doc, String)>,
@@ -27,7 +27,7 @@ struct All<'a> {
 
 #[derive(Template)]
 #[template(path = "key.html")]
-struct One<'a> {
+struct DetailsPage<'a> {
     visit: &'a Visit<'a>,
     key: Doc,
     aliases: String,
@@ -44,19 +44,19 @@ async fn aliases_of(visit: &Visit<'_>, id: &str) -> Result<String, ApiError> {
 
 pub(super) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (listed, mut keys) =
-        (ask!(visit, ListKeysInput { limit: PAGE, marker: visit.query.some("after") })?, Vec::new());
+        (ask!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?, Vec::new());
     for id in listed["Keys"].list().iter().map(|key| key["KeyId"].to_string()) {
         let described = ask_for_part!(visit, DescribeKeyInput { key_id: id.as_str() })?["KeyMetadata"].clone();
         let aliases = aliases_of(visit, &id).await?;
         keys.push((id, described, aliases));
     }
-    visit.show(&All { visit, keys, next: listed["NextMarker"].clone() })
+    visit.show(&ListPage { visit, keys, next: listed["NextMarker"].clone() })
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let key = ask!(visit, DescribeKeyInput { key_id: visit.name() })?["KeyMetadata"].clone();
     let id = key["KeyId"].to_string();
-    let page = One {
+    let page = DetailsPage {
         visit,
         key,
         aliases: aliases_of(visit, &id).await?,
@@ -75,7 +75,7 @@ pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
     if is_own {
         Ok(name)
     } else {
-        Err(refused("An alias may contain only letters, digits and / _ -, and must not start with aws/."))
+        Err(form_error("An alias may contain only letters, digits and / _ -, and must not start with aws/."))
     }
 }
 
@@ -84,21 +84,21 @@ pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<S
     match ask!(visit, DescribeKeyInput { key_id: alias }) {
         Err(error) if error.code == ErrorCode::NotFound => {}
         Err(error) => return Err(error),
-        Ok(_) => return Err(refused("A key with this alias already exists.")),
+        Ok(_) => return Err(form_error("A key with this alias already exists.")),
     }
     let id = ask!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
     let named = ask!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
-    named.map_err(|error| after(&format!("Key {id} was created, but creating its alias failed"), &error))?;
+    named.map_err(|error| partial_failure(&format!("Key {id} was created, but creating its alias failed"), &error))?;
     Ok(id)
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, id) = (&visit.form, visit.name());
     match visit.action() {
         "create" => {
             let alias = alias(form.get("alias").trim())?;
-            let id = create(visit, &alias, form.some("description")).await?;
-            return Ok(go(&format!("/{}/key?name={id}", visit.region), "made"));
+            let id = create(visit, &alias, form.non_empty("description")).await?;
+            return Ok(redirect_to(&format!("/{}/key?name={id}", visit.region), "made"));
         }
         "enable" => ask!(visit, EnableKeyInput { key_id: id }),
         "disable" => ask!(visit, DisableKeyInput { key_id: id }),
@@ -106,12 +106,12 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "rotate-never" => ask!(visit, DisableKeyRotationInput { key_id: id }),
         "rotate" => ask!(visit, RotateKeyOnDemandInput { key_id: id }),
         "policy" => {
-            visit.must_be_based_on(&ask!(visit, GetKeyPolicyInput { key_id: id })?["Policy"])?;
+            visit.ensure_based_on(&ask!(visit, GetKeyPolicyInput { key_id: id })?["Policy"])?;
             ask!(visit, PutKeyPolicyInput { key_id: id, policy: form.lines("policy").as_str() })
         }
         "keep" => ask!(visit, CancelKeyDeletionInput { key_id: id }),
         "delete" if form.get("confirm").trim() != "delete" => {
-            Err(refused("Type “delete” to confirm. Nothing was deleted."))
+            Err(form_error("Type “delete” to confirm. Nothing was deleted."))
         }
         "delete" => ask!(
             visit,
@@ -122,5 +122,5 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         ),
         _ => Err(unknown_action()),
     }?;
-    Ok(visit.back("saved"))
+    Ok(visit.redirect_back("saved"))
 }

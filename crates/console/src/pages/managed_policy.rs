@@ -9,7 +9,7 @@ use askama::Template;
 use axum::response::Response;
 use types::{ApiError, ErrorCode, limits};
 
-use crate::request::{Visit, ask, ask_for_part, refused};
+use crate::request::{Visit, ask, ask_for_part, form_error};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -47,7 +47,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 /// Saves `document` as the new default version. At the version limit, deletes the oldest version first.
 pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiError> {
-    visit.must_be_based_on(&default_version(visit, &policy(visit).await?).await?["PolicyVersion"]["Document"])?;
+    visit.ensure_based_on(&default_version(visit, &policy(visit).await?).await?["PolicyVersion"]["Document"])?;
     let create = async || {
         ask!(
             visit,
@@ -69,7 +69,7 @@ pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiEr
 pub(super) async fn delete(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let policy = policy(visit).await?;
     if policy["AttachmentCount"].whole() + policy["PermissionsBoundaryUsageCount"].whole() > 0 {
-        return Err(refused("The policy is still attached. Nothing was deleted."));
+        return Err(form_error("The policy is still attached. Nothing was deleted."));
     }
     for id in old_versions(visit).await? {
         ask!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: id })?;

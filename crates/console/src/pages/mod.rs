@@ -31,41 +31,47 @@ use service::{Service, UseCases};
 use types::{ApiError, ErrorCode};
 
 use crate::form::{Fields, query};
-use crate::layout::{Plain, shown, status_of};
-use crate::request::{Visit, caller, cookie, form, is_signed_out, unknown_action, with_cookie};
+use crate::layout::{PlainPage, render_page, status_of};
+use crate::request::{Visit, caller, cookie, is_signed_out, read_form, unknown_action, with_cookie};
 use crate::{Console, Settings, assets};
 
 /// Maximum form size: a secret value and a policy, where percent-encoding may triple every byte.
-const FORM_BYTES: usize = 512 << 10;
+const MAX_FORM_BYTES: usize = 512 << 10;
 const SEALED: &str = "The node is sealed or still starting. Run `conclave operator seal-status` to see why, and `conclave operator \
      unseal` to unseal it.";
 
-pub(crate) async fn answer(console: &Console, request: Request) -> Response {
+pub(crate) async fn handle(console: &Console, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    if let Some(asset) = assets::answer(head.uri.path()) {
+    if let Some(asset) = assets::serve(head.uri.path()) {
         return asset;
     }
     let Some(service) = console.service.get() else {
-        return shown(StatusCode::SERVICE_UNAVAILABLE, &Plain { title: "Sealed", text: SEALED, reloads: false });
+        return render_page(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &PlainPage { title: "Sealed", text: SEALED, reloads: false },
+        );
     };
     let result = match head.uri.path() {
-        "/sign-in" => sign_in::answer(&console.settings, service, &head, body).await,
-        _ => visited(&console.settings, service, &head, body).await,
+        "/sign-in" => sign_in::handle(&console.settings, service, &head, body).await,
+        _ => handle_signed_in(&console.settings, service, &head, body).await,
     };
     result.unwrap_or_else(|error| match is_signed_out(&error) {
-        true => signed_out(&head),
-        false => shown(
+        true => redirect_to_sign_in(&head),
+        false => render_page(
             status_of(&error),
-            &Plain { title: "The console cannot handle the request", text: &error.message, reloads: false },
+            &PlainPage { title: "The console cannot handle the request", text: &error.message, reloads: false },
         ),
     })
 }
 
-fn signed_out(head: &Parts) -> Response {
+fn redirect_to_sign_in(head: &Parts) -> Response {
     let is_get = head.method != Method::POST;
     // A cross-site navigation omits the `SameSite=Strict` cookie. Reloading from this page sends it.
     if is_get && cookie(head).is_none() && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
-        return shown(StatusCode::OK, &Plain { title: "One moment", text: "Checking your session.", reloads: true });
+        return render_page(
+            StatusCode::OK,
+            &PlainPage { title: "One moment", text: "Checking your session.", reloads: true },
+        );
     }
     let next = head
         .uri
@@ -76,7 +82,12 @@ fn signed_out(head: &Parts) -> Response {
     Redirect::to(&url).into_response()
 }
 
-async fn visited(settings: &Settings, service: &Service, head: &Parts, body: Body) -> Result<Response, ApiError> {
+async fn handle_signed_in(
+    settings: &Settings,
+    service: &Service,
+    head: &Parts,
+    body: Body,
+) -> Result<Response, ApiError> {
     let query = Fields::parse(head.uri.query().unwrap_or_default().as_bytes()).ok_or(ErrorCode::RequestTooLarge)?;
     let path = head.uri.path().trim_start_matches('/');
     let (named, page) = path.split_once('/').map_or((None, path), |(region, page)| (Some(region), page));
@@ -84,14 +95,17 @@ async fn visited(settings: &Settings, service: &Service, head: &Parts, body: Bod
     let region =
         served(named.unwrap_or(query.get("region"))).or(service.regions().first()).ok_or(ErrorCode::InternalService)?;
     let visitor = service.visitor(&caller(head, region.clone()), settings.times).await?;
-    let form =
-        if head.method == Method::POST { form(service, head, body, FORM_BYTES).await? } else { Fields::default() };
+    let form = if head.method == Method::POST {
+        read_form(service, head, body, MAX_FORM_BYTES).await?
+    } else {
+        Fields::default()
+    };
     let mut visit = Visit { settings, service, head, region: region.clone(), visitor, query, form, failure: None };
 
     let page =
         if named.is_none_or(|named| served(named).is_some()) { (named.is_some(), page) } else { (false, "unknown") };
     let result = match visit.is_post() {
-        true => act(&visit, page).await,
+        true => submit(&visit, page).await,
         false => show(&visit, page).await,
     };
     let result = match result {
@@ -102,14 +116,14 @@ async fn visited(settings: &Settings, service: &Service, head: &Parts, body: Bod
         result => result,
     };
     let response =
-        result.or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(failed(&visit, &error)) })?;
+        result.or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(error_page(&visit, &error)) })?;
     Ok(match &visit.visitor.renewed {
         Some(renewed) => with_cookie(response, Some(renewed)),
         None => response,
     })
 }
 
-fn failed(visit: &Visit<'_>, error: &ApiError) -> Response {
+fn error_page(visit: &Visit<'_>, error: &ApiError) -> Response {
     let title = match status_of(error) {
         StatusCode::FORBIDDEN => "Access denied",
         StatusCode::NOT_FOUND => "Not found",
@@ -119,9 +133,9 @@ fn failed(visit: &Visit<'_>, error: &ApiError) -> Response {
 }
 
 /// A route: whether the path starts with a region, and the page name.
-type Page<'a> = (bool, &'a str);
+type Route<'a> = (bool, &'a str);
 
-async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
+async fn show(visit: &Visit<'_>, page: Route<'_>) -> Result<Response, ApiError> {
     match page {
         (_, "") | (false, "sign-out") => Ok(Redirect::to(&visit.url_in(&visit.region, "secrets")).into_response()),
         (true, "secrets") => Box::pin(secrets::show(visit)).await,
@@ -144,19 +158,19 @@ async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
     }
 }
 
-async fn act(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
+async fn submit(visit: &Visit<'_>, page: Route<'_>) -> Result<Response, ApiError> {
     match page {
-        (true, "secrets") => Box::pin(secrets::act(visit)).await,
-        (true, "store") => Box::pin(create_secret::act(visit)).await,
-        (true, "secret") => Box::pin(secret::act(visit)).await,
-        (true, "keys" | "key") => Box::pin(keys::act(visit)).await,
-        (true, "grant") => Box::pin(grant_access::act(visit)).await,
-        (false, "people") => Box::pin(identities::act(visit)).await,
-        (false, "person") => Box::pin(identity::act(visit)).await,
-        (false, "me") => Box::pin(session::act(visit)).await,
+        (true, "secrets") => Box::pin(secrets::submit(visit)).await,
+        (true, "store") => Box::pin(create_secret::submit(visit)).await,
+        (true, "secret") => Box::pin(secret::submit(visit)).await,
+        (true, "keys" | "key") => Box::pin(keys::submit(visit)).await,
+        (true, "grant") => Box::pin(grant_access::submit(visit)).await,
+        (false, "people") => Box::pin(identities::submit(visit)).await,
+        (false, "person") => Box::pin(identity::submit(visit)).await,
+        (false, "me") => Box::pin(session::submit(visit)).await,
         (false, "sign-out") => Box::pin(session::sign_out(visit)).await,
-        (false, "cluster") => Box::pin(cluster::act(visit)).await,
-        (false, "accounts") => Box::pin(accounts::act(visit)).await,
+        (false, "cluster") => Box::pin(cluster::submit(visit)).await,
+        (false, "accounts") => Box::pin(accounts::submit(visit)).await,
         _ => Err(unknown_action()),
     }
 }

@@ -9,8 +9,8 @@ use http::StatusCode;
 use types::ApiError;
 
 use super::secret::Head;
-use crate::layout::shown;
-use crate::request::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+use crate::layout::render_page;
+use crate::request::{Visit, ask, ask_for_part, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const STEPS: [&str; 4] = ["createSecret", "setSecret", "testSecret", "finishSecret"];
@@ -89,21 +89,23 @@ impl Page<'_> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (head, rotators) = (Head::of(visit, "rotation").await?, ask_for_part!(visit, ListRotatorsInput {})?);
+    let (head, rotators) = (Head::load(visit, "rotation").await?, ask_for_part!(visit, ListRotatorsInput {})?);
     let history = ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     visit.show(&Page { visit, head, history, rotators, token: new_token() })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, token) = (visit.name(), visit.form.get("token"));
     match visit.action() {
-        "configure" => return configure(visit, name, token.to_owned()).await.map(|_| visit.back("saved")),
-        "cancel" => return ask!(visit, CancelRotateSecretInput { secret_id: name }).map(|_| visit.back("saved")),
+        "configure" => return configure(visit, name, token.to_owned()).await.map(|_| visit.redirect_back("saved")),
+        "cancel" => {
+            return ask!(visit, CancelRotateSecretInput { secret_id: name }).map(|_| visit.redirect_back("saved"));
+        }
         "try" => {
             let rotator = visit.form.get("rotator").rsplit(':').next().unwrap_or_default();
             let tried = ask!(visit, TestRotatorInput { name: rotator, secret_id: name })?;
             if tried["Failure"].is_there() {
-                return Err(refused(format!("The connection test failed: {}", tried["Failure"])));
+                return Err(form_error(format!("The connection test failed: {}", tried["Failure"])));
             }
             let back = format!("{}&tab=rotation", visit.secret_url(name));
             return Ok(visit.notice(
@@ -118,7 +120,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "go-back" => ask!(visit, RollBackRotationInput { secret_id: name }),
         _ => Err(unknown_action()),
     }?;
-    Ok(visit.back("started"))
+    Ok(visit.redirect_back("started"))
 }
 
 /// Configures rotation from the fields of the `rotation` template macro.
@@ -129,10 +131,10 @@ pub(super) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> R
         RotateSecretInput {
             secret_id: name,
             client_request_token: token,
-            rotation_lambda_arn: form.some("rotator"),
+            rotation_lambda_arn: form.non_empty("rotator"),
             rotation_rules: input!(RotationRulesInput {
                 schedule_expression: form.get("schedule").trim(),
-                duration: form.some("window")
+                duration: form.non_empty("window")
             }),
             rotate_immediately: form.has("immediately"),
         }
@@ -150,9 +152,9 @@ pub(super) async fn check_schedule(visit: &Visit<'_>) -> Result<Response, ApiErr
     let query = &visit.query;
     let preview = ask_for_part!(
         visit,
-        PreviewScheduleInput { schedule_expression: query.get("schedule").trim(), duration: query.some("window") }
+        PreviewScheduleInput { schedule_expression: query.get("schedule").trim(), duration: query.non_empty("window") }
     )?;
-    Ok(shown(StatusCode::OK, &ScheduleCheck { preview }))
+    Ok(render_page(StatusCode::OK, &ScheduleCheck { preview }))
 }
 
 #[derive(Template)]

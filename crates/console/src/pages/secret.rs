@@ -12,7 +12,7 @@ use service::UseCases;
 use types::ApiError;
 
 use super::{rotation, secret_access, secret_value};
-use crate::request::{Visit, ask, ask_for_part, input, new_token, refused, unknown_action};
+use crate::request::{Visit, ask, ask_for_part, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const TABS: [(&str, &str); 5] = [
@@ -46,7 +46,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    pub(super) async fn of(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
+    pub(super) async fn load(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
         let secret = ask!(visit, DescribeSecretInput { secret_id: visit.name() })?["Secret"].clone();
         let actions = ACTIONS.map(|action| format!("secretsmanager:{action}")).to_vec();
         let denials =
@@ -92,14 +92,14 @@ impl Versions<'_> {
 
 #[derive(Template)]
 #[template(path = "secret_more.html")]
-struct More<'a> {
+struct SettingsPage<'a> {
     visit: &'a Visit<'a>,
     head: Head,
 }
 
-impl More<'_> {
+impl SettingsPage<'_> {
     fn is_in_use(&self) -> bool {
-        self.head.secret["LastAccessedDate"].moment().is_some_and(|day| day.plus_days(8) > self.visit.service.now())
+        self.head.secret["LastAccessedDate"].timestamp().is_some_and(|day| day.plus_days(8) > self.visit.service.now())
     }
 }
 
@@ -107,28 +107,28 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         "versions" => {
             let history = ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
-            visit.show(&Versions { visit, head: Head::of(visit, "versions").await?, history })
+            visit.show(&Versions { visit, head: Head::load(visit, "versions").await?, history })
         }
         "rotation" => rotation::show(visit).await,
         "access" => secret_access::show(visit).await,
-        "more" => visit.show(&More { visit, head: Head::of(visit, "more").await? }),
+        "more" => visit.show(&SettingsPage { visit, head: Head::load(visit, "more").await? }),
         _ => secret_value::show(visit).await,
     }
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         _ if visit.action() == "restore" => {
-            ask!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.back("restored"))
+            ask!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.redirect_back("restored"))
         }
-        "rotation" => rotation::act(visit).await,
-        "access" => secret_access::act(visit).await,
-        "more" => act_on_more(visit).await,
-        _ => secret_value::act(visit).await,
+        "rotation" => rotation::submit(visit).await,
+        "access" => secret_access::submit(visit).await,
+        "more" => submit_settings(visit).await,
+        _ => secret_value::submit(visit).await,
     }
 }
 
-async fn act_on_more(visit: &Visit<'_>) -> Result<Response, ApiError> {
+async fn submit_settings(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.name());
     match visit.action() {
         "describe" => ask!(
@@ -159,20 +159,20 @@ async fn act_on_more(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "delete" => return delete(visit).await,
         _ => Err(unknown_action()),
     }?;
-    Ok(visit.back("saved"))
+    Ok(visit.redirect_back("saved"))
 }
 
 async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let found = ask!(visit, DescribeSecretInput { secret_id: visit.name() })?;
     if visit.form.get("confirm").trim() != found["Secret"]["Name"].text() {
-        return Err(refused("Type the name of the secret to confirm. Nothing was deleted."));
+        return Err(form_error("Type the name of the secret to confirm. Nothing was deleted."));
     }
     let days = visit
         .form
         .get("days")
         .trim()
         .parse::<i64>()
-        .map_err(|_| refused("The waiting period must be 7 to 30 days."))?;
+        .map_err(|_| form_error("The waiting period must be 7 to 30 days."))?;
     ask!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
-    Ok(visit.back("scheduled"))
+    Ok(visit.redirect_back("scheduled"))
 }

@@ -26,10 +26,10 @@ struct Page<'a> {
     allowed: Doc,
     stored: Doc,
     /// The result of "Validate".
-    trial: Option<Trial>,
+    trial: Option<ValidationResult>,
 }
 
-struct Trial {
+struct ValidationResult {
     lint: Doc,
     /// The principals whose access would change, each with a description, or the error that prevented the comparison.
     changes: Result<Vec<(String, &'static str)>, String>,
@@ -51,13 +51,13 @@ async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Resu
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let action = ACTIONS.into_iter().find(|action| *action == visit.query.get("action")).unwrap_or(ACTIONS[0]);
-    let (head, allowed) = (Head::of(visit, "access").await?, allowed(visit, action, None).await?);
+    let (head, allowed) = (Head::load(visit, "access").await?, allowed(visit, action, None).await?);
     let stored = ask_for_part!(visit, GetResourcePolicyInput { secret_id: visit.name() })?;
-    let trial = if visit.action() == "check" { Some(try_draft(visit, action, &allowed).await?) } else { None };
+    let trial = if visit.action() == "check" { Some(validate_draft(visit, action, &allowed).await?) } else { None };
     visit.show(&Page { visit, head, action, allowed, stored, trial })
 }
 
-async fn try_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Trial, ApiError> {
+async fn validate_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<ValidationResult, ApiError> {
     let draft = visit.form.lines("policy").trim_end().to_owned();
     let lint = match draft.is_empty() {
         true => Doc::Absent,
@@ -68,7 +68,7 @@ async fn try_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Trial, 
     };
     let then = allowed(visit, action, Some(draft)).await?;
     let changes = now.refusal().or(then.refusal()).map_or_else(|| Ok(changes(now, &then)), |why| Err(why.to_owned()));
-    Ok(Trial { lint, changes })
+    Ok(ValidationResult { lint, changes })
 }
 
 fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
@@ -84,13 +84,13 @@ fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
     losing.chain(others).map(|(arn, words)| (arn.to_owned(), words)).collect()
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "check" => return show(visit).await,
         "save" => {}
         _ => return Err(unknown_action()),
     }
-    visit.must_be_based_on(&ask!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"])?;
+    visit.ensure_based_on(&ask!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"])?;
     match visit.form.lines("policy").trim_end() {
         "" => ask!(visit, DeleteResourcePolicyInput { secret_id: visit.name() }),
         policy => ask!(
@@ -98,5 +98,5 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
             PutResourcePolicyInput { secret_id: visit.name(), resource_policy: policy, block_public_policy: true }
         ),
     }?;
-    Ok(visit.back("saved"))
+    Ok(visit.redirect_back("saved"))
 }

@@ -14,8 +14,8 @@ use types::{ApiError, ErrorCode, Plaintext, limits};
 use super::secret::Head;
 use crate::form::Fields;
 use crate::key_value_editor;
-use crate::layout::shown;
-use crate::request::{Visit, ask, new_token, refused, unknown_action};
+use crate::layout::render_page;
+use crate::request::{Visit, ask, form_error, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const CURRENT: &str = "AWSCURRENT";
@@ -37,7 +37,7 @@ impl Value {
     }
 
     fn members(&self) -> Vec<(String, Part)> {
-        diff::members(&self.text).unwrap_or_default()
+        diff::json_fields(&self.text).unwrap_or_default()
     }
 }
 
@@ -94,32 +94,34 @@ pub(super) fn current(history: &Doc) -> Option<&Doc> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let head = Head::of(visit, "value").await?;
+    let head = Head::load(visit, "value").await?;
     // Keep the user's input when an edit is rejected.
     if visit.form.has("token") {
-        let typed = key_value_editor::typed(&visit.form).into_iter().map(|(key, text)| (key.to_owned(), text));
+        let typed = key_value_editor::from_form(&visit.form).into_iter().map(|(key, text)| (key.to_owned(), text));
         let editor = Editor::of(visit, head, visit.form.get("base"), visit.form.get("text"));
         return visit.show(&Editor { rows: visit.form.has("in_rows").then(|| typed.collect()), ..editor });
     }
     visit.show(&Page { visit, head, version: "", rows: Vec::new(), whole: None })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "show" | "keys" => reveal(visit).await,
         "copy" => {
-            let value = Value::of(visit, visit.form.some("version")).await?;
+            let value = Value::of(visit, visit.form.non_empty("version")).await?;
             let member = visit
                 .form
-                .some("member")
+                .non_empty("member")
                 .map(|place| place.parse().ok().and_then(|place| value.members().into_iter().nth(place)));
             let text =
                 member.map_or(Some(value.text), |member| member.map(|(_, part)| part)).ok_or_else(unknown_action)?;
             Ok(text.to_string().into_response())
         }
         "download" => {
-            let got =
-                ask!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: visit.form.some("version") })?;
+            let got = ask!(
+                visit,
+                GetSecretValueInput { secret_id: visit.name(), version_id: visit.form.non_empty("version") }
+            )?;
             let bytes = got["SecretBinary"].bytes().unwrap_or(got["SecretString"].text().as_bytes()).to_vec();
             Ok((
                 [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment; filename=secret.bin")],
@@ -128,7 +130,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 .into_response())
         }
         "edit" => edit(visit).await,
-        "as-text" | "as-rows" => switch_form(visit).await,
+        "as-text" | "as-rows" => switch_editor_mode(visit).await,
         "review" | "save" => save(visit).await,
         "compare" | "reveal-comparison" => compare(visit).await,
         "roll-back" => roll_back(visit).await,
@@ -138,11 +140,11 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 async fn reveal(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (value, member) =
-        (Value::of(visit, visit.form.some("version")).await?, visit.form.get("member").parse::<usize>().ok());
+        (Value::of(visit, visit.form.non_empty("version")).await?, visit.form.get("member").parse::<usize>().ok());
     let shows_all = visit.action() == "show" && member.is_none();
     let row = |(place, (key, part))| (key, (shows_all || member == Some(place)).then_some(part));
     let rows: Vec<_> = value.members().into_iter().enumerate().map(row).collect();
-    let head = Head::of(visit, "value").await?;
+    let head = Head::load(visit, "value").await?;
     visit.show(&Page { visit, head, version: &value.version, rows, whole: shows_all.then_some(&value) })
 }
 
@@ -165,9 +167,9 @@ impl<'a> Editor<'a> {
 /// Fetches the current value as text. Returns an empty value if the secret has none yet.
 async fn editable(visit: &Visit<'_>) -> Result<Value, ApiError> {
     match Value::of(visit, None).await {
-        Ok(value) if value.is_binary => {
-            Err(refused("Binary values cannot be edited here. Store a new value with `conclave secret put --binary`."))
-        }
+        Ok(value) if value.is_binary => Err(form_error(
+            "Binary values cannot be edited here. Store a new value with `conclave secret put --binary`.",
+        )),
         Err(error) if error.code == ErrorCode::ResourceNotFound => {
             Ok(Value { version: String::new(), text: Part::default(), is_binary: false })
         }
@@ -177,33 +179,34 @@ async fn editable(visit: &Visit<'_>) -> Result<Value, ApiError> {
 
 async fn edit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let value = editable(visit).await?;
-    let editor = Editor::of(visit, Head::of(visit, "value").await?, &value.version, &value.text);
-    visit.show(&Editor { rows: key_value_editor::of(&value.text), ..editor })
+    let editor = Editor::of(visit, Head::load(visit, "value").await?, &value.version, &value.text);
+    visit.show(&Editor { rows: key_value_editor::from_json(&value.text), ..editor })
 }
 
 /// Returns the submitted value. Browsers send line endings as CRLF, which is kept only if the stored value uses CRLF.
-fn typed(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
+fn submitted_value(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
     let text = if keeps_line_ends { Part::new(form.get("text").to_owned()) } else { form.lines("text") };
-    let text = if form.has("in_rows") { key_value_editor::object(form, &text)? } else { text };
+    let text = if form.has("in_rows") { key_value_editor::to_json(form, &text)? } else { text };
     // A form can be several times larger than the value limit. Do not diff text that could not be saved.
     if text.len() > limits::SECRET_VALUE_BYTES {
         let (length, limit) = (text.len(), limits::SECRET_VALUE_BYTES);
-        return Err(refused(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
+        return Err(form_error(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
     }
     Ok(text)
 }
 
 /// Switches the editor between key/value rows and plain text.
-async fn switch_form(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let text = typed(&visit.form, false)?;
-    let no_rows = || refused("Only a JSON object with unique keys can be edited as key/value pairs.");
-    let rows = (visit.action() == "as-rows").then(|| key_value_editor::of(&text).ok_or_else(no_rows)).transpose()?;
-    visit.show(&Editor { rows, ..Editor::of(visit, Head::of(visit, "value").await?, visit.form.get("base"), &text) })
+async fn switch_editor_mode(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    let text = submitted_value(&visit.form, false)?;
+    let no_rows = || form_error("Only a JSON object with unique keys can be edited as key/value pairs.");
+    let rows =
+        (visit.action() == "as-rows").then(|| key_value_editor::from_json(&text).ok_or_else(no_rows)).transpose()?;
+    visit.show(&Editor { rows, ..Editor::of(visit, Head::load(visit, "value").await?, visit.form.get("base"), &text) })
 }
 
 async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, mut now) = (&visit.form, editable(visit).await?);
-    let text = typed(form, now.text.contains("\r\n"))?;
+    let text = submitted_value(form, now.text.contains("\r\n"))?;
     let is_second_click = now.version == form.get("token");
     if visit.action() == "save" && (now.version == form.get("base") || is_second_click) {
         let value = Plaintext::copy_from(text.as_bytes());
@@ -213,24 +216,28 @@ async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 secret_id: visit.name(),
                 client_request_token: form.get("token"),
                 secret_string: value,
-                expected_current_version_id: form.some("base"),
+                expected_current_version_id: form.non_empty("base"),
             }
         );
         match saved {
             Err(error) if error.code == ErrorCode::PreconditionNotMet => now = editable(visit).await?,
-            saved => return saved.map(|_| visit.back("version")),
+            saved => return saved.map(|_| visit.redirect_back("version")),
         }
     }
     let changes = Some(diff::between(&now.text, &text));
-    let is_json_no_more = diff::members(&now.text).is_some() && diff::members(&text).is_none();
-    let editor =
-        Editor { changes, is_json_no_more, ..Editor::of(visit, Head::of(visit, "value").await?, &now.version, &text) };
+    let is_json_no_more = diff::json_fields(&now.text).is_some() && diff::json_fields(&text).is_none();
+    let editor = Editor {
+        changes,
+        is_json_no_more,
+        ..Editor::of(visit, Head::load(visit, "value").await?, &now.version, &text)
+    };
     if now.version == form.get("base") {
-        return visit.show(&Editor { rows: key_value_editor::of(&text).filter(|_| form.has("in_rows")), ..editor });
+        return visit
+            .show(&Editor { rows: key_value_editor::from_json(&text).filter(|_| form.has("in_rows")), ..editor });
     }
     let history = ask!(visit, DescribeSecretHistoryInput { secret_id: visit.name() }).unwrap_or_default();
     let theirs = current(&history).cloned().unwrap_or_default();
-    Ok(shown(StatusCode::CONFLICT, &Editor { conflict: Some((&now.text, &theirs)), ..editor }))
+    Ok(render_page(StatusCode::CONFLICT, &Editor { conflict: Some((&now.text, &theirs)), ..editor }))
 }
 
 async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -240,19 +247,20 @@ async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
             history["Versions"].list().iter().find(|version| version["VersionId"].text() == visit.form.get(field));
         version
             .map(|version| version["Number"].whole())
-            .ok_or_else(|| refused("Choose two existing versions of the secret."))
+            .ok_or_else(|| form_error("Choose two existing versions of the secret."))
     };
     let numbers = [number("from")?, number("to")?];
-    let (from, to) = (Value::of(visit, visit.form.some("from")).await?, Value::of(visit, visit.form.some("to")).await?);
-    let (head, changes) = (Head::of(visit, "versions").await?, diff::between(&from.text, &to.text));
+    let (from, to) =
+        (Value::of(visit, visit.form.non_empty("from")).await?, Value::of(visit, visit.form.non_empty("to")).await?);
+    let (head, changes) = (Head::load(visit, "versions").await?, diff::between(&from.text, &to.text));
     visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
 }
 
 /// Moves AWSCURRENT, provided that it is still on the version that the page showed.
 async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let head = Head::of(visit, "versions").await?;
+    let head = Head::load(visit, "versions").await?;
     if head.secret["RotationEnabled"].is_there() && !visit.form.has("label_only") {
-        return Err(refused(
+        return Err(form_error(
             "This secret is rotated, so its database uses the password of the current version. To move only the \
              label, select the checkbox above the versions.",
         ));
@@ -263,8 +271,8 @@ async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
             secret_id: visit.name(),
             version_stage: CURRENT,
             move_to_version_id: visit.form.get("to"),
-            remove_from_version_id: visit.form.some("current"),
+            remove_from_version_id: visit.form.non_empty("current"),
         }
     )?;
-    Ok(visit.back("rolled-back"))
+    Ok(visit.redirect_back("rolled-back"))
 }

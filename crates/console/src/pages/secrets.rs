@@ -7,11 +7,11 @@ use axum::response::Response;
 use types::ApiError;
 use types::shell::quoted;
 
-use crate::request::{Visit, ask, input, refused, unknown_action};
+use crate::request::{Visit, ask, form_error, input, unknown_action};
 use crate::response_tree::Doc;
 
 /// Maximum number of secrets in a bulk action, equal to one page.
-const CHOSEN: usize = 50;
+const MAX_SELECTED: usize = 50;
 /// Each filter's query parameter and chip label.
 const FILTERS: [(&str, &str); 5] =
     [("prefix", "folder"), ("tag", "tag"), ("key", "key"), ("state", "state"), ("unread", "days unread")];
@@ -35,8 +35,8 @@ impl Page<'_> {
 
     fn command(&self) -> String {
         let options = [("prefix", "--name"), ("q", "--search"), ("tag", "--tag")].into_iter();
-        let given =
-            options.filter_map(|(name, option)| Some(format!(" {option} {}", quoted(&self.visit.query.some(name)?))));
+        let given = options
+            .filter_map(|(name, option)| Some(format!(" {option} {}", quoted(&self.visit.query.non_empty(name)?))));
         format!("conclave secret list --long{}", given.collect::<String>())
     }
 }
@@ -46,29 +46,29 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let found = ask!(
         visit,
         SearchSecretsInput {
-            words: query.some("q"),
-            name_prefix: query.some("prefix"),
-            tag: query.some("tag"),
-            kms_key_id: query.some("key"),
-            state: query.some("state"),
-            unread_days: query.some("unread").map(|days| days.parse::<i64>().unwrap_or(0)),
-            sort_by: query.some("sort"),
-            next_token: query.some("after"),
+            words: query.non_empty("q"),
+            name_prefix: query.non_empty("prefix"),
+            tag: query.non_empty("tag"),
+            kms_key_id: query.non_empty("key"),
+            state: query.non_empty("state"),
+            unread_days: query.non_empty("unread").map(|days| days.parse::<i64>().unwrap_or(0)),
+            sort_by: query.non_empty("sort"),
+            next_token: query.non_empty("after"),
         }
     )?;
     visit.show(&Page { visit, found })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    if let Some(name) = visit.form.some("restore") {
-        return ask!(visit, RestoreSecretInput { secret_id: name }).map(|_| visit.back("restored"));
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
+    if let Some(name) = visit.form.non_empty("restore") {
+        return ask!(visit, RestoreSecretInput { secret_id: name }).map(|_| visit.redirect_back("restored"));
     }
     let chosen: Vec<&str> = visit.form.all("chosen").collect();
-    if !(1..=CHOSEN).contains(&chosen.len()) {
-        return Err(refused("Select secrets with the checkboxes next to their names."));
+    if !(1..=MAX_SELECTED).contains(&chosen.len()) {
+        return Err(form_error("Select secrets with the checkboxes next to their names."));
     }
     if visit.action() == "delete" && visit.form.get("confirm") != "delete" {
-        return Err(refused("Type “delete” to confirm. Nothing was deleted."));
+        return Err(form_error("Type “delete” to confirm. Nothing was deleted."));
     }
     for (done, name) in chosen.iter().enumerate() {
         let result = match visit.action() {
@@ -83,5 +83,5 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
             ApiError::new(error.code, format!("Completed {done} of {}. {name}: {}", chosen.len(), error.message))
         })?;
     }
-    Ok(visit.back(if visit.action() == "tag" { "saved" } else { "scheduled" }))
+    Ok(visit.redirect_back(if visit.action() == "tag" { "saved" } else { "scheduled" }))
 }

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use service::SignIn;
 use types::{ApiError, Plaintext, Principal};
 
-use crate::request::{Visit, ask, caller, refused, unknown_action, with_cookie};
+use crate::request::{Visit, ask, caller, form_error, unknown_action, with_cookie};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -23,22 +23,22 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, identity, is_user: matches!(visit.visitor.principal, Principal::User(_)) })
 }
 
-pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
+pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let form = &visit.form;
     match visit.action() {
         "role" => switch_role(visit).await,
-        "password" if form.get("new") != form.get("again") => Err(refused("The new passwords do not match.")),
+        "password" if form.get("new") != form.get("again") => Err(form_error("The new passwords do not match.")),
         "password" => {
             ask!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
             // Sessions created with the old password are now invalid, so this redirect leads to the sign-in page.
-            Ok(visit.back("saved"))
+            Ok(visit.redirect_back("saved"))
         }
         _ => Err(unknown_action()),
     }
 }
 
 async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let role = visit.form.some("role").unwrap_or_default();
+    let role = visit.form.non_empty("role").unwrap_or_default();
     let arn =
         if role.starts_with("arn:") { role } else { format!("arn:aws:iam::{}:role/{role}", visit.visitor.account) };
     let session = match &visit.visitor.principal {

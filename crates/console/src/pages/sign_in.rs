@@ -10,11 +10,11 @@ use types::{ApiError, ErrorCode, Plaintext};
 
 use crate::Settings;
 use crate::form::Fields;
-use crate::layout::{shown, status_of};
-use crate::request::{caller, cookie, form, with_cookie};
+use crate::layout::{render_page, status_of};
+use crate::request::{caller, cookie, read_form, with_cookie};
 
 /// Maximum form size for an unauthenticated client.
-const FORM_BYTES: usize = 16 << 10;
+const MAX_FORM_BYTES: usize = 16 << 10;
 
 #[derive(Template)]
 #[template(path = "sign_in.html")]
@@ -35,7 +35,7 @@ impl Page<'_> {
     }
 }
 
-pub(super) async fn answer(
+pub(super) async fn handle(
     settings: &Settings,
     service: &Service,
     head: &Parts,
@@ -45,13 +45,13 @@ pub(super) async fn answer(
     if head.method != Method::POST {
         let is_from_no_site = head.headers.get("sec-fetch-site").is_some_and(|site| site == "none");
         let is_opened_by_hand = is_from_no_site && cookie(head).is_none();
-        return Ok(shown(
+        return Ok(render_page(
             StatusCode::OK,
             &Page { query: &query, form: &Fields::default(), failure: None, is_opened_by_hand },
         ));
     }
-    let form = form(service, head, body, FORM_BYTES).await?;
-    let typed = |name| form.some(name).unwrap_or_default();
+    let form = read_form(service, head, body, MAX_FORM_BYTES).await?;
+    let typed = |name| form.non_empty(name).unwrap_or_default();
     let trimmed = |name| Plaintext::copy_from(form.get(name).trim().as_bytes());
     let way = match form.get("do") {
         "link" => SignIn::Link(trimmed("token")),
@@ -71,8 +71,8 @@ pub(super) async fn answer(
     };
     let region = service.regions().first().ok_or(ErrorCode::InternalService)?.clone();
     Ok(match service.sign_in(caller(head, region), way, settings.times).await {
-        Ok(cookie) => with_cookie(Redirect::to(own_path(query.get("next"))).into_response(), Some(&cookie)),
-        Err(error) => shown(
+        Ok(cookie) => with_cookie(Redirect::to(local_path(query.get("next"))).into_response(), Some(&cookie)),
+        Err(error) => render_page(
             status_of(&error),
             &Page { query: &query, form: &form, failure: Some(&error), is_opened_by_hand: false },
         ),
@@ -80,7 +80,7 @@ pub(super) async fn answer(
 }
 
 /// Returns `next` if it is a local path, or else `/`, to prevent open redirects.
-fn own_path(next: &str) -> &str {
+fn local_path(next: &str) -> &str {
     let is_own = next.starts_with('/')
         && !next.starts_with("//")
         && next.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
@@ -91,9 +91,9 @@ fn own_path(next: &str) -> &str {
 mod tests {
     #[test]
     fn sign_in_never_redirects_off_site() {
-        assert_eq!(super::own_path("/us-east-1/secret?name=a%2Fb"), "/us-east-1/secret?name=a%2Fb");
+        assert_eq!(super::local_path("/us-east-1/secret?name=a%2Fb"), "/us-east-1/secret?name=a%2Fb");
         for other in ["//evil.example", "/\\evil.example", "/\t/evil.example", "https://evil.example", ""] {
-            assert_eq!(super::own_path(other), "/");
+            assert_eq!(super::local_path(other), "/");
         }
     }
 }

@@ -37,8 +37,8 @@ impl Page<'_> {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let query = &visit.query;
-    let by = query.some("tag").map(|key| format!("tag:{key}")).or_else(|| query.some("by"));
-    let report = ask!(visit, GetUsageReportInput { month: query.some("month"), group_by: by })?;
+    let by = query.non_empty("tag").map(|key| format!("tag:{key}")).or_else(|| query.non_empty("by"));
+    let report = ask!(visit, GetUsageReportInput { month: query.non_empty("month"), group_by: by })?;
     if query.has("csv") {
         return Ok((
             [(CONTENT_TYPE, "text/csv; charset=utf-8"), (CONTENT_DISPOSITION, "attachment; filename=usage.csv")],

@@ -1,17 +1,17 @@
 //! Tests of the `CreateBackup` stream.
 
 use proto::cluster::v1::backups_client::BackupsClient;
-use service::{BackupPieces, Caller};
+use service::{BackupDownload, Caller};
 
 use super::*;
-use crate::backup::BackedUp;
+use crate::backup::BackupSource;
 
-impl BackedUp for Fake {
-    async fn back_up(&self, caller: Caller) -> Result<BackupPieces, ApiError> {
-        self.see(&caller, "a backup".to_owned(), &[])?;
+impl BackupSource for Fake {
+    async fn back_up(&self, caller: Caller) -> Result<BackupDownload, ApiError> {
+        self.record_call(&caller, "a backup".to_owned(), &[])?;
         let end = Err(ApiError::new(ErrorCode::ServiceUnavailable, "The node has stopped."));
         let pieces = [Ok(Bytes::from_static(b"one")), Ok(Bytes::from(vec![7; 256 << 10])), end];
-        Ok(BackupPieces { secrets: 3, pieces: stream::iter(pieces).boxed() })
+        Ok(BackupDownload { secrets: 3, pieces: stream::iter(pieces).boxed() })
     }
 }
 

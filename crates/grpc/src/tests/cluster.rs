@@ -196,9 +196,9 @@ async fn add_node_passes_both_addresses() {
 fn repeated_integers_are_packed() {
     let answered = |voters: &[u64]| {
         let output = VotersOutput { voters: voters.iter().copied().map(NodeId).collect() };
-        let answer = Answer { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
+        let answer = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
         let mut bytes = Vec::new();
-        Answered::new(answer, OPERATIONS[AddNodeInput::OPERATION].response).unwrap().write(&mut bytes);
+        PreparedResponse::new(answer, OPERATIONS[AddNodeInput::OPERATION].response).unwrap().write(&mut bytes);
         bytes
     };
     for voters in [vec![], vec![0], vec![1, 300, u64::MAX]] {

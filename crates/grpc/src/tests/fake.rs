@@ -14,7 +14,7 @@ use service::api::{
     SecretDescription, SecretOutput, SecretValue, TagResourceInput, UntagResourceInput, UpdateSecretInput,
     UpdateSecretOutput, UpdateSecretVersionStageInput, VersionDescription,
 };
-use service::{Answer, Caller, Credential, Intake, Request, TurnedAway, UseCases};
+use service::{Caller, Credential, Intake, Rejected, Request, ServiceResponse, UseCases};
 use types::{
     ApiError, Consistency, ErrorCode, Namespace, Plaintext, Region, SecretArn, SecretName, StagingLabel, Tag,
     Timestamp, VersionId,
@@ -24,7 +24,7 @@ use super::{INDEX, TOKEN, cluster, kms, replication, resource_policies, rotation
 
 /// A call as the service received it.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct RecordedCall {
     pub(super) credential: String,
     pub(super) region: String,
     pub(super) request_id: String,
@@ -36,12 +36,12 @@ pub(super) struct Seen {
 }
 
 /// The operation and error of a call that was rejected before reaching a use case.
-type TurnedAwayCall = (Option<&'static str>, ErrorCode);
+type RejectedCall = (Option<&'static str>, ErrorCode);
 
 #[derive(Clone)]
 pub(super) struct Fake {
     pub(super) regions: Arc<Vec<Region>>,
-    pub(super) seen: Arc<Mutex<Vec<Seen>>>,
+    pub(super) seen: Arc<Mutex<Vec<RecordedCall>>>,
     pub(super) value: Arc<dyn Fn() -> SecretValue + Send + Sync>,
     pub(super) tags: Option<Vec<Tag>>,
     pub(super) replication_status: Vec<ReplicationStatusDescription>,
@@ -50,7 +50,7 @@ pub(super) struct Fake {
     pub(super) nameless_is_throttled: bool,
     pub(super) knows_nobody: bool,
     /// Calls that were rejected before reaching the service.
-    pub(super) turned_away: Arc<Mutex<Vec<TurnedAwayCall>>>,
+    pub(super) turned_away: Arc<Mutex<Vec<RejectedCall>>>,
 }
 
 impl Fake {
@@ -74,14 +74,19 @@ impl Fake {
         Self { refusal: Some(error), ..Self::new() }
     }
 
-    pub(super) fn see(&self, caller: &Caller, input: String, values: &[Option<&Plaintext>]) -> Result<(), ApiError> {
+    pub(super) fn record_call(
+        &self,
+        caller: &Caller,
+        input: String,
+        values: &[Option<&Plaintext>],
+    ) -> Result<(), ApiError> {
         let credential = match &caller.credential {
             Credential::Certificate(uri) => uri.as_str(),
             Credential::Signature(check) => check.access_key_id().as_str(),
             Credential::Nothing | Credential::Console(_) => "nothing",
             other @ Credential::CertificateWithSession { .. } => panic!("{other:?}"),
         };
-        self.seen.lock().unwrap().push(Seen {
+        self.seen.lock().unwrap().push(RecordedCall {
             credential: credential.to_owned(),
             region: caller.region.as_str().to_owned(),
             request_id: caller.request_id.clone(),
@@ -92,7 +97,7 @@ impl Fake {
         self.refusal.clone().map_or(Ok(()), Err)
     }
 
-    pub(super) fn only_call(&self) -> Seen {
+    pub(super) fn only_call(&self) -> RecordedCall {
         let mut seen = self.seen.lock().unwrap();
         assert_eq!(seen.len(), 1);
         seen.remove(0)
@@ -214,16 +219,16 @@ impl UseCases for Fake {
         &self.intake
     }
 
-    fn nameless(&self, _: Option<IpAddr>, error: ApiError) -> ApiError {
+    fn reject_anonymous(&self, _: Option<IpAddr>, error: ApiError) -> ApiError {
         if self.nameless_is_throttled { ErrorCode::Throttling.into() } else { error }
     }
 
-    fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError) {
+    fn record_rejected(&self, request: &Rejected<'_>, error: &ApiError) {
         let operation = request.operation.map(|operation| operation.name);
         self.turned_away.lock().unwrap().push((operation, error.code));
     }
 
-    async fn prove(&self, _: Option<&'static Operation>, _: &Caller) -> Result<(), ApiError> {
+    async fn preauthenticate(&self, _: Option<&'static Operation>, _: &Caller) -> Result<(), ApiError> {
         if self.knows_nobody { Err(ErrorCode::UnrecognizedClient.into()) } else { Ok(()) }
     }
 
@@ -231,18 +236,18 @@ impl UseCases for Fake {
         Err(error)
     }
 
-    async fn call(&self, caller: &Caller, mut request: Request) -> Result<Answer<Box<dyn Output>>, ApiError> {
+    async fn call(&self, caller: &Caller, mut request: Request) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
         let input = &*request.input();
-        self.see(caller, format!("{input:?}{}", kms::hidden(input)), &values(input))?;
+        self.record_call(caller, format!("{input:?}{}", kms::hidden(input)), &values(input))?;
         if replication::is_refused(input) {
             return Err(ErrorCode::InvalidRequest.into());
         }
-        Ok(Answer { output: self.output(input), applied_index: INDEX, age: asked_age(caller) })
+        Ok(ServiceResponse { output: self.output(input), applied_index: INDEX, age: requested_max_age(caller) })
     }
 }
 
 /// Returns the requested maximum age, which the fake reports as the age of its data.
-pub(super) fn asked_age(caller: &Caller) -> Option<Duration> {
+pub(super) fn requested_max_age(caller: &Caller) -> Option<Duration> {
     match caller.consistency.as_deref()?.parse() {
         Ok(Consistency::Stale { max_age }) => max_age,
         _ => None,

@@ -25,7 +25,7 @@ use service::api::{
     ListSecretsInput, PutSecretValueInput, RestoreSecretInput, SecretValue, TagResourceInput, UntagResourceInput,
     UpdateSecretInput, UpdateSecretVersionStageInput,
 };
-use service::{Answer, CallSignature, SignatureCheck};
+use service::{CallSignature, ServiceResponse, SignatureCheck};
 use tower::ServiceExt;
 use types::consistency::{AGE_HEADER, CONSISTENCY_HEADER};
 use types::{
@@ -33,7 +33,7 @@ use types::{
 };
 
 use super::*;
-use crate::encode::Answered;
+use crate::encode::PreparedResponse;
 
 mod backup;
 mod cluster;
@@ -62,7 +62,7 @@ fn connection(client: Option<&str>) -> ConnectionInfo {
         client_identity: client.map(|uri| ClientIdentity::parse(uri).unwrap()),
         leaf: None,
         tls: None,
-        leaving: net::Leaving::default(),
+        leaving: net::DrainSignal::default(),
     }
 }
 
@@ -102,8 +102,8 @@ fn decoded<I: RequestInput>(message: &impl Message) -> I {
 
 /// Encodes an output as the response message of the operation for `I`.
 fn encoded<I: RequestInput, M: Message + Default>(output: impl Output + 'static) -> M {
-    let answer = Answer { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
-    let answered = Answered::new(answer, OPERATIONS[I::OPERATION].response).unwrap();
+    let answer = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
+    let answered = PreparedResponse::new(answer, OPERATIONS[I::OPERATION].response).unwrap();
     let mut bytes = Vec::new();
     answered.write(&mut bytes);
     assert_eq!(bytes.len(), answered.length());

@@ -26,7 +26,7 @@ pub(super) fn statuses() -> Vec<ReplicationStatusDescription> {
 }
 
 /// Asserts that a message matches [`statuses`].
-fn must_be_the_statuses(shown: &[pb::ReplicationStatus]) {
+fn assert_statuses(shown: &[pb::ReplicationStatus]) {
     let [first, second] = shown else { panic!("{shown:?}") };
     assert_eq!((first.region.as_str(), first.kms_key_id.as_str()), ("eu-west-1", "alias/aws/secretsmanager"));
     assert_eq!((first.status.as_str(), first.status_message.as_str()), ("InSync", "Replication succeeded"));
@@ -76,7 +76,7 @@ async fn replication_fields_round_trip() {
          Some(true) }"
     );
     assert_eq!((replicated.arn.as_str(), replicated.applied_index), (arn().as_str(), INDEX));
-    must_be_the_statuses(&replicated.replication_status);
+    assert_statuses(&replicated.replication_status);
 
     let regions = vec!["eu-west-1".to_owned(), String::new()];
     let request = pb::RemoveRegionsFromReplicationRequest { secret_id: id.clone(), remove_replica_regions: regions };
@@ -87,7 +87,7 @@ async fn replication_fields_round_trip() {
          Some([\"eu-west-1\", \"\"]) }"
     );
     assert_eq!((removed.arn.as_str(), removed.applied_index), (arn().as_str(), INDEX));
-    must_be_the_statuses(&removed.replication_status);
+    assert_statuses(&removed.replication_status);
 
     let request = pb::StopReplicationToReplicaRequest { secret_id: id };
     let stopped = client.stop_replication_to_replica(request).await.unwrap().into_inner();
@@ -153,5 +153,5 @@ async fn describe_shows_replica_regions() {
     let fake = Fake { replication_status: statuses(), ..Fake::new() };
     let request = pb::DescribeSecretRequest { secret_id: "prod/db".to_owned() };
     let shown = secrets(&fake).describe_secret(request).await.unwrap().into_inner();
-    must_be_the_statuses(&shown.secret.unwrap().replication_status);
+    assert_statuses(&shown.secret.unwrap().replication_status);
 }

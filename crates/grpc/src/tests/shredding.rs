@@ -1,7 +1,7 @@
 //! Tests of the ShredStatus RPC, which reports what remains of a destroyed key.
 
 use service::api::cluster::ShredStatusInput;
-use service::{KeyFate, KeyRemains, ShredStatus};
+use service::{KeyLifecycle, KeyRemains, ShredStatus};
 
 use super::*;
 
@@ -11,12 +11,12 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let input: &ShredStatusInput = input.downcast_ref()?;
     let key = KeyId([1; 16]);
     if input.compact != Some(true) {
-        let fate = KeyFate::Present { deletion_date: Some(Timestamp::from_millis(7)) };
+        let fate = KeyLifecycle::Present { deletion_date: Some(Timestamp::from_millis(7)) };
         return Some(Box::new(ShredStatus { key, fate, nodes: [].into() }));
     }
     let remains = KeyRemains { checkpoints: true, set_aside: 2, ..KeyRemains::default() };
     let nodes = [(NodeId(1), Ok(remains)), (NodeId(2), Err("no answer".to_owned()))].into();
-    let fate = KeyFate::Destroyed { at: Timestamp::from_millis(9), index: 40 };
+    let fate = KeyLifecycle::Destroyed { at: Timestamp::from_millis(9), index: 40 };
     Some(Box::new(ShredStatus { key, fate, nodes }))
 }
 

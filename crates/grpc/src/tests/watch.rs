@@ -2,17 +2,17 @@
 
 use futures_util::stream::{iter, pending};
 use service::api::{ChangedSecret, GetSecretValueOutput, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};
-use service::{Caller, Watching};
+use service::{Caller, WatchStream};
 
 use super::fake::version;
 use super::*;
-use crate::watch::Watched;
+use crate::watch::WatchSource;
 
 const HISTORY: &[u8] = b"a history";
 
-impl Watched for Fake {
-    async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<Watching, ApiError> {
-        self.see(&caller, format!("{input:?}"), &[])?;
+impl WatchSource for Fake {
+    async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<WatchStream, ApiError> {
+        self.record_call(&caller, format!("{input:?}"), &[])?;
         let value = GetSecretValueOutput {
             arn: arn(),
             name: name(),
@@ -105,7 +105,7 @@ async fn watch_ends_when_connection_drains() {
         refused += usize::from(matches!(&event, Event::Changed(changed) if is_refused(changed)));
     }
     assert_eq!(refused, 1);
-    connection.leaving.ask();
+    connection.leaving.start_draining();
     let status = stream.message().await.unwrap_err();
     assert_eq!((status.code(), wire_error(&status).code), (Code::Unavailable, Some(ErrorCode::ServiceUnavailable)));
 }

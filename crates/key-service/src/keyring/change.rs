@@ -35,7 +35,7 @@ pub enum ChangeError {
     Last(ProviderName),
     /// Root key rotation needs every provider, and these are unavailable.
     #[error("all providers must wrap the new root key, but these are not available: {}", list(.0))]
-    NotAtHand(Vec<ProviderName>),
+    NotAvailable(Vec<ProviderName>),
 }
 
 impl ChangeError {
@@ -68,7 +68,7 @@ pub struct ProviderReport {
 pub enum VerifyError {
     /// The provider was not supplied, so its wrap was not checked.
     #[error("it is not available")]
-    NotAtHand,
+    NotAvailable,
     /// The provider failed to unwrap the root key.
     #[error(transparent)]
     Provider(ProviderError),
@@ -116,7 +116,7 @@ impl Keyring {
         now: Timestamp,
     ) -> Result<(), ChangeError> {
         self.open_terms(root)?;
-        if self.wrap_of(new).is_some() {
+        if self.find_wrap(new).is_some() {
             return Err(ChangeError::Present(ProviderName::of(new)));
         }
         if self.wraps.len() >= MAX_WRAPS {
@@ -132,7 +132,7 @@ impl Keyring {
     /// The provider can still unseal old copies of the file. If it was compromised, the root key and the barrier key
     /// term must be rotated too.
     pub fn remove_provider(&mut self, name: &ProviderName) -> Result<(), ChangeError> {
-        let place = self.place_of(name)?;
+        let place = self.wrap_index(name)?;
         if self.wraps.len() == 1 {
             return Err(ChangeError::Last(name.clone()));
         }
@@ -143,8 +143,8 @@ impl Keyring {
     /// Reports for each wrap whether it unseals the keyring with the given providers.
     pub fn verify(&self, providers: &[&dyn RootKeyProvider]) -> Vec<ProviderReport> {
         let outcome = |wrap: &Wrap| {
-            let provider = providers.iter().find(|provider| wrap.name.is_of(**provider));
-            let provider = provider.ok_or(VerifyError::NotAtHand)?;
+            let provider = providers.iter().find(|provider| wrap.name.identifies(**provider));
+            let provider = provider.ok_or(VerifyError::NotAvailable)?;
             let root = wrap.open(self.cluster, *provider).map_err(|failure| VerifyError::Provider(failure.source))?;
             match self.open_terms(&root) {
                 Err(UnsealError::Term(number)) => Err(VerifyError::Term(number)),
@@ -164,11 +164,11 @@ impl Keyring {
     /// # Panics
     /// If the OS random number generator fails.
     pub fn rotate_root(&mut self, root: &RootKey, providers: &[&dyn RootKeyProvider]) -> Result<RootKey, ChangeError> {
-        let at_hand = |wrap: &Wrap| providers.iter().copied().find(|provider| wrap.name.is_of(*provider));
+        let at_hand = |wrap: &Wrap| providers.iter().copied().find(|provider| wrap.name.identifies(*provider));
         let missing = self.wraps.iter().filter(|wrap| at_hand(wrap).is_none());
         let missing: Vec<ProviderName> = missing.map(|wrap| wrap.name.clone()).collect();
         if !missing.is_empty() {
-            return Err(ChangeError::NotAtHand(missing));
+            return Err(ChangeError::NotAvailable(missing));
         }
         let new = RootKey::generate();
         let renew = |(wrap, provider)| Wrap::renewed(wrap, self.cluster, provider, &new);
@@ -195,19 +195,19 @@ impl Keyring {
         new: &dyn RootKeyProvider,
         now: Timestamp,
     ) -> Result<PendingRekey, ChangeError> {
-        self.place_of(replaces)?;
+        self.wrap_index(replaces)?;
         let mut with_both = self.clone();
-        if !replaces.is_of(new) {
+        if !replaces.identifies(new) {
             with_both.wraps.retain(|wrap| wrap.name != *replaces);
         }
-        if with_both.wrap_of(new).is_some() {
+        if with_both.find_wrap(new).is_some() {
             return Err(ChangeError::Present(ProviderName::of(new)));
         }
         self.open_terms(root)?;
         Ok(PendingRekey { replaces: replaces.clone(), wrap: Wrap::new(self.cluster, new, root, now)? })
     }
 
-    fn place_of(&self, name: &ProviderName) -> Result<usize, ChangeError> {
+    fn wrap_index(&self, name: &ProviderName) -> Result<usize, ChangeError> {
         let place = self.wraps.iter().position(|wrap| wrap.name == *name);
         place.ok_or_else(|| ChangeError::Absent(name.clone()))
     }
@@ -236,8 +236,8 @@ impl PendingRekey {
     /// [`ChangeError`] if `shown` cannot unwrap the new wrap or the root key was rotated in the meantime. The keyring
     /// is left unchanged.
     pub fn confirm(&self, keyring: &mut Keyring, shown: &dyn RootKeyProvider) -> Result<(), ChangeError> {
-        let place = keyring.place_of(&self.replaces)?;
-        if !self.wrap.name.is_of(shown) {
+        let place = keyring.wrap_index(&self.replaces)?;
+        if !self.wrap.name.identifies(shown) {
             return Err(ChangeError::Absent(ProviderName::of(shown)));
         }
         let root = self.wrap.open(keyring.cluster, shown)?;

@@ -176,7 +176,7 @@ fn new_term_encrypts_and_old_terms_decrypt() {
 fn provider_dates_and_shares_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
-    let (shamir, _) = Shamir::deal(3, 5).unwrap();
+    let (shamir, _) = Shamir::generate(3, 5).unwrap();
     let (mut keyring, Unsealed { root, .. }) = create(&keyfile);
     let later = Timestamp::from_millis(NOW.as_millis() + 1);
     keyring.add_provider(&root, &shamir, later).unwrap();
@@ -184,7 +184,7 @@ fn provider_dates_and_shares_are_reported() {
     let mut read = Keyring::decode(&keyring.encode()).unwrap();
     let names = [ProviderName::of(&keyfile), ProviderName::of(&shamir)];
     assert_eq!(names.each_ref().map(|name| read.provider_added(name)), [Some(NOW), Some(later)]);
-    assert_eq!(names.each_ref().map(|name| read.share_numbers(name)), [None, Some((3, 5))]);
+    assert_eq!(names.each_ref().map(|name| read.threshold_and_count(name)), [None, Some((3, 5))]);
     assert!(read.unseal(&[&keyfile]).unwrap().root.expose_secret().ct_eq(root.expose_secret()));
     // The wrap authenticates its date.
     read.wraps[0].added = Some(later);
@@ -216,7 +216,7 @@ fn any_single_provider_unseals() {
     let unsealed = keyring.unseal(&[&one, &two]).unwrap();
     assert!(unsealed.barrier.open(SealedKind::LogPayload, b"", &sealed).is_ok());
     assert_eq!(unsealed.opened_by, ProviderName::of(&two));
-    assert!(matches!(&unsealed.failures[..], [failure] if failure.name.is_of(&one)));
+    assert!(matches!(&unsealed.failures[..], [failure] if failure.name.identifies(&one)));
 }
 
 #[test]
@@ -236,9 +236,9 @@ fn last_provider_cannot_be_removed() {
 }
 
 /// A faulty provider that unwraps to a different key.
-struct Forgetful;
+struct WrongKeyProvider;
 
-impl RootKeyProvider for Forgetful {
+impl RootKeyProvider for WrongKeyProvider {
     fn id(&self) -> &str {
         "forgetful"
     }
@@ -266,11 +266,11 @@ fn provider_failing_round_trip_is_not_added() {
     let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
     let (mut keyring, Unsealed { root, .. }) = create(&keyfile);
     let before = keyring.clone();
-    assert!(matches!(keyring.add_provider(&root, &Forgetful, NOW), Err(ChangeError::Provider(_))));
+    assert!(matches!(keyring.add_provider(&root, &WrongKeyProvider, NOW), Err(ChangeError::Provider(_))));
     assert!(keyring == before);
     assert!(matches!(
-        Keyring::create(golden::CLUSTER, &[&keyfile, &Forgetful], NOW),
-        Err(ChangeError::Provider(failure)) if failure.name.is_of(&Forgetful)
+        Keyring::create(golden::CLUSTER, &[&keyfile, &WrongKeyProvider], NOW),
+        Err(ChangeError::Provider(failure)) if failure.name.identifies(&WrongKeyProvider)
     ));
     assert!(matches!(Keyring::create(golden::CLUSTER, &[], NOW), Err(ChangeError::NoProviders)));
 }
@@ -299,14 +299,17 @@ fn wraps_are_verified_individually() {
 fn root_rotation_replaces_all_wraps() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
-    let (dealt, shares) = Shamir::deal(2, 3).unwrap();
+    let (dealt, shares) = Shamir::generate(2, 3).unwrap();
     let (mut keyring, Unsealed { barrier, root, .. }) =
         Keyring::create(golden::CLUSTER, &[&keyfile, &dealt], NOW).unwrap();
     let sealed = barrier.seal(SealedKind::LogPayload, b"", b"text");
     let old = keyring.clone();
 
     let missing = keyring.rotate_root(&root, &[&keyfile]).unwrap_err();
-    assert!(matches!(&missing, ChangeError::NotAtHand(names) if names[..] == [ProviderName::of(&dealt)]), "{missing}");
+    assert!(
+        matches!(&missing, ChangeError::NotAvailable(names) if names[..] == [ProviderName::of(&dealt)]),
+        "{missing}"
+    );
     let typed = |which: [usize; 2]| {
         let texts = which.map(|place| shares[place].to_text());
         Shamir::from_texts(&texts.each_ref().map(|text| text.as_str()), Some(dealt.set())).unwrap()
@@ -335,7 +338,7 @@ fn failed_root_rotation_leaves_keyring_unchanged() {
     let before = keyring.clone();
     fs::remove_file(two.path()).unwrap();
     let failed = keyring.rotate_root(&root, &[&one, &two]).unwrap_err();
-    assert!(matches!(&failed, ChangeError::Provider(failure) if failure.name.is_of(&two)), "{failed}");
+    assert!(matches!(&failed, ChangeError::Provider(failure) if failure.name.identifies(&two)), "{failed}");
     assert!(keyring == before);
 }
 
@@ -343,9 +346,9 @@ fn failed_root_rotation_leaves_keyring_unchanged() {
 fn new_shares_take_effect_on_confirmation() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
-    let (old, old_shares) = Shamir::deal(2, 2).unwrap();
+    let (old, old_shares) = Shamir::generate(2, 2).unwrap();
     let (mut keyring, Unsealed { root, .. }) = Keyring::create(golden::CLUSTER, &[&keyfile, &old], NOW).unwrap();
-    let (new, new_shares) = Shamir::deal(3, 5).unwrap();
+    let (new, new_shares) = Shamir::generate(3, 5).unwrap();
     let given = |shares: &[Share], which: &[usize]| {
         let texts: Vec<_> = which.iter().map(|place| shares[*place].to_text().to_string()).collect();
         Shamir::from_texts(&texts, None).unwrap()
@@ -363,7 +366,7 @@ fn new_shares_take_effect_on_confirmation() {
     assert!(matches!(pending.confirm(&mut keyring, &new), Err(ChangeError::Absent(_))), "it is replaced already");
 
     // The root key may be rotated before the confirmation.
-    let (third, _) = Shamir::deal(2, 2).unwrap();
+    let (third, _) = Shamir::generate(2, 2).unwrap();
     let pending = keyring.begin_rekey(&root, &ProviderName::of(&new), &third, NOW).unwrap();
     keyring.rotate_root(&root, &[&keyfile, &new]).unwrap();
     assert!(matches!(pending.confirm(&mut keyring, &third), Err(ChangeError::Term(1))));
@@ -372,12 +375,12 @@ fn new_shares_take_effect_on_confirmation() {
 
 #[test]
 fn unseal_identifies_wrong_share() {
-    let (dealt, shares) = Shamir::deal(2, 3).unwrap();
+    let (dealt, shares) = Shamir::generate(2, 3).unwrap();
     let (keyring, _) = create(&dealt);
-    let (_, foreign) = Shamir::deal(2, 3).unwrap();
+    let (_, foreign) = Shamir::generate(2, 3).unwrap();
     let texts = [shares[0].to_text(), foreign[1].to_text()];
     let mixed = Shamir::from_texts(&texts.each_ref().map(|text| text.as_str()), Some(dealt.set())).unwrap_err();
-    assert!(matches!(mixed, ShareError::Foreign { index: 2, .. }), "{mixed}");
+    assert!(matches!(mixed, ShareError::WrongSet { index: 2, .. }), "{mixed}");
     let right = Share::parse(&shares[0].to_text()).unwrap();
     let given = Shamir::from_shares(vec![right, shares[1].forged()], None).unwrap();
     let refused = keyring.unseal(&[&given]).unwrap_err().to_string();

@@ -18,7 +18,7 @@ use cryptoki::slot::{Slot, TokenInfo};
 use cryptoki::types::AuthPin;
 use zeroize::Zeroizing;
 
-use super::protocol::{self, Answer, Request};
+use super::protocol::{self, HelperResponse, Request};
 use crate::encoding::put_prefixed;
 use crate::keyfile;
 use crate::memory::KEY_BYTES;
@@ -29,7 +29,7 @@ const TAG_BITS: u64 = 128;
 /// Size of an encrypted key, including its tag.
 const SEALED_BYTES: usize = KEY_BYTES + 16;
 /// The longest IV that any known token generates.
-const MOST_IV_BYTES: usize = 16;
+const MAX_IV_BYTES: usize = 16;
 /// `CKR_AEAD_DECRYPT_FAILED` from PKCS#11 3.0.
 const AEAD_DECRYPT_FAILED: std::ffi::c_ulong = 0x42;
 /// Maximum size of a PIN file. Tokens have lower limits on PINs.
@@ -59,7 +59,7 @@ fn serve() -> io::Result<()> {
             Err(error) => return Err(error),
         };
         let request = Request::decode(&frame).ok_or(io::ErrorKind::InvalidData)?;
-        let answer = answer(&mut token, &request).unwrap_or_else(|failure| failure.into_answer());
+        let answer = handle_request(&mut token, &request).unwrap_or_else(|failure| failure.into_response());
         protocol::write_frame(&mut answers, &answer.encode())?;
     }
 }
@@ -71,18 +71,18 @@ fn harden() -> io::Result<()> {
     Ok(())
 }
 
-fn answer(token: &mut Option<Token>, request: &Request<'_>) -> Result<Answer, Failure> {
+fn handle_request(token: &mut Option<Token>, request: &Request<'_>) -> Result<HelperResponse, Failure> {
     if let Request::Open { module, token: label, key, pin_file, create } = *request {
-        let place = Place { token: text(label)?, key: text(key)?, pin_file: OsStr::from_bytes(pin_file).into() };
+        let place = KeyLocation { token: text(label)?, key: text(key)?, pin_file: OsStr::from_bytes(pin_file).into() };
         let library = load(OsStr::from_bytes(module).as_ref())?;
         let session = if create { place.create(&library)? } else { place.open(&library)? };
         *token = Some(Token { library, place, session: Some(session) });
-        return Ok(Answer::Done(Zeroizing::default()));
+        return Ok(HelperResponse::Done(Zeroizing::default()));
     }
-    let token = token.as_mut().ok_or_else(|| Failure::said("no token is open"))?;
+    let token = token.as_mut().ok_or_else(|| Failure::message("no token is open"))?;
     match token.perform(request) {
         // The token was removed and reinserted, or it closed the session.
-        Err(failure) if failure.is_of_session() => {
+        Err(failure) if failure.is_session_error() => {
             token.session = None;
             token.perform(request)
         }
@@ -91,11 +91,11 @@ fn answer(token: &mut Option<Token>, request: &Request<'_>) -> Result<Answer, Fa
 }
 
 fn text(bytes: &[u8]) -> Result<String, Failure> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| Failure::said("a label is not valid UTF-8"))
+    String::from_utf8(bytes.to_vec()).map_err(|_| Failure::message("a label is not valid UTF-8"))
 }
 
 fn load(module: &Path) -> Result<Pkcs11, Failure> {
-    let cannot = |error: Error| Failure::Said(format!("module {} cannot be loaded: {error}", module.display()));
+    let cannot = |error: Error| Failure::Message(format!("module {} cannot be loaded: {error}", module.display()));
     let library = Pkcs11::new(module).map_err(cannot)?;
     match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
         Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => Ok(library),
@@ -105,12 +105,12 @@ fn load(module: &Path) -> Result<Pkcs11, Failure> {
 
 struct Token {
     library: Pkcs11,
-    place: Place,
+    place: KeyLocation,
     session: Option<(Session, ObjectHandle)>,
 }
 
 impl Token {
-    fn perform(&mut self, request: &Request<'_>) -> Result<Answer, Failure> {
+    fn perform(&mut self, request: &Request<'_>) -> Result<HelperResponse, Failure> {
         let (session, key) = match self.session.take() {
             Some(open) => open,
             None => self.place.open(&self.library)?,
@@ -129,9 +129,9 @@ impl Token {
                 encrypt(session, *key, b"check", &random::bytes())?;
                 Zeroizing::default()
             }
-            Request::Open { .. } => return Err(Failure::said("a token is already open")),
+            Request::Open { .. } => return Err(Failure::message("a token is already open")),
         };
-        Ok(Answer::Done(body))
+        Ok(HelperResponse::Done(body))
     }
 }
 
@@ -142,21 +142,21 @@ fn encrypt(
     aad: &[u8],
     plaintext: &[u8; KEY_BYTES],
 ) -> Result<(Vec<u8>, Vec<u8>), Failure> {
-    let (iv, ciphertext) = match encrypt_under(session, key, random::bytes(), aad, plaintext) {
+    let (iv, ciphertext) = match encrypt_with_iv(session, key, random::bytes(), aad, plaintext) {
         // A token that generates its own IVs may reject any IV other than zeros.
-        Err(failure) if !failure.is_of_session() => {
-            encrypt_under(session, key, [0; IV_BYTES], aad, plaintext).map_err(|_| failure)?
+        Err(failure) if !failure.is_session_error() => {
+            encrypt_with_iv(session, key, [0; IV_BYTES], aad, plaintext).map_err(|_| failure)?
         }
         encrypted => encrypted?,
     };
     match decrypt(session, key, &iv, aad, &ciphertext) {
         Ok(decrypted) if decrypted.as_slice() == plaintext => Ok((iv, ciphertext)),
-        Ok(_) | Err(Failure::Refused) => Err(Failure::said("the token cannot decrypt its own ciphertext")),
+        Ok(_) | Err(Failure::Refused) => Err(Failure::message("the token cannot decrypt its own ciphertext")),
         Err(failure) => Err(failure),
     }
 }
 
-fn encrypt_under(
+fn encrypt_with_iv(
     session: &Session,
     key: ObjectHandle,
     mut iv: [u8; IV_BYTES],
@@ -165,13 +165,13 @@ fn encrypt_under(
 ) -> Result<(Vec<u8>, Vec<u8>), Failure> {
     let mechanism = Mechanism::AesGcm(GcmParams::new(&mut iv, aad, TAG_BITS.into())?);
     let output = session.encrypt(&mechanism, key, plaintext)?;
-    parts(&iv, output).ok_or_else(|| Failure::said("the token did not return the IV that it used"))
+    split_iv(&iv, output).ok_or_else(|| Failure::message("the token did not return the IV that it used"))
 }
 
 /// Extracts the IV and the ciphertext with its tag. A token that generates its own IV either overwrites the given one
 /// or appends it to the ciphertext. An all-zero IV is only a placeholder and is rejected.
-fn parts(iv: &[u8; IV_BYTES], mut output: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
-    if !(SEALED_BYTES..=SEALED_BYTES + MOST_IV_BYTES).contains(&output.len()) {
+fn split_iv(iv: &[u8; IV_BYTES], mut output: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
+    if !(SEALED_BYTES..=SEALED_BYTES + MAX_IV_BYTES).contains(&output.len()) {
         return None;
     }
     let appended = output.split_off(SEALED_BYTES);
@@ -203,13 +203,13 @@ fn decrypt(
 }
 
 /// Where the key is, and how to log in to its token.
-struct Place {
+struct KeyLocation {
     token: String,
     key: String,
     pin_file: PathBuf,
 }
 
-impl Place {
+impl KeyLocation {
     /// Logs in and finds the key.
     fn open(&self, library: &Pkcs11) -> Result<(Session, ObjectHandle), Failure> {
         let (slot, token) = self.slot(library)?;
@@ -219,7 +219,7 @@ impl Place {
         let key = key.ok_or(Failure::NoKey)?;
         for attribute in session.get_attributes(key, &[AttributeType::Sensitive, AttributeType::Extractable])? {
             if matches!(attribute, Attribute::Sensitive(false) | Attribute::Extractable(true)) {
-                return Err(Failure::Said(format!(
+                return Err(Failure::Message(format!(
                     "key {} can be extracted from the token; it must be sensitive and non-extractable",
                     self.key
                 )));
@@ -234,7 +234,7 @@ impl Place {
         let session = library.open_rw_session(slot)?;
         self.log_in(&token, &session)?;
         if self.find(&session)?.is_some() {
-            return Err(Failure::Said(format!("token {} already has a key {}", self.token, self.key)));
+            return Err(Failure::Message(format!("token {} already has a key {}", self.token, self.key)));
         }
         let template = [
             Attribute::Token(true),
@@ -257,7 +257,7 @@ impl Place {
             match library.get_token_info(slot) {
                 Ok(token) if token.label().trim_end() == self.token => {
                     if found.replace((slot, token)).is_some() {
-                        return Err(Failure::Said(format!("more than one token has the label {}", self.token)));
+                        return Err(Failure::Message(format!("more than one token has the label {}", self.token)));
                     }
                 }
                 Ok(_) => {}
@@ -267,14 +267,14 @@ impl Place {
         }
         found.ok_or_else(|| {
             let silent = silent.map(|error| format!(", and a slot could not be queried: {error}"));
-            Failure::Said(format!("token {} was not found{}", self.token, silent.unwrap_or_default()))
+            Failure::Message(format!("token {} was not found{}", self.token, silent.unwrap_or_default()))
         })
     }
 
     fn log_in(&self, token: &TokenInfo, session: &Session) -> Result<(), Failure> {
         // Every node with the same wrong PIN uses up one attempt.
         if token.user_pin_final_try() {
-            return Err(Failure::Said(format!(
+            return Err(Failure::Message(format!(
                 "one more wrong PIN would lock token {}, so no login was attempted. To reset the attempt counter, \
                  log in once with the correct PIN using the vendor's tool",
                 self.token
@@ -293,8 +293,9 @@ impl Place {
 
     fn pin(&self) -> Result<AuthPin, Failure> {
         let path = self.pin_file.display();
-        let cannot = |why: &dyn fmt::Display| Failure::Said(format!("the PIN cannot be read from {path}: {why}"));
-        let file = keyfile::open_checked(&self.pin_file, keyfile::Rule::Own).map_err(|error| cannot(&error))?;
+        let cannot = |why: &dyn fmt::Display| Failure::Message(format!("the PIN cannot be read from {path}: {why}"));
+        let file =
+            keyfile::open_checked(&self.pin_file, keyfile::FilePolicy::OwnerOnly).map_err(|error| cannot(&error))?;
         let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_PIN_BYTES + 1));
         file.take(MAX_PIN_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(|error| cannot(&error))?;
         Ok(AuthPin::new(parse_pin(&bytes).map_err(|why| cannot(&why))?.as_str().into()))
@@ -309,7 +310,9 @@ impl Place {
         match session.find_objects(&template)?[..] {
             [] => Ok(None),
             [key] => Ok(Some(key)),
-            _ => Err(Failure::Said(format!("token {} has more than one key with the label {}", self.token, self.key))),
+            _ => {
+                Err(Failure::Message(format!("token {} has more than one key with the label {}", self.token, self.key)))
+            }
         }
     }
 }
@@ -331,17 +334,17 @@ enum Failure {
     Refused,
     PinRefused,
     NoKey,
-    Said(String),
+    Message(String),
     Token(Error),
 }
 
 impl Failure {
-    fn said(why: &str) -> Self {
-        Self::Said(why.to_owned())
+    fn message(why: &str) -> Self {
+        Self::Message(why.to_owned())
     }
 
     /// Returns whether a retry in a new session may succeed.
-    fn is_of_session(&self) -> bool {
+    fn is_session_error(&self) -> bool {
         let Self::Token(Error::Pkcs11(value, _)) = self else { return false };
         matches!(
             value,
@@ -355,13 +358,13 @@ impl Failure {
         )
     }
 
-    fn into_answer(self) -> Answer {
+    fn into_response(self) -> HelperResponse {
         match self {
-            Self::Refused => Answer::Refused,
-            Self::PinRefused => Answer::PinRefused,
-            Self::NoKey => Answer::NoKey,
-            Self::Said(why) => Answer::Failed(why),
-            Self::Token(error) => Answer::Failed(error.to_string()),
+            Self::Refused => HelperResponse::Refused,
+            Self::PinRefused => HelperResponse::PinRefused,
+            Self::NoKey => HelperResponse::NoKey,
+            Self::Message(why) => HelperResponse::Failed(why),
+            Self::Token(error) => HelperResponse::Failed(error.to_string()),
         }
     }
 }
@@ -379,19 +382,19 @@ mod tests {
     #[test]
     fn iv_comes_from_the_token() {
         let (given, zeros, sealed) = ([7; IV_BYTES], [0; IV_BYTES], vec![1; SEALED_BYTES]);
-        assert_eq!(parts(&given, sealed.clone()), Some((given.to_vec(), sealed.clone())));
+        assert_eq!(split_iv(&given, sealed.clone()), Some((given.to_vec(), sealed.clone())));
         for drawn in [vec![9; 12], vec![9; 16]] {
             for given in [given, zeros] {
                 assert_eq!(
-                    parts(&given, [sealed.clone(), drawn.clone()].concat()),
+                    split_iv(&given, [sealed.clone(), drawn.clone()].concat()),
                     Some((drawn.clone(), sealed.clone()))
                 );
             }
         }
-        assert_eq!(parts(&zeros, sealed.clone()), None);
-        assert_eq!(parts(&zeros, [sealed.clone(), vec![0; 16]].concat()), None);
-        assert_eq!(parts(&given, vec![1; SEALED_BYTES - 1]), None);
-        assert_eq!(parts(&given, vec![1; SEALED_BYTES + 17]), None);
+        assert_eq!(split_iv(&zeros, sealed.clone()), None);
+        assert_eq!(split_iv(&zeros, [sealed.clone(), vec![0; 16]].concat()), None);
+        assert_eq!(split_iv(&given, vec![1; SEALED_BYTES - 1]), None);
+        assert_eq!(split_iv(&given, vec![1; SEALED_BYTES + 17]), None);
     }
 
     #[test]

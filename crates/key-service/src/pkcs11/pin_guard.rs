@@ -15,10 +15,10 @@ use crate::atomic_file;
 
 const MAGIC: &str = "conclave refused pin v1";
 /// Maximum number of bytes read from a marker file.
-const MAX_NOTE_BYTES: u64 = 8 << 10;
+const MAX_MARKER_BYTES: u64 = 8 << 10;
 
 /// The PIN rejections known to this process.
-pub(super) static REFUSALS: Refusals = Refusals { known: Mutex::new(BTreeMap::new()) };
+pub(super) static REJECTED_PINS: RejectedPins = RejectedPins { known: Mutex::new(BTreeMap::new()) };
 
 /// A PIN file's metadata. It changes when the file is replaced or written, or its mode changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,43 +42,43 @@ impl PinState {
 
 /// Identifies a PIN by its token and file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct PinOf {
+pub(super) struct PinId {
     pub(super) token: String,
     pub(super) file: std::path::PathBuf,
 }
 
-impl PinOf {
-    fn note(&self, state: &PinState) -> String {
+impl PinId {
+    fn marker_text(&self, state: &PinState) -> String {
         format!("{MAGIC}\ntoken {:?}\nfile {:?}\nstate {}\n", self.token, self.file, state.0)
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Refusals {
-    known: Mutex<BTreeMap<PinOf, PinState>>,
+pub(super) struct RejectedPins {
+    known: Mutex<BTreeMap<PinId, PinState>>,
 }
 
-impl Refusals {
+impl RejectedPins {
     /// Returns whether this process or the marker file has recorded a rejection of the PIN.
-    pub(super) fn contain(&self, pin: &PinOf, state: &PinState, note: Option<&Path>) -> bool {
+    pub(super) fn contains(&self, pin: &PinId, state: &PinState, note: Option<&Path>) -> bool {
         if self.known().get(pin) == Some(state) {
             return true;
         }
-        note.and_then(read).is_some_and(|noted| noted == pin.note(state))
+        note.and_then(read).is_some_and(|noted| noted == pin.marker_text(state))
     }
 
     /// Records that the token rejected the PIN.
     ///
     /// # Errors
     /// If the marker file cannot be written. The rejection is then known only to this process.
-    pub(super) fn add(&self, pin: PinOf, state: PinState, note: Option<&Path>) -> io::Result<()> {
-        let text = pin.note(&state);
+    pub(super) fn add(&self, pin: PinId, state: PinState, note: Option<&Path>) -> io::Result<()> {
+        let text = pin.marker_text(&state);
         self.known().insert(pin, state);
         note.map_or(Ok(()), |note| atomic_file::replace_durable(note, text.as_bytes()))
     }
 
     /// Clears the rejection after a successful login.
-    pub(super) fn remove(&self, pin: &PinOf, note: Option<&Path>) {
+    pub(super) fn remove(&self, pin: &PinId, note: Option<&Path>) {
         self.known().remove(pin);
         if let Some(note) = note.filter(|note| note.exists()) {
             // A stale marker is harmless: it describes a version of the PIN file that no longer exists.
@@ -86,14 +86,14 @@ impl Refusals {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<PinOf, PinState>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<PinId, PinState>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 fn read(note: &Path) -> Option<String> {
     let mut text = String::new();
-    File::open(note).ok()?.take(MAX_NOTE_BYTES).read_to_string(&mut text).ok()?;
+    File::open(note).ok()?.take(MAX_MARKER_BYTES).read_to_string(&mut text).ok()?;
     Some(text)
 }
 
@@ -109,22 +109,22 @@ mod tests {
         let (file, note) = (dir.path().join("pin"), dir.path().join("refused-pin"));
         fs::write(&file, "123456").unwrap();
         let state = || PinState::of(&File::open(&file).unwrap()).unwrap();
-        let pin = PinOf { token: "one".to_owned(), file: file.clone() };
-        let (first, refused) = (Refusals::default(), state());
-        assert!(!first.contain(&pin, &refused, Some(&note)));
+        let pin = PinId { token: "one".to_owned(), file: file.clone() };
+        let (first, refused) = (RejectedPins::default(), state());
+        assert!(!first.contains(&pin, &refused, Some(&note)));
         first.add(pin.clone(), refused.clone(), Some(&note)).unwrap();
-        assert!(first.contain(&pin, &refused, None));
+        assert!(first.contains(&pin, &refused, None));
 
-        let next = Refusals::default();
-        assert!(next.contain(&pin, &refused, Some(&note)));
-        assert!(!next.contain(&pin, &refused, None));
-        assert!(!next.contain(&PinOf { token: "two".to_owned(), ..pin.clone() }, &refused, Some(&note)));
+        let next = RejectedPins::default();
+        assert!(next.contains(&pin, &refused, Some(&note)));
+        assert!(!next.contains(&pin, &refused, None));
+        assert!(!next.contains(&PinId { token: "two".to_owned(), ..pin.clone() }, &refused, Some(&note)));
         assert!(!fs::read_to_string(&note).unwrap().contains("123456"));
 
         File::open(&file).unwrap().set_modified(SystemTime::now() + Duration::from_secs(5)).unwrap();
-        assert!(!next.contain(&pin, &state(), Some(&note)), "the file was touched");
+        assert!(!next.contains(&pin, &state(), Some(&note)), "the file was touched");
         next.remove(&pin, Some(&note));
-        assert!(!next.contain(&pin, &refused, Some(&note)) && !note.exists());
+        assert!(!next.contains(&pin, &refused, Some(&note)) && !note.exists());
     }
 
     #[test]
@@ -133,13 +133,13 @@ mod tests {
         let file = dir.path().join("pin");
         fs::write(&file, "123456").unwrap();
         let state = PinState::of(&File::open(&file).unwrap()).unwrap();
-        let pin = PinOf { token: "one".to_owned(), file };
-        let refusals = Refusals::default();
+        let pin = PinId { token: "one".to_owned(), file };
+        let refusals = RejectedPins::default();
         let nowhere = dir.path().join("nowhere/note");
         assert!(refusals.add(pin.clone(), state.clone(), Some(&nowhere)).is_err());
-        assert!(refusals.contain(&pin, &state, Some(&nowhere)));
+        assert!(refusals.contains(&pin, &state, Some(&nowhere)));
         let nonsense = dir.path().join("nonsense");
         fs::write(&nonsense, [0xff; 100]).unwrap();
-        assert!(!Refusals::default().contain(&pin, &state, Some(&nonsense)));
+        assert!(!RejectedPins::default().contains(&pin, &state, Some(&nonsense)));
     }
 }

@@ -71,7 +71,7 @@ impl<'a> Request<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum HelperResponse {
     Done(Zeroizing<Vec<u8>>),
     /// The ciphertext failed authentication.
     Refused,
@@ -83,7 +83,7 @@ pub(super) enum Answer {
     Failed(String),
 }
 
-impl Answer {
+impl HelperResponse {
     pub(super) fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Zeroizing::new(Vec::with_capacity(MAX_FRAME_BYTES));
         match self {
@@ -177,14 +177,20 @@ mod tests {
 
     #[test]
     fn responses_round_trip_without_control_characters() {
-        let key = Answer::Done(Zeroizing::new(vec![1, 2, 3]));
-        for answer in [key, Answer::Refused, Answer::PinRefused, Answer::NoKey, Answer::Failed("no token".to_owned())] {
-            assert_eq!(Answer::decode(&answer.encode()), Some(answer));
+        let key = HelperResponse::Done(Zeroizing::new(vec![1, 2, 3]));
+        for answer in [
+            key,
+            HelperResponse::Refused,
+            HelperResponse::PinRefused,
+            HelperResponse::NoKey,
+            HelperResponse::Failed("no token".to_owned()),
+        ] {
+            assert_eq!(HelperResponse::decode(&answer.encode()), Some(answer));
         }
-        let hostile = Answer::Failed("one\nline\u{1b}[2J".to_owned());
-        assert_eq!(Answer::decode(&hostile.encode()), Some(Answer::Failed("one line [2J".to_owned())));
-        let long = Answer::Failed("é".repeat(MAX_TEXT_BYTES));
-        assert!(matches!(Answer::decode(&long.encode()), Some(Answer::Failed(_))));
+        let hostile = HelperResponse::Failed("one\nline\u{1b}[2J".to_owned());
+        assert_eq!(HelperResponse::decode(&hostile.encode()), Some(HelperResponse::Failed("one line [2J".to_owned())));
+        let long = HelperResponse::Failed("é".repeat(MAX_TEXT_BYTES));
+        assert!(matches!(HelperResponse::decode(&long.encode()), Some(HelperResponse::Failed(_))));
     }
 
     #[test]
@@ -203,7 +209,7 @@ mod tests {
             if let Some(request) = Request::decode(&bytes) {
                 prop_assert_eq!(&request.encode()[..], &bytes[..]);
             }
-            let _ = Answer::decode(&bytes);
+            let _ = HelperResponse::decode(&bytes);
             let _ = read_frame(&mut bytes.as_slice());
         }
 

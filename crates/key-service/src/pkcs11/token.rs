@@ -12,9 +12,9 @@ use crate::{Pkcs11, Pkcs11Config, ProviderError};
 /// The allowed range of the token timeout, in seconds.
 const TOKEN_TIMEOUT_S: RangeInclusive<u64> = 1..=600;
 /// The maximum number of environment variables passed to the PKCS#11 library.
-const TOKEN_VARIABLES: usize = 64;
+const MAX_TOKEN_VARIABLES: usize = 64;
 /// The running executable. This path remains valid after an upgrade replaces the file.
-const OWN_PROGRAM: &str = "/proc/self/exe";
+const CURRENT_EXE: &str = "/proc/self/exe";
 
 /// Hidden subcommand that loads a PKCS#11 library in a child process.
 pub const PKCS11_HELPER: &str = "pkcs11-helper";
@@ -60,7 +60,7 @@ impl Token {
             require(path.is_absolute(), name, "an absolute path")?;
         }
         require(TOKEN_TIMEOUT_S.contains(&self.timeout_s), "timeout_s", "1 to 600")?;
-        require(self.environment.len() <= TOKEN_VARIABLES, "environment", "at most 64 variables")?;
+        require(self.environment.len() <= MAX_TOKEN_VARIABLES, "environment", "at most 64 variables")?;
         let is_variable = |(name, value): (&String, &String)| {
             !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0')
         };
@@ -74,7 +74,7 @@ impl Token {
     /// Returns [`ProviderError::Label`] if a label is invalid.
     pub fn provider(&self) -> Result<Pkcs11, ProviderError> {
         Pkcs11::new(Pkcs11Config {
-            helper: OWN_PROGRAM.into(),
+            helper: CURRENT_EXE.into(),
             helper_arguments: vec![PKCS11_HELPER.into()],
             module: self.module.clone(),
             token: self.token.clone(),

@@ -22,7 +22,7 @@ pub(super) fn split(
     let mut coefficients = Zeroizing::new(vec![0; degree * KEY_BYTES]);
     randomness(&mut coefficients);
     let evaluate = move |x: u8| {
-        born(|share| {
+        new_locked_key(|share| {
             // Horner's method, from the highest coefficient down to the key.
             for coefficient in coefficients.chunks_exact(KEY_BYTES).chain([key.expose_secret().as_slice()]) {
                 for (byte, coefficient) in share.iter_mut().zip(coefficient) {
@@ -36,7 +36,7 @@ pub(super) fn split(
 
 /// Recovers the key by Lagrange interpolation at 0. The x coordinates must be distinct.
 pub(super) fn combine<'a>(points: impl Iterator<Item = (u8, &'a LockedKey)> + Clone) -> LockedKey {
-    born(|key| {
+    new_locked_key(|key| {
         for (x, share) in points.clone() {
             let others = points.clone().map(|(other, _)| other).filter(|other| *other != x);
             // Subtraction is XOR, so the weight at 0 is the product of other / (other - x).
@@ -48,8 +48,8 @@ pub(super) fn combine<'a>(points: impl Iterator<Item = (u8, &'a LockedKey)> + Cl
     })
 }
 
-fn born(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> LockedKey {
-    let born = LockedKey::born(|key| {
+fn new_locked_key(fill: impl FnOnce(&mut [u8; KEY_BYTES])) -> LockedKey {
+    let born = LockedKey::try_init_with(|key| {
         fill(key);
         Ok::<(), Infallible>(())
     });

@@ -37,7 +37,7 @@ pub struct ShareSet(pub(crate) [u8; SET_BYTES]);
 
 impl ShareSet {
     /// Parses the set from the ID of a Shamir provider.
-    pub fn of_provider_id(id: &str) -> Option<Self> {
+    pub fn from_provider_id(id: &str) -> Option<Self> {
         let mut set = [0; SET_BYTES];
         hex::decode_to_slice(id.strip_prefix(PROVIDER_PREFIX)?, &mut set).ok()?;
         Some(Self(set))
@@ -73,7 +73,7 @@ pub enum ShareFormatError {
     Version(u8),
     /// The checksum matches, but the threshold, count or index is out of range.
     #[error("has an invalid threshold, count or index")]
-    Numbers,
+    InvalidParameters,
 }
 
 /// One share of a key. `Debug` prints only its index and set.
@@ -180,7 +180,7 @@ impl Share {
             *body[1 + SET_BYTES..].first_chunk().expect("the body contains the threshold, count and index");
         let may_be = (MIN_THRESHOLD..=count).contains(&threshold) && (1..=count).contains(&index);
         if !may_be || count > MAX_SHARES {
-            return Err(ShareFormatError::Numbers);
+            return Err(ShareFormatError::InvalidParameters);
         }
         let secret = LockedKey::copy_from(body[4 + SET_BYTES..].first_chunk().expect("the body contains the secret"));
         Ok(Self { set, threshold, count, index, secret })
@@ -282,18 +282,18 @@ mod tests {
         assert_eq!(error("CKS-0é"), ShareFormatError::Character(1));
         assert_eq!(error(&format!("CKS{}", "0".repeat(100_000))), ShareFormatError::Length { found: 509 });
         for index in [0, 6] {
-            assert_eq!(error(&Share { index, ..share(1) }.to_text()), ShareFormatError::Numbers);
+            assert_eq!(error(&Share { index, ..share(1) }.to_text()), ShareFormatError::InvalidParameters);
         }
-        assert_eq!(error(&Share { threshold: 1, ..share(1) }.to_text()), ShareFormatError::Numbers);
-        assert_eq!(error(&Share { count: 33, ..share(1) }.to_text()), ShareFormatError::Numbers);
+        assert_eq!(error(&Share { threshold: 1, ..share(1) }.to_text()), ShareFormatError::InvalidParameters);
+        assert_eq!(error(&Share { count: 33, ..share(1) }.to_text()), ShareFormatError::InvalidParameters);
     }
 
     #[test]
     fn provider_id_encodes_the_set() {
         let set = share(1).set;
-        assert_eq!(ShareSet::of_provider_id(&set.provider_id()), Some(set));
-        assert_eq!(ShareSet::of_provider_id("shamir-00"), None);
-        assert_eq!(ShareSet::of_provider_id("keyfile-0011223344556677"), None);
+        assert_eq!(ShareSet::from_provider_id(&set.provider_id()), Some(set));
+        assert_eq!(ShareSet::from_provider_id("shamir-00"), None);
+        assert_eq!(ShareSet::from_provider_id("keyfile-0011223344556677"), None);
     }
 
     proptest! {

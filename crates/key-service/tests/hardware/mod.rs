@@ -4,10 +4,10 @@ use std::process::Command;
 
 use key_service::{Pkcs11, Pkcs11Config, ProviderError, RootKeyProvider};
 
-use super::{SoftHsm, opens, sealed_by};
+use super::{SoftHsm, assert_unseals, sealed_by};
 
 /// Returns a provider that reaches the token through the shim, with `quirk` enabled.
-fn odd(hsm: &SoftHsm, quirk: &str) -> Pkcs11 {
+fn quirky_provider(hsm: &SoftHsm, quirk: &str) -> Pkcs11 {
     let library = hsm.path("module.so");
     if !library.exists() {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hardware/module.c");
@@ -28,13 +28,13 @@ fn token_generated_ivs_are_supported() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
     for quirk in ["wants zeros", "appends"] {
-        let provider = odd(&hsm, quirk);
+        let provider = quirky_provider(&hsm, quirk);
         provider.health().unwrap();
         let (keyring, sealed) = sealed_by(&provider);
         drop(provider);
-        opens(&keyring, &odd(&hsm, quirk), &sealed);
+        assert_unseals(&keyring, &quirky_provider(&hsm, quirk), &sealed);
         // The wrap contains its IV.
-        opens(&keyring, &hsm.provider("root"), &sealed);
+        assert_unseals(&keyring, &hsm.provider("root"), &sealed);
     }
 }
 
@@ -43,7 +43,7 @@ fn token_generated_ivs_are_supported() {
 fn pin_is_not_tried_on_final_attempt() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
-    let refused = odd(&hsm, "final try").health().unwrap_err().to_string();
+    let refused = quirky_provider(&hsm, "final try").health().unwrap_err().to_string();
     assert!(refused.contains("one more wrong PIN would lock token conclave test"), "{refused}");
 }
 
@@ -52,8 +52,8 @@ fn pin_is_not_tried_on_final_attempt() {
 fn unresponsive_slot_and_newer_error_codes_are_handled() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
-    odd(&hsm, "silent slot").health().unwrap();
-    let provider = odd(&hsm, "new codes");
+    quirky_provider(&hsm, "silent slot").health().unwrap();
+    let provider = quirky_provider(&hsm, "new codes");
     let (_, unsealed) = key_service::Keyring::create(super::CLUSTER, &[&provider], super::NOW).unwrap();
     let wrap = provider.wrap(&unsealed.root, b"aad").unwrap();
     assert!(matches!(provider.unwrap(&wrap, b"other"), Err(ProviderError::Refused)));

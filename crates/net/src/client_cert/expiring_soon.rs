@@ -8,12 +8,12 @@ use std::time::{Duration, SystemTime};
 use types::limits;
 
 /// How long before its certificate expires a client is reported.
-const SOON: Duration = Duration::from_hours(30 * 24);
+const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
 /// Caps the warning period at a quarter of the certificate's lifetime. Short-lived certificates are renewed
 /// automatically before then.
-const LAST_PART: u32 = 4;
+const LIFETIME_DIVISOR: u32 = 4;
 /// How long a client is remembered after it was last seen.
-const LATELY: Duration = Duration::from_hours(7 * 24);
+const FORGET_AFTER: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Copy, Debug)]
 struct Seen {
@@ -27,21 +27,21 @@ pub(crate) struct SeenClients(Mutex<BTreeMap<Arc<str>, Seen>>);
 
 impl SeenClients {
     /// Records a client connection. A client that has renewed its certificate is removed.
-    pub(crate) fn note(&self, uri: &str, valid: &RangeInclusive<SystemTime>, now: SystemTime) {
+    pub(crate) fn record(&self, uri: &str, valid: &RangeInclusive<SystemTime>, now: SystemTime) {
         let ends = *valid.end();
-        let soon = SOON.min(ends.duration_since(*valid.start()).unwrap_or_default() / LAST_PART);
+        let soon = WARNING_PERIOD.min(ends.duration_since(*valid.start()).unwrap_or_default() / LIFETIME_DIVISOR);
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if ends > now + soon {
             clients.remove(uri);
-        } else if clients.contains_key(uri) || clients.len() < limits::ENDING_CLIENTS {
+        } else if clients.contains_key(uri) || clients.len() < limits::EXPIRING_CLIENT_CERTIFICATES {
             clients.insert(uri.into(), Seen { ends, last: now });
         }
     }
 
     /// Returns the clients and their certificates' expiry times, sorted by URI.
-    pub(crate) fn ending(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
+    pub(crate) fn expiring(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        clients.retain(|_, seen| seen.ends > now && seen.last + LATELY > now);
+        clients.retain(|_, seen| seen.ends > now && seen.last + FORGET_AFTER > now);
         clients.iter().map(|(uri, seen)| (uri.clone(), seen.ends)).collect()
     }
 }
@@ -55,22 +55,22 @@ mod tests {
     #[test]
     fn expiring_client_is_reported_until_renewed_or_gone() {
         let (seen, now) = (SeenClients::default(), SystemTime::UNIX_EPOCH + 20_000 * DAY);
-        let told = |now| seen.ending(now).into_iter().map(|(uri, _)| uri.to_string()).collect::<Vec<_>>();
+        let told = |now| seen.expiring(now).into_iter().map(|(uri, _)| uri.to_string()).collect::<Vec<_>>();
         let of_a_year = |end: SystemTime| end - 365 * DAY..=end;
-        seen.note("a", &of_a_year(now + 29 * DAY), now);
-        seen.note("b", &of_a_year(now + 31 * DAY), now);
-        seen.note("c", &of_a_year(now + 2 * DAY), now);
-        seen.note("of a day", &(now - DAY / 2..=now + DAY / 2), now);
+        seen.record("a", &of_a_year(now + 29 * DAY), now);
+        seen.record("b", &of_a_year(now + 31 * DAY), now);
+        seen.record("c", &of_a_year(now + 2 * DAY), now);
+        seen.record("of a day", &(now - DAY / 2..=now + DAY / 2), now);
         assert_eq!(told(now), ["a", "c"]);
         assert_eq!(told(now + 3 * DAY), ["a"]);
-        seen.note("a", &of_a_year(now + 365 * DAY), now + 4 * DAY);
+        seen.record("a", &of_a_year(now + 365 * DAY), now + 4 * DAY);
         assert_eq!(told(now + 4 * DAY), Vec::<String>::new());
-        seen.note("b", &of_a_year(now + 31 * DAY), now + 4 * DAY);
+        seen.record("b", &of_a_year(now + 31 * DAY), now + 4 * DAY);
         assert_eq!(told(now + 5 * DAY), ["b"]);
         assert_eq!(told(now + 12 * DAY), Vec::<String>::new());
-        for more in 0..2 * limits::ENDING_CLIENTS {
-            seen.note(&more.to_string(), &of_a_year(now + DAY), now);
+        for more in 0..2 * limits::EXPIRING_CLIENT_CERTIFICATES {
+            seen.record(&more.to_string(), &of_a_year(now + DAY), now);
         }
-        assert_eq!(told(now).len(), limits::ENDING_CLIENTS);
+        assert_eq!(told(now).len(), limits::EXPIRING_CLIENT_CERTIFICATES);
     }
 }

@@ -1,7 +1,7 @@
 //! Enforces client certificate expiry on the client port.
 //!
 //! TLS checks a certificate only in the first handshake. A connection can outlive the certificate, and so can a TLS
-//! session that later connections resume. Sessions ([`Sessions`]) and connections ([`Stay`]) therefore expire with
+//! session that later connections resume. Sessions ([`ExpiringSessionStore`]) and connections ([`ConnectionLifetime`]) therefore expire with
 //! their certificate. The client is asked to disconnect shortly before that: it finishes its calls, reconnects and
 //! presents its current certificate, which is rejected if it has expired.
 //!
@@ -29,15 +29,16 @@ use tokio::time::sleep;
 use tokio_rustls::{Accept, TlsAcceptor};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
-use crate::client_cert::rejected::Refused;
-use crate::tls::{ClientTrust, HTTP_1_1, OWN_H2, Port, ServerTls};
+use crate::client_cert::rejected::CertificateRejection;
+use crate::tls::{CONCLAVE_H2, ClientTrust, HTTP_1_1, Port, ServerTls};
 
 /// Maximum sleep between checks of the wall clock, which may be adjusted in the meantime.
-const LOOK_EVERY: Duration = Duration::from_mins(10);
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_mins(10);
 /// The expiry of a connection without a client certificate.
 const NEVER: u64 = u64::MAX;
 
-const ENDED: &str = "The client certificate of this connection has expired. Reconnect with a renewed certificate.";
+const EXPIRED_MESSAGE: &str =
+    "The client certificate of this connection has expired. Reconnect with a renewed certificate.";
 
 /// Returns the validity period of a certificate, or `None` if it cannot be parsed.
 pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<RangeInclusive<SystemTime>> {
@@ -50,30 +51,30 @@ pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<RangeInclusiv
     Some(time(validity.not_before)?..=time(validity.not_after)?)
 }
 
-fn end_of(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
+fn not_after(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
     validity(certificate).map(|validity| *validity.end())
 }
 
 /// The expiry of a connection's client certificate, in seconds since the Unix epoch. Set by the connection's verifier
 /// or from the resumed session.
 #[derive(Debug)]
-pub(crate) struct SessionEnd(AtomicU64);
+pub(crate) struct SessionExpiry(AtomicU64);
 
-impl Default for SessionEnd {
+impl Default for SessionExpiry {
     fn default() -> Self {
         Self(AtomicU64::new(NEVER))
     }
 }
 
-impl SessionEnd {
+impl SessionExpiry {
     /// Records the expiry of a verified certificate. If it cannot be parsed, no session is stored.
     pub(crate) fn set(&self, certificate: &CertificateDer<'_>) {
-        let end = end_of(certificate).and_then(|end| end.duration_since(UNIX_EPOCH).ok());
+        let end = not_after(certificate).and_then(|end| end.duration_since(UNIX_EPOCH).ok());
         self.0.store(end.map_or(0, |end| end.as_secs()), Ordering::Relaxed);
     }
 
     /// Prevents the connection from storing a resumable session.
-    pub(crate) fn begin_no_session(&self) {
+    pub(crate) fn disable_resumption(&self) {
         self.0.store(0, Ordering::Relaxed);
     }
 }
@@ -81,14 +82,14 @@ impl SessionEnd {
 /// One connection's view of the TLS session store. Each session is stored with its certificate's expiry and stops being
 /// resumable `notice` before that. The client then performs a full handshake, which verifies its certificate.
 #[derive(Debug)]
-pub(crate) struct Sessions {
+pub(crate) struct ExpiringSessionStore {
     /// The store shared by all connections.
     pub(crate) all: Arc<dyn StoresServerSessions>,
-    pub(crate) end: Arc<SessionEnd>,
+    pub(crate) end: Arc<SessionExpiry>,
     pub(crate) notice: Duration,
 }
 
-impl Sessions {
+impl ExpiringSessionStore {
     /// Strips the expiry from a stored session. Returns `None` if the session is no longer resumable.
     fn open(&self, mut kept: Vec<u8>) -> Option<Vec<u8>> {
         let end = kept.split_off(kept.len().checked_sub(size_of::<u64>())?);
@@ -101,7 +102,7 @@ impl Sessions {
     }
 }
 
-impl StoresServerSessions for Sessions {
+impl StoresServerSessions for ExpiringSessionStore {
     fn put(&self, key: Vec<u8>, mut value: Vec<u8>) -> bool {
         let end = self.end.0.load(Ordering::Relaxed);
         if end == 0 {
@@ -145,9 +146,9 @@ impl Acceptor {
     /// Accepts a connection. A `retired` node does not negotiate standard HTTP/2, so only Conclave's own clients, which
     /// understand the rejection, can use gRPC.
     pub(crate) fn accept(&self, stream: TcpStream, retired: bool) -> Accept<TcpStream> {
-        let mut config = self.tls.of_connection(self.notice);
+        let mut config = self.tls.for_connection(self.notice);
         if let Some(config) = Arc::get_mut(&mut config).filter(|_| retired) {
-            config.alpn_protocols = vec![OWN_H2.to_vec(), HTTP_1_1.to_vec()];
+            config.alpn_protocols = vec![CONCLAVE_H2.to_vec(), HTTP_1_1.to_vec()];
         }
         TlsAcceptor::from(config).accept(stream)
     }
@@ -155,20 +156,20 @@ impl Acceptor {
 
 /// How long a connection may stay open.
 #[derive(Clone, Debug)]
-pub(crate) struct Stay {
+pub(crate) struct ConnectionLifetime {
     /// Expiry of the client certificate, if any.
     end: Option<SystemTime>,
     /// When the client is asked to disconnect.
     leave: Option<SystemTime>,
     /// Set if the certificate was already unusable at the handshake. Every request is then rejected.
-    refused: Option<Arc<Refused>>,
+    refused: Option<Arc<CertificateRejection>>,
 }
 
-impl Stay {
+impl ConnectionLifetime {
     /// Returns the lifetime of a new connection whose client presented `certificate`.
     pub(crate) fn of(port: Port, certificate: Option<&CertificateDer<'_>>, notice: Duration) -> Self {
         let certificate = certificate.filter(|_| port == Port::Client);
-        Self::until(certificate.and_then(end_of), notice, SystemTime::now())
+        Self::until(certificate.and_then(not_after), notice, SystemTime::now())
     }
 
     /// A client that connects within the notice period has not renewed its certificate. Disconnecting it early again
@@ -179,12 +180,12 @@ impl Stay {
     }
 
     /// Returns the lifetime of a connection with an unusable certificate. It closes after the first response.
-    pub(crate) const fn refused(refused: Arc<Refused>) -> Self {
+    pub(crate) const fn refused(refused: Arc<CertificateRejection>) -> Self {
         Self { end: None, leave: None, refused: Some(refused) }
     }
 
     /// Resolves when the client should be asked to disconnect.
-    pub(crate) async fn is_over(&self) {
+    pub(crate) async fn drain_due(&self) {
         if let Some(refused) = &self.refused {
             return refused.told.notified().await;
         }
@@ -192,7 +193,7 @@ impl Stay {
         while let Ok(left) = leave.duration_since(SystemTime::now())
             && !left.is_zero()
         {
-            sleep(left.min(LOOK_EVERY)).await;
+            sleep(left.min(CLOCK_CHECK_INTERVAL)).await;
         }
     }
 
@@ -206,11 +207,11 @@ impl Stay {
     }
 
     /// Wraps `inner` so that requests are rejected once the certificate has expired.
-    pub(crate) fn serve<S>(&self, inner: S) -> Staying<S> {
-        Staying { stay: self.clone(), inner }
+    pub(crate) fn serve<S>(&self, inner: S) -> ExpiryService<S> {
+        ExpiryService { stay: self.clone(), inner }
     }
 
-    fn refusal<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
+    fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let text = match &self.refused {
             Some(refused) => {
                 refused.told.notify_one();
@@ -218,7 +219,7 @@ impl Stay {
             }
             None => {
                 self.end.filter(|end| *end <= SystemTime::now())?;
-                ENDED.to_owned()
+                EXPIRED_MESSAGE.to_owned()
             }
         };
         let content_type = request.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes);
@@ -234,12 +235,12 @@ impl Stay {
 
 /// A service that rejects requests once the connection's client certificate has expired.
 #[derive(Debug)]
-pub(crate) struct Staying<S> {
-    stay: Stay,
+pub(crate) struct ExpiryService<S> {
+    stay: ConnectionLifetime,
     inner: S,
 }
 
-impl<S, B> Service<Request<B>> for Staying<S>
+impl<S, B> Service<Request<B>> for ExpiryService<S>
 where
     S: Service<Request<B>, Response = Response<Body>>,
 {
@@ -248,7 +249,7 @@ where
     type Future = Either<S::Future, Ready<Result<Response<Body>, S::Error>>>;
 
     fn call(&self, request: Request<B>) -> Self::Future {
-        match self.stay.refusal(&request) {
+        match self.stay.rejection(&request) {
             None => Either::Left(self.inner.call(request)),
             Some(refusal) => Either::Right(ready(Ok(refusal))),
         }

@@ -19,15 +19,15 @@ use crate::identity::{ClientIdentity, IdentityError, uris};
 /// Maximum length of a certificate's name in messages.
 const NAME_CHARS: usize = 256;
 /// Maximum number of names that the log throttle tracks.
-const NAMES: usize = 64;
+const MAX_THROTTLED_NAMES: usize = 64;
 /// Minimum interval between log lines for the same name.
-const TELL_AGAIN: Duration = Duration::from_mins(10);
+const LOG_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Why a client certificate is unusable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum CertificateFault {
+pub(crate) enum ClientCertificateError {
     #[error("it expired on {}", date(*.0))]
-    Ended(SystemTime),
+    Expired(SystemTime),
     /// The certificate is not valid yet, or this machine's clock is behind.
     #[error("it is not valid before {}", date(*.0))]
     NotYetValid(SystemTime),
@@ -46,12 +46,15 @@ fn date(time: SystemTime) -> String {
 ///
 /// # Correctness
 /// Does not check who signed `leaf`. Verify it first.
-pub(crate) fn client_of(leaf: &CertificateDer<'_>, now: SystemTime) -> Result<ClientIdentity, CertificateFault> {
+pub(crate) fn validate_client(
+    leaf: &CertificateDer<'_>,
+    now: SystemTime,
+) -> Result<ClientIdentity, ClientCertificateError> {
     match validity(leaf) {
-        Some(valid) if *valid.end() < now => Err(CertificateFault::Ended(*valid.end())),
-        Some(valid) if *valid.start() > now => Err(CertificateFault::NotYetValid(*valid.start())),
-        Some(_) => ClientIdentity::from_certificate(leaf).map_err(CertificateFault::Name),
-        None => Err(CertificateFault::Name(IdentityError::Malformed)),
+        Some(valid) if *valid.end() < now => Err(ClientCertificateError::Expired(*valid.end())),
+        Some(valid) if *valid.start() > now => Err(ClientCertificateError::NotYetValid(*valid.start())),
+        Some(_) => ClientIdentity::from_certificate(leaf).map_err(ClientCertificateError::Name),
+        None => Err(ClientCertificateError::Name(IdentityError::Malformed)),
     }
 }
 
@@ -65,14 +68,14 @@ pub(crate) fn nearest_valid(leaf: &CertificateDer<'_>, now: UnixTime) -> Option<
 
 /// The rejection sent for every request on a connection.
 #[derive(Debug)]
-pub(crate) struct Refused {
+pub(crate) struct CertificateRejection {
     pub(crate) text: String,
     /// Notified once a request has been rejected, so that the connection can close.
     pub(crate) told: Notify,
 }
 
-impl Refused {
-    pub(crate) fn new(name: &str, fault: CertificateFault) -> Self {
+impl CertificateRejection {
+    pub(crate) fn new(name: &str, fault: ClientCertificateError) -> Self {
         let text =
             format!("The client certificate {name} cannot be used: {fault}. Reconnect with a different certificate.");
         Self { text, told: Notify::new() }
@@ -80,7 +83,7 @@ impl Refused {
 }
 
 /// Returns the URIs in a certificate, or its subject if it has none.
-pub(crate) fn name_of(leaf: &CertificateDer<'_>) -> String {
+pub(crate) fn display_name(leaf: &CertificateDer<'_>) -> String {
     let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return String::new() };
     let uris = uris(&certificate).map(|uris| uris.join(", ")).unwrap_or_default();
     let name = if uris.is_empty() { certificate.subject().to_string() } else { uris };
@@ -90,15 +93,15 @@ pub(crate) fn name_of(leaf: &CertificateDer<'_>) -> String {
 
 /// Limits log lines to one per name every ten minutes, so that a retrying client cannot flood the log.
 #[derive(Debug, Default)]
-pub struct Lately(Mutex<HashMap<String, Instant>>);
+pub struct LogThrottle(Mutex<HashMap<String, Instant>>);
 
-impl Lately {
+impl LogThrottle {
     /// Returns whether `name` should be logged now, and records it if so. New names are suppressed while the table is
     /// full.
-    pub fn is_due(&self, name: &str) -> bool {
+    pub fn should_log(&self, name: &str) -> bool {
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        told.retain(|_, at| at.elapsed() < TELL_AGAIN);
-        if told.len() >= NAMES || told.contains_key(name) {
+        told.retain(|_, at| at.elapsed() < LOG_INTERVAL);
+        if told.len() >= MAX_THROTTLED_NAMES || told.contains_key(name) {
             return false;
         }
         told.insert(name.to_owned(), Instant::now());
@@ -119,25 +122,25 @@ mod tests {
         let authority = CertificateAuthority::create("clients", issued).unwrap();
         let client = authority.issue_client("spiffe://corp/billing", "billing", issued).unwrap();
         let leaf = CertificateDer::from_pem_slice(client.certificate.as_bytes()).unwrap();
-        assert_eq!(client_of(&leaf, issued).unwrap().uri(), "spiffe://corp/billing");
+        assert_eq!(validate_client(&leaf, issued).unwrap().uri(), "spiffe://corp/billing");
 
         let valid = validity(&leaf).unwrap();
         let (late, early) = (issued + 2 * LEAF_VALIDITY, issued - LEAF_VALIDITY);
-        assert_eq!(client_of(&leaf, late), Err(CertificateFault::Ended(*valid.end())));
-        assert_eq!(client_of(&leaf, early), Err(CertificateFault::NotYetValid(*valid.start())));
+        assert_eq!(validate_client(&leaf, late), Err(ClientCertificateError::Expired(*valid.end())));
+        assert_eq!(validate_client(&leaf, early), Err(ClientCertificateError::NotYetValid(*valid.start())));
         let unix = |time: SystemTime| UnixTime::since_unix_epoch(time.duration_since(UNIX_EPOCH).unwrap());
         assert_eq!(nearest_valid(&leaf, unix(late)), Some(unix(*valid.end())));
         assert_eq!(nearest_valid(&leaf, unix(early)), Some(unix(*valid.start())));
         assert_eq!(nearest_valid(&leaf, unix(issued)), None);
 
-        let refused = Refused::new(&name_of(&leaf), CertificateFault::Ended(issued));
+        let refused = CertificateRejection::new(&display_name(&leaf), ClientCertificateError::Expired(issued));
         assert!(refused.text.contains("spiffe://corp/billing cannot be used: it ended on Sep 21"), "{}", refused.text);
     }
 
     #[test]
     fn log_throttle_limits_repeats_and_names() {
-        let told = Lately::default();
-        assert!(told.is_due("a") && !told.is_due("a") && told.is_due("b"));
-        assert_eq!((0..1_000).filter(|name| told.is_due(&name.to_string())).count(), NAMES - 2);
+        let told = LogThrottle::default();
+        assert!(told.should_log("a") && !told.should_log("a") && told.should_log("b"));
+        assert_eq!((0..1_000).filter(|name| told.should_log(&name.to_string())).count(), MAX_THROTTLED_NAMES - 2);
     }
 }

@@ -24,12 +24,12 @@ use types::Plaintext;
 use zeroize::Zeroizing;
 
 use crate::pki::PrivateKeyPem;
-use crate::tls::{TlsError, certified_key, client_config, client_config_of};
+use crate::tls::{TlsError, certified_key, client_config, thumbprint_client_config};
 
 pub(crate) const HTTPS_PORT: u16 = 443;
 const JSON: &str = "application/json";
 /// The `Accept` header: JSON, plus the JWK Set type (RFC 7517), the only one in which Kubernetes serves its keys.
-const DOCUMENTS: &str = "application/json, application/jwk-set+json";
+const ACCEPTED_MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 
 /// Why an outbound request failed. It never quotes the response.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +78,7 @@ pub enum Trust<'a> {
 impl Trust<'_> {
     /// Builds a configuration for [`connect_tls`], with an optional client certificate chain and its key in PEM.
     pub fn client_config(self, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, FetchError> {
-        let mut tls = tls_of(self)?;
+        let mut tls = tls_config(self)?;
         // A server of another protocol that supports ALPN would reject a client that offers only HTTP.
         tls.alpn_protocols.clear();
         if let Some((certificate, key)) = own {
@@ -89,7 +89,7 @@ impl Trust<'_> {
 }
 
 /// The parameters of [`fetch`].
-pub struct Asked<'a> {
+pub struct FetchRequest<'a> {
     /// `https://host[:port]/path`.
     pub address: &'a str,
     pub trust: Trust<'a>,
@@ -103,15 +103,15 @@ pub struct Asked<'a> {
     pub limit: Duration,
 }
 
-impl fmt::Debug for Asked<'_> {
+impl fmt::Debug for FetchRequest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Asked({})", self.address)
+        write!(f, "FetchRequest({})", self.address)
     }
 }
 
-impl Asked<'_> {
+impl FetchRequest<'_> {
     fn request(&self, authority: &str, path: &str) -> Result<Request<Full<Bytes>>, FetchError> {
-        let mut request = Request::builder().uri(path).header(HOST, authority).header(ACCEPT, DOCUMENTS);
+        let mut request = Request::builder().uri(path).header(HOST, authority).header(ACCEPT, ACCEPTED_MEDIA_TYPES);
         if let Some(bearer) = self.bearer {
             let value = Zeroizing::new([&b"Bearer "[..], bearer.expose_secret()].concat());
             let mut value = HeaderValue::from_bytes(&value).map_err(|_| FetchError::Credential)?;
@@ -131,14 +131,17 @@ impl Asked<'_> {
 
 /// Fetches a document. `may_reach` is called with the host and each resolved address. The connection goes to an allowed
 /// address, without a second DNS lookup.
-pub async fn fetch(asked: &Asked<'_>, may_reach: impl Fn(&str, SocketAddr) -> bool) -> Result<Vec<u8>, FetchError> {
-    let tls = for_http(asked.trust)?;
+pub async fn fetch(
+    asked: &FetchRequest<'_>,
+    may_reach: impl Fn(&str, SocketAddr) -> bool,
+) -> Result<Vec<u8>, FetchError> {
+    let tls = http_tls_config(asked.trust)?;
     timeout(asked.limit, get(asked, tls, may_reach)).await.map_err(|_| FetchError::Timeout)?
 }
 
 /// The content of a POST request.
 #[derive(Debug)]
-pub struct Posted {
+pub struct PostRequest {
     pub media_type: &'static str,
     /// Additional headers. Those with credentials must be marked sensitive to keep them out of logs.
     pub headers: HeaderMap,
@@ -149,14 +152,14 @@ pub struct Posted {
 pub async fn post(
     address: &str,
     trust: Trust<'_>,
-    document: Posted,
+    document: PostRequest,
     limit: Duration,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
 ) -> Result<(), FetchError> {
     let address: Uri = address.parse().map_err(|_| FetchError::Address)?;
-    let tls = for_http(trust)?;
+    let tls = http_tls_config(trust)?;
     let posted = async {
-        let (authority, host, name) = place(&address)?;
+        let (authority, host, name) = parse_https_target(&address)?;
         let port = authority.port_u16().unwrap_or(HTTPS_PORT);
         let stream = connect(&host, port, name, tls, may_reach).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
@@ -179,21 +182,21 @@ pub async fn connect_tls(host: &str, port: u16, tls: Arc<ClientConfig>) -> Resul
     connect(host, port, name, tls, |_, _| true).await
 }
 
-fn tls_of(trust: Trust<'_>) -> Result<ClientConfig, FetchError> {
+fn tls_config(trust: Trust<'_>) -> Result<ClientConfig, FetchError> {
     Ok(match trust {
         Trust::Authorities(authorities) => ClientConfig::clone(&*client_config(authorities, None)?),
-        Trust::System { thumbprints: [] } if system_authorities().is_empty() => return Err(FetchError::NoAuthorities),
-        Trust::System { thumbprints } => client_config_of(system_authorities().clone(), thumbprints.to_vec())?,
+        Trust::System { thumbprints: [] } if system_roots().is_empty() => return Err(FetchError::NoAuthorities),
+        Trust::System { thumbprints } => thumbprint_client_config(system_roots().clone(), thumbprints.to_vec())?,
     })
 }
 
-pub(crate) fn for_http(trust: Trust<'_>) -> Result<Arc<ClientConfig>, FetchError> {
-    let mut tls = tls_of(trust)?;
+pub(crate) fn http_tls_config(trust: Trust<'_>) -> Result<Arc<ClientConfig>, FetchError> {
+    let mut tls = tls_config(trust)?;
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(tls))
 }
 
-fn system_authorities() -> &'static RootCertStore {
+fn system_roots() -> &'static RootCertStore {
     static AUTHORITIES: LazyLock<RootCertStore> = LazyLock::new(|| {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -203,12 +206,12 @@ fn system_authorities() -> &'static RootCertStore {
 }
 
 async fn get(
-    asked: &Asked<'_>,
+    asked: &FetchRequest<'_>,
     tls: Arc<ClientConfig>,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
 ) -> Result<Vec<u8>, FetchError> {
     let address: Uri = asked.address.parse().map_err(|_| FetchError::Address)?;
-    let (authority, host, name) = place(&address)?;
+    let (authority, host, name) = parse_https_target(&address)?;
     let request = asked.request(authority.as_str(), &path(&address))?;
     let stream = connect(&host, authority.port_u16().unwrap_or(HTTPS_PORT), name, tls, may_reach).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
@@ -222,7 +225,7 @@ async fn get(
 }
 
 /// Returns the authority, host and TLS server name of an HTTPS URL.
-fn place(address: &Uri) -> Result<(&Authority, String, ServerName<'static>), FetchError> {
+fn parse_https_target(address: &Uri) -> Result<(&Authority, String, ServerName<'static>), FetchError> {
     let authority = address.authority().filter(|_| address.scheme() == Some(&Scheme::HTTPS));
     let authority = authority.filter(|authority| !authority.as_str().contains('@')).ok_or(FetchError::Address)?;
     let host = authority.host();
@@ -243,12 +246,12 @@ async fn connect(
     tls: Arc<ClientConfig>,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
 ) -> Result<TlsStream<TcpStream>, FetchError> {
-    let socket = reach(host, port, may_reach).await?;
+    let socket = connect_allowed(host, port, may_reach).await?;
     TlsConnector::from(tls).connect(name, socket).await.map_err(FetchError::Connection)
 }
 
 /// Resolves `host` and connects to one of the addresses that `may_reach` allows.
-pub(crate) async fn reach(
+pub(crate) async fn connect_allowed(
     host: &str,
     port: u16,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
@@ -279,7 +282,7 @@ mod tests {
         let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
         let (ca, _) = authority.to_pem();
         let tls = client_port_server_config(ca, &own.certificate, &own.key).unwrap();
-        let acceptor = TlsAcceptor::from(tls.of_connection(Duration::ZERO));
+        let acceptor = TlsAcceptor::from(tls.for_connection(Duration::ZERO));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -315,9 +318,9 @@ mod tests {
         (port, ca.to_owned())
     }
 
-    fn asked<'a>(address: &'a str, ca: &'a str, most: usize) -> Asked<'a> {
+    fn asked<'a>(address: &'a str, ca: &'a str, most: usize) -> FetchRequest<'a> {
         let limit = Duration::from_secs(30);
-        Asked { address, trust: Trust::Authorities(ca), bearer: None, message: None, most, limit }
+        FetchRequest { address, trust: Trust::Authorities(ca), bearer: None, message: None, most, limit }
     }
 
     #[tokio::test]
@@ -333,7 +336,7 @@ mod tests {
         assert!(matches!(get("/other", 9).await, Err(FetchError::Http(_))));
         let post = async |path: &str| {
             let headers = HeaderMap::from_iter([(AUTHORIZATION, HeaderValue::from_static("Bearer token"))]);
-            let document = Posted { media_type: "text/plain", headers, body: Bytes::from_static(b"") };
+            let document = PostRequest { media_type: "text/plain", headers, body: Bytes::from_static(b"") };
             post(&at(path), Trust::Authorities(&ca), document, Duration::from_secs(30), |_, _| true).await
         };
         post("/taken").await.unwrap();
@@ -361,7 +364,7 @@ mod tests {
         let address = format!("https://localhost:{port}/review");
         let [credential, broken, message] =
             [&b"credential"[..], b"a\nb", b"{}"].map(|text| Plaintext::new(text.to_vec()));
-        let with = |bearer| Asked { bearer: Some(bearer), message: Some(&message), ..asked(&address, &ca, 4) };
+        let with = |bearer| FetchRequest { bearer: Some(bearer), message: Some(&message), ..asked(&address, &ca, 4) };
         assert_eq!(fetch(&with(&credential), |_, _| true).await.unwrap(), b"good");
         assert!(matches!(fetch(&with(&broken), |_, _| true).await, Err(FetchError::Credential)));
         assert_eq!(format!("{:?}", with(&credential)), format!("Asked({address})"));

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use zeroize::Zeroizing;
 
-use crate::http_client::buffered::{FetchError, Trust, reach};
+use crate::http_client::buffered::{FetchError, Trust, connect_allowed};
 use crate::http_client::streaming::{Origin, Stream};
 
 /// Timeout for resolving the host of a proxied request. Networks that require a proxy often drop external DNS queries.
@@ -92,7 +92,7 @@ impl Proxy {
     /// Connects to the proxy. Its address is not checked, because only the owner of the process can set it.
     pub(crate) async fn connect(&self) -> Result<Box<dyn Stream>, FetchError> {
         let connect = async {
-            let socket = reach(&self.origin.host, self.origin.port, |_, _| true).await?;
+            let socket = connect_allowed(&self.origin.host, self.origin.port, |_, _| true).await?;
             self.origin.secure(Box::new(socket), Trust::System { thumbprints: &[] }).await
         };
         connect.await.map_err(|error| match error {
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
     use crate::pki::CertificateAuthority;
     use crate::tls::client_port_server_config;
-    use crate::{Answered, Route, ask_via};
+    use crate::{Route, StreamingResponse, send_request_via};
 
     fn proxies(variables: &[(&str, &str)]) -> Proxies {
         Proxies::from_variables(|name| variables.iter().find(|(key, _)| *key == name).map(|pair| pair.1.to_owned()))
@@ -176,10 +176,10 @@ mod tests {
         String::from_utf8(head).unwrap()
     }
 
-    async fn get(url: &str, proxy: &str, ca: &str, is_allowed: bool) -> Result<Answered, FetchError> {
+    async fn get(url: &str, proxy: &str, ca: &str, is_allowed: bool) -> Result<StreamingResponse, FetchError> {
         let proxies = proxies(&[("HTTPS_PROXY", proxy), ("HTTP_PROXY", proxy)]);
         let route = Route { trust: Trust::Authorities(ca), proxies: &proxies, stall_timeout: Duration::from_mins(1) };
-        ask_via(Request::get(url).body(Bytes::new()).unwrap(), route, |_, _| is_allowed).await
+        send_request_via(Request::get(url).body(Bytes::new()).unwrap(), route, |_, _| is_allowed).await
     }
 
     async fn listen() -> (TcpListener, String) {
@@ -229,7 +229,7 @@ mod tests {
             let mut socket = listener.accept().await.unwrap().0;
             let outer = head(&mut socket).await;
             socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
-            let mut stream = TlsAcceptor::from(tls.of_connection(Duration::ZERO)).accept(socket).await.unwrap();
+            let mut stream = TlsAcceptor::from(tls.for_connection(Duration::ZERO)).accept(socket).await.unwrap();
             let inner = head(&mut stream).await;
             stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
             stream.flush().await.unwrap();

@@ -21,24 +21,24 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::http_client::buffered::{FetchError, HTTPS_PORT, Trust, for_http, reach};
+use crate::http_client::buffered::{FetchError, HTTPS_PORT, Trust, connect_allowed, http_tls_config};
 use crate::http_client::proxy::{Proxies, check_target};
 
 const HTTP_PORT: u16 = 80;
 
 /// An HTTP response with a streamed body. Dropping it closes the connection.
-pub struct Answered {
+pub struct StreamingResponse {
     response: Response<Incoming>,
     _connection: AbortOnDropHandle<Result<(), hyper::Error>>,
 }
 
-impl fmt::Debug for Answered {
+impl fmt::Debug for StreamingResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Answered({})", self.status())
+        write!(f, "StreamingResponse({})", self.status())
     }
 }
 
-impl Answered {
+impl StreamingResponse {
     /// Returns the status code, which may indicate an error.
     pub fn status(&self) -> StatusCode {
         self.response.status()
@@ -66,7 +66,7 @@ impl Answered {
     ///
     /// # Errors
     /// [`FetchError`] if the body is longer than `most` bytes or is truncated.
-    pub async fn whole(mut self, most: usize) -> Result<Vec<u8>, FetchError> {
+    pub async fn read_to_end(mut self, most: usize) -> Result<Vec<u8>, FetchError> {
         let mut body = Vec::new();
         while let Some(piece) = self.next().await? {
             if body.len() + piece.len() > most {
@@ -83,15 +83,16 @@ impl Answered {
 ///
 /// # Errors
 /// [`FetchError`] if there is no response. An error status counts as a response.
-pub async fn ask(
+pub async fn send_request(
     request: Request<Bytes>,
     trust: Trust<'_>,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
-) -> Result<Answered, FetchError> {
-    ask_via(request, Route { trust, proxies: &Proxies::default(), stall_timeout: Duration::MAX }, may_reach).await
+) -> Result<StreamingResponse, FetchError> {
+    send_request_via(request, Route { trust, proxies: &Proxies::default(), stall_timeout: Duration::MAX }, may_reach)
+        .await
 }
 
-/// Connection settings for [`ask_via`].
+/// Connection settings for [`send_request_via`].
 #[derive(Clone, Copy, Debug)]
 pub struct Route<'a> {
     /// The CAs to trust for the server.
@@ -103,15 +104,15 @@ pub struct Route<'a> {
     pub stall_timeout: Duration,
 }
 
-/// Sends a request like [`ask`], through a proxy if `route` has one for it. `may_reach` always applies to the server.
+/// Sends a request like [`send_request`], through a proxy if `route` has one for it. `may_reach` always applies to the server.
 ///
 /// # Errors
 /// [`FetchError`] if there is no response.
-pub async fn ask_via(
+pub async fn send_request_via(
     request: Request<Bytes>,
     route: Route<'_>,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
-) -> Result<Answered, FetchError> {
+) -> Result<StreamingResponse, FetchError> {
     let progress = Arc::new(Notify::new());
     let stalled = async { while timeout(route.stall_timeout, progress.notified()).await.is_ok() {} };
     tokio::select! {
@@ -125,15 +126,17 @@ async fn send(
     route: Route<'_>,
     may_reach: impl Fn(&str, SocketAddr) -> bool,
     progress: Arc<Notify>,
-) -> Result<Answered, FetchError> {
+) -> Result<StreamingResponse, FetchError> {
     let uri = request.uri().clone();
     let origin = Origin::of(&uri)?;
     let mut request = in_origin_form(request)?;
     let stream: Box<dyn Stream> = match route.proxies.select(&uri, &origin)? {
-        None => Box::new(Watched { stream: reach(&origin.host, origin.port, may_reach).await?, progress }),
+        None => {
+            Box::new(ProgressStream { stream: connect_allowed(&origin.host, origin.port, may_reach).await?, progress })
+        }
         Some(proxy) => {
             check_target(&origin, may_reach).await?;
-            let stream = Box::new(Watched { stream: proxy.connect().await?, progress });
+            let stream = Box::new(ProgressStream { stream: proxy.connect().await?, progress });
             if origin.is_tls {
                 proxy.tunnel(stream, &origin).await?
             } else {
@@ -147,7 +150,7 @@ async fn send(
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(FetchError::Http)?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let response = sender.send_request(request).await.map_err(FetchError::Http)?;
-    Ok(Answered { response, _connection: connection })
+    Ok(StreamingResponse { response, _connection: connection })
 }
 
 /// Moves the authority of the URI into `Host`, and adds `Content-Length`.
@@ -195,7 +198,7 @@ impl Origin {
             return Ok(stream);
         }
         let name = ServerName::try_from(self.host.clone()).map_err(|_| FetchError::Address)?;
-        let handshake = Box::pin(TlsConnector::from(for_http(trust)?).connect(name, stream));
+        let handshake = Box::pin(TlsConnector::from(http_tls_config(trust)?).connect(name, stream));
         Ok(Box::new(handshake.await.map_err(FetchError::Connection)?))
     }
 }
@@ -208,18 +211,18 @@ impl fmt::Display for Origin {
 }
 
 /// A stream that reports each successful write.
-struct Watched<S> {
+struct ProgressStream<S> {
     stream: S,
     progress: Arc<Notify>,
 }
 
-impl<S: Stream> AsyncRead for Watched<S> {
+impl<S: Stream> AsyncRead for ProgressStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(context, into)
     }
 }
 
-impl<S: Stream> AsyncWrite for Watched<S> {
+impl<S: Stream> AsyncWrite for ProgressStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = std::task::ready!(Pin::new(&mut self.stream).poll_write(context, bytes))?;
         self.progress.notify_one();
@@ -260,12 +263,12 @@ mod tests {
         });
         let asked = async |may_reach: bool| {
             let request = Request::put(format!("http://{address}/a?b=c")).body(Bytes::from_static(b"body")).unwrap();
-            ask(request, Trust::System { thumbprints: &[] }, |_, _| may_reach).await
+            send_request(request, Trust::System { thumbprints: &[] }, |_, _| may_reach).await
         };
         let answered = asked(true).await.unwrap();
         assert_eq!((answered.status(), answered.header("etag")), (StatusCode::CONFLICT, Some("x")));
-        assert_eq!(answered.whole(3).await.unwrap(), b"why");
-        assert!(matches!(asked(true).await.unwrap().whole(2).await, Err(FetchError::Body)));
+        assert_eq!(answered.read_to_end(3).await.unwrap(), b"why");
+        assert!(matches!(asked(true).await.unwrap().read_to_end(2).await, Err(FetchError::Body)));
         assert!(matches!(asked(false).await, Err(FetchError::Forbidden)));
     }
 
@@ -274,7 +277,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let request = Request::get(format!("http://{}/", listener.local_addr().unwrap())).body(Bytes::new()).unwrap();
         let (trust, proxies) = (Trust::System { thumbprints: &[] }, &Proxies::default());
-        let response = ask_via(request, Route { trust, proxies, stall_timeout: Duration::from_mins(1) }, |_, _| true);
+        let response =
+            send_request_via(request, Route { trust, proxies, stall_timeout: Duration::from_mins(1) }, |_, _| true);
         assert!(matches!(response.await, Err(FetchError::Timeout)));
     }
 }

@@ -17,15 +17,15 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
 /// Accepts a server whose certificate is from a trusted CA or whose chain matches a thumbprint.
 #[derive(Debug)]
-pub(crate) struct ByThumbprint {
+pub(crate) struct ThumbprintVerifier {
     pub(crate) authorities: RootCertStore,
     /// Hex-encoded.
     pub(crate) thumbprints: Vec<Arc<str>>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ByThumbprint {
-    fn knows(&self, certificate: &CertificateDer<'_>) -> bool {
+impl ThumbprintVerifier {
+    fn matches_thumbprint(&self, certificate: &CertificateDer<'_>) -> bool {
         let digest = digest(&SHA1_FOR_LEGACY_USE_ONLY, certificate);
         let digits = digest.as_ref().iter().fold(String::new(), |mut digits, byte| {
             // Writing to a `String` cannot fail.
@@ -36,7 +36,7 @@ impl ByThumbprint {
     }
 }
 
-impl ServerCertVerifier for ByThumbprint {
+impl ServerCertVerifier for ThumbprintVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -57,12 +57,13 @@ impl ServerCertVerifier for ByThumbprint {
             )
         };
         let verified = by(&self.authorities).or_else(|unknown| {
-            if self.knows(end_entity) {
-                return must_be_current(end_entity, now);
+            if self.matches_thumbprint(end_entity) {
+                return check_validity(end_entity, now);
             }
             let mut known = RootCertStore::empty();
             // Check validity here, because a trust anchor has no validity period.
-            let certificates = intermediates.iter().filter(|one| self.knows(one) && must_be_current(one, now).is_ok());
+            let certificates =
+                intermediates.iter().filter(|one| self.matches_thumbprint(one) && check_validity(one, now).is_ok());
             known.add_parsable_certificates(certificates.map(|one| one.clone().into_owned()));
             if known.is_empty() { Err(unknown) } else { by(&known) }
         });
@@ -93,7 +94,7 @@ impl ServerCertVerifier for ByThumbprint {
 }
 
 /// Checks the validity period of a certificate that is trusted by thumbprint.
-fn must_be_current(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
+fn check_validity(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     let now = i64::try_from(now.as_secs()).ok().and_then(|now| ASN1Time::from_timestamp(now).ok());
     let parsed = X509Certificate::from_der(certificate).ok();
     let is_current = now.zip(parsed).is_some_and(|(now, (_, certificate))| certificate.validity().is_valid_at(now));
@@ -128,7 +129,7 @@ mod tests {
         let verify = |known: &CertificateDer<'_>, host: &'static str, at: SystemTime| {
             let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
             let thumbprints = vec![thumbprint(known)];
-            let verifier = ByThumbprint { authorities: RootCertStore::empty(), thumbprints, algorithms };
+            let verifier = ThumbprintVerifier { authorities: RootCertStore::empty(), thumbprints, algorithms };
             let at = UnixTime::since_unix_epoch(at.duration_since(SystemTime::UNIX_EPOCH).unwrap());
             let name = ServerName::try_from(host).unwrap();
             verifier.verify_server_cert(&server, std::slice::from_ref(&authority), &name, &[], at)

@@ -21,24 +21,24 @@ const OVERHEAD_BYTES: usize = 4 << 10;
 
 /// A response extension that gives the body's size if its size hint does not.
 #[derive(Clone, Copy, Debug)]
-pub struct AnswerBytes(pub usize);
+pub struct ResponseBytes(pub usize);
 
 /// A response extension that marks an unbounded stream. Each message is charged and timed separately.
 #[derive(Clone, Copy, Debug)]
-pub struct Endless;
+pub struct UnboundedResponse;
 
 /// A response extension that extends the send timeout for each message of an unbounded stream.
 #[derive(Clone, Copy, Debug)]
-pub struct Leisure(pub Duration);
+pub struct ExtraSendTime(pub Duration);
 
 /// The budget for unsent responses is exhausted. The client does not learn the outcome of its request.
 #[derive(Debug, thiserror::Error)]
 #[error("too many responses are waiting for clients that are not reading")]
-pub(crate) struct NoRoom;
+pub(crate) struct SendBudgetExhausted;
 
 /// The unsent responses of one connection, oldest first.
 #[derive(Debug)]
-pub(crate) struct Unsent {
+pub(crate) struct SendQueue {
     /// The port's byte budget, shared between source addresses.
     room: FairPool<Source>,
     source: Source,
@@ -52,36 +52,39 @@ struct Waiting {
     since: VecDeque<Option<Instant>>,
 }
 
-impl Unsent {
+impl SendQueue {
     pub(crate) fn new(room: FairPool<Source>, source: Source) -> Arc<Self> {
         Arc::new(Self { room, source, waiting: Mutex::default() })
     }
 
     /// Charges a response to the budget until its last byte is dropped or copied into the connection's bounded buffers.
-    pub(crate) fn keep(self: &Arc<Self>, answer: Response<Body>) -> Result<Response<Body>, NoRoom> {
-        if answer.extensions().get::<Endless>().is_some() {
+    pub(crate) fn track(self: &Arc<Self>, answer: Response<Body>) -> Result<Response<Body>, SendBudgetExhausted> {
+        if answer.extensions().get::<UnboundedResponse>().is_some() {
             let (line, leisure) =
-                (self.clone(), answer.extensions().get().map_or(Duration::ZERO, |Leisure(more)| *more));
-            return Ok(answer.map(|body| Body::new(Kept { body, room: Room::OfMessages(line, leisure) })));
+                (self.clone(), answer.extensions().get().map_or(Duration::ZERO, |ExtraSendTime(more)| *more));
+            return Ok(answer.map(|body| Body::new(TrackedBody { body, room: Accounting::PerMessage(line, leisure) })));
         }
-        let told = answer.extensions().get().map_or(0, |AnswerBytes(bytes)| *bytes);
+        let told = answer.extensions().get().map_or(0, |ResponseBytes(bytes)| *bytes);
         let body = usize::try_from(answer.body().size_hint().lower()).unwrap_or(usize::MAX).max(told);
-        let place = self.place(body, Duration::ZERO)?;
-        Ok(answer.map(|body| Body::new(Kept { body, room: Room::OfAnswer(place) })))
+        let place = self.reserve(body, Duration::ZERO)?;
+        Ok(answer.map(|body| Body::new(TrackedBody { body, room: Accounting::PerResponse(place) })))
     }
 
     /// Reserves `bytes` and a slot at the back of the queue. The slot's send timeout is extended by `leisure`.
-    fn place(self: &Arc<Self>, bytes: usize, leisure: Duration) -> Result<Arc<Place>, NoRoom> {
-        let bytes = self.room.try_acquire(self.source, bytes.saturating_add(OVERHEAD_BYTES)).map_err(|_| NoRoom)?;
+    fn reserve(self: &Arc<Self>, bytes: usize, leisure: Duration) -> Result<Arc<Reservation>, SendBudgetExhausted> {
+        let bytes = self
+            .room
+            .try_acquire(self.source, bytes.saturating_add(OVERHEAD_BYTES))
+            .map_err(|_| SendBudgetExhausted)?;
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let number = waiting.first + waiting.since.len() as u64;
         waiting.since.push_back(Some(Instant::now() + leisure));
         drop(waiting);
-        Ok(Arc::new(Place { line: self.clone(), number, _bytes: bytes }))
+        Ok(Arc::new(Reservation { line: self.clone(), number, _bytes: bytes }))
     }
 
     /// Resolves once a response has waited longer than `patience`, and at the latest after twice that time.
-    pub(crate) async fn is_stuck(&self, patience: Duration) {
+    pub(crate) async fn stalled(&self, patience: Duration) {
         loop {
             let oldest = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).since.front().copied().flatten();
             let now = Instant::now();
@@ -93,7 +96,7 @@ impl Unsent {
         }
     }
 
-    fn end(&self, number: u64) {
+    fn release(&self, number: u64) {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let at = usize::try_from(number - waiting.first).unwrap_or(usize::MAX);
         if let Some(since) = waiting.since.get_mut(at) {
@@ -107,45 +110,45 @@ impl Unsent {
 }
 
 /// The budget and queue slot of a response or message, held while any part of it is in memory.
-struct Place {
-    line: Arc<Unsent>,
+struct Reservation {
+    line: Arc<SendQueue>,
     number: u64,
     _bytes: Permit<Source>,
 }
 
-impl Drop for Place {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        self.line.end(self.number);
+        self.line.release(self.number);
     }
 }
 
 /// A body whose chunks keep their reservation after they are yielded.
-struct Kept {
+struct TrackedBody {
     body: Body,
-    room: Room,
+    room: Accounting,
 }
 
 /// How a body is charged.
-enum Room {
+enum Accounting {
     /// One reservation for the whole body.
-    OfAnswer(Arc<Place>),
+    PerResponse(Arc<Reservation>),
     /// One reservation per message, in this queue and with this extra send time.
-    OfMessages(Arc<Unsent>, Duration),
+    PerMessage(Arc<SendQueue>, Duration),
 }
 
 /// A chunk that holds its reservation until dropped.
-struct KeptBytes {
+struct TrackedBytes {
     bytes: Bytes,
-    _place: Arc<Place>,
+    _place: Arc<Reservation>,
 }
 
-impl AsRef<[u8]> for KeptBytes {
+impl AsRef<[u8]> for TrackedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl HttpBody for Kept {
+impl HttpBody for TrackedBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -160,10 +163,12 @@ impl HttpBody for Kept {
                 Err(trailers) => return Ok(trailers),
             };
             let place = match &self.room {
-                Room::OfAnswer(place) => place.clone(),
-                Room::OfMessages(line, leisure) => line.place(bytes.len(), *leisure).map_err(axum::Error::new)?,
+                Accounting::PerResponse(place) => place.clone(),
+                Accounting::PerMessage(line, leisure) => {
+                    line.reserve(bytes.len(), *leisure).map_err(axum::Error::new)?
+                }
             };
-            Ok(Frame::data(Bytes::from_owner(KeptBytes { bytes, _place: place })))
+            Ok(Frame::data(Bytes::from_owner(TrackedBytes { bytes, _place: place })))
         }))
     }
 
@@ -190,40 +195,40 @@ mod tests {
         std::net::IpAddr::from([192, 0, 2, host]).into()
     }
 
-    fn line(capacity: usize) -> (FairPool<Source>, Arc<Unsent>) {
+    fn line(capacity: usize) -> (FairPool<Source>, Arc<SendQueue>) {
         let room = FairPool::new(PoolLimits { capacity, share_percent: 100, waiters: 0 });
-        (room.clone(), Unsent::new(room, source(1)))
+        (room.clone(), SendQueue::new(room, source(1)))
     }
 
     #[tokio::test]
     async fn unread_responses_do_not_block_other_sources() {
         let room = FairPool::new(PoolLimits { capacity: 1 << 20, share_percent: 90, waiters: 0 });
-        let [greedy, other] = [1, 2].map(|host| Unsent::new(room.clone(), source(host)));
-        let _unread: Vec<_> = std::iter::from_fn(|| greedy.keep(answer(0)).ok()).collect();
-        other.keep(answer(1_000)).unwrap();
+        let [greedy, other] = [1, 2].map(|host| SendQueue::new(room.clone(), source(host)));
+        let _unread: Vec<_> = std::iter::from_fn(|| greedy.track(answer(0)).ok()).collect();
+        other.track(answer(1_000)).unwrap();
     }
 
     #[tokio::test]
     async fn response_is_charged_until_last_chunk_drops() {
         let (room, line) = line(2 * OVERHEAD_BYTES + 100);
-        let mut one = line.keep(answer(100)).unwrap().into_body();
+        let mut one = line.track(answer(100)).unwrap().into_body();
         assert_eq!(one.size_hint().exact(), Some(100));
-        assert!(line.keep(answer(1)).is_err());
+        assert!(line.track(answer(1)).is_err());
         let sent = std::future::poll_fn(|context| Pin::new(&mut one).poll_frame(context)).await.unwrap().unwrap();
         drop(one);
         let bytes = sent.into_data().unwrap();
         assert_eq!((bytes.len(), room.in_use()), (100, OVERHEAD_BYTES + 100));
         drop(bytes);
         assert_eq!(room.in_use(), 0);
-        line.keep(answer(100)).unwrap();
+        line.track(answer(100)).unwrap();
     }
 
     #[tokio::test]
     async fn size_extension_overrides_size_hint() {
         let (room, line) = line(1 << 20);
         let mut streamed = answer(0);
-        streamed.extensions_mut().insert(AnswerBytes(1 << 19));
-        let kept = line.keep(streamed).unwrap();
+        streamed.extensions_mut().insert(ResponseBytes(1 << 19));
+        let kept = line.track(streamed).unwrap();
         assert_eq!(room.in_use(), (1 << 19) + OVERHEAD_BYTES);
         drop(kept);
     }
@@ -233,14 +238,14 @@ mod tests {
         let (room, line) = line(2 * OVERHEAD_BYTES);
         let messages = futures_util::stream::iter(["one", "two", "three"].map(Ok::<_, std::io::Error>));
         let mut endless = Response::new(Body::from_stream(messages));
-        endless.extensions_mut().insert(Endless);
-        let mut endless = line.keep(endless).unwrap().into_body();
+        endless.extensions_mut().insert(UnboundedResponse);
+        let mut endless = line.track(endless).unwrap().into_body();
         let mut next = async || {
             let frame = std::future::poll_fn(|context| Pin::new(&mut endless).poll_frame(context)).await.unwrap();
             frame.map(|frame| frame.into_data().unwrap())
         };
         let patience = Duration::from_secs(10);
-        let is_stuck = async || tokio::time::timeout(3 * patience, line.is_stuck(patience)).await.is_ok();
+        let is_stuck = async || tokio::time::timeout(3 * patience, line.stalled(patience)).await.is_ok();
         assert!(!is_stuck().await);
         let one = next().await.unwrap();
         assert_eq!((&*one, room.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));
@@ -256,12 +261,12 @@ mod tests {
     async fn extra_send_time_delays_timeout() {
         let (_, line) = line(1 << 20);
         let mut endless = answer(1);
-        endless.extensions_mut().insert(Endless);
-        endless.extensions_mut().insert(Leisure(Duration::from_secs(30)));
-        let mut endless = line.keep(endless).unwrap().into_body();
+        endless.extensions_mut().insert(UnboundedResponse);
+        endless.extensions_mut().insert(ExtraSendTime(Duration::from_secs(30)));
+        let mut endless = line.track(endless).unwrap().into_body();
         let unread = std::future::poll_fn(|context| Pin::new(&mut endless).poll_frame(context)).await.unwrap().unwrap();
         let is_stuck_within = async |seconds| {
-            let stuck = line.is_stuck(Duration::from_secs(10));
+            let stuck = line.stalled(Duration::from_secs(10));
             tokio::time::timeout(Duration::from_secs(seconds), stuck).await.is_ok()
         };
         assert!(!is_stuck_within(39).await);
@@ -275,18 +280,18 @@ mod tests {
         let patience = Duration::from_secs(10);
         let stuck = tokio::spawn({
             let line = line.clone();
-            async move { line.is_stuck(patience).await }
+            async move { line.stalled(patience).await }
         });
         // Every response is read in time, in any order.
         for _ in 0..5 {
-            let [one, two, three] = [(), (), ()].map(|()| line.keep(answer(1)).unwrap());
+            let [one, two, three] = [(), (), ()].map(|()| line.track(answer(1)).unwrap());
             tokio::time::sleep(patience / 2).await;
             drop(two);
             drop(one);
             drop(three);
         }
         assert!(line.waiting.lock().unwrap().since.is_empty() && !stuck.is_finished());
-        let unread = line.keep(answer(1)).unwrap();
+        let unread = line.track(answer(1)).unwrap();
         tokio::time::sleep(2 * patience + Duration::from_millis(1)).await;
         assert!(stuck.is_finished());
         drop(unread);

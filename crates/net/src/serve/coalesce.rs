@@ -14,19 +14,19 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A stream for HTTP/2 that reports support for vectored writes only after its first write.
-pub(crate) struct Together<S> {
+pub(crate) struct CoalescingStream<S> {
     stream: S,
     takes_slices: bool,
 }
 
-impl<S> Together<S> {
+impl<S> CoalescingStream<S> {
     /// Wraps a stream. HTTP/1 is unaffected, since it sends one response at a time.
     pub(crate) const fn new(stream: S, is_http_2: bool) -> Self {
         Self { stream, takes_slices: !is_http_2 }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Together<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CoalescingStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -36,7 +36,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Together<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Together<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.takes_slices = true;
         Pin::new(&mut self.stream).poll_write(context, bytes)
@@ -80,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    const ANSWERS: usize = 8;
+    const RESPONSES: usize = 8;
     /// A byte that occurs in long runs only in response bodies.
     const FILL: u8 = b'#';
 
@@ -118,8 +118,8 @@ mod tests {
     async fn writes(answer_bytes: usize, is_http_2: bool) -> usize {
         let (near, far) = tokio::io::duplex(1 << 20);
         let ((read, write), writes) = (tokio::io::split(far), Arc::new(AtomicUsize::new(0)));
-        let stream = Together::new(tokio::io::join(read, Counted(write, writes.clone())), is_http_2);
-        let (all_asked, body) = (Arc::new(Barrier::new(ANSWERS)), Bytes::from(vec![FILL; answer_bytes]));
+        let stream = CoalescingStream::new(tokio::io::join(read, Counted(write, writes.clone())), is_http_2);
+        let (all_asked, body) = (Arc::new(Barrier::new(RESPONSES)), Bytes::from(vec![FILL; answer_bytes]));
         let answer = Full::new(body.clone());
         let service = service_fn(move |_| {
             let (all_asked, answer) = (all_asked.clone(), answer.clone());
@@ -134,7 +134,7 @@ mod tests {
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(near)).await.unwrap();
         tokio::spawn(connection);
         let request = || Request::get("https://node/").body(Empty::<Bytes>::new()).unwrap();
-        for answer in join_all((0..ANSWERS).map(|_| client.clone().send_request(request()))).await {
+        for answer in join_all((0..RESPONSES).map(|_| client.clone().send_request(request()))).await {
             assert_eq!(answer.unwrap().collect().await.unwrap().to_bytes(), body);
         }
         writes.load(Ordering::Relaxed)
@@ -142,12 +142,12 @@ mod tests {
 
     #[tokio::test]
     async fn small_responses_share_a_write() {
-        assert_eq!(writes(500, false).await, ANSWERS, "if `h2` gathers them by itself, delete this file");
+        assert_eq!(writes(500, false).await, RESPONSES, "if `h2` gathers them by itself, delete this file");
         assert_eq!(writes(500, true).await, 1);
     }
 
     #[tokio::test]
     async fn large_response_takes_one_write() {
-        assert_eq!(writes(4_000, true).await, ANSWERS);
+        assert_eq!(writes(4_000, true).await, RESPONSES);
     }
 }

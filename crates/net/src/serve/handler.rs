@@ -16,18 +16,18 @@ use futures_util::future::{BoxFuture, Map};
 use tower::Service;
 
 /// A pending response. Boxing keeps downstream crates from compiling the code that produces it.
-pub type Answering = BoxFuture<'static, Response>;
+pub type ResponseFuture = BoxFuture<'static, Response>;
 
 /// A request handler. Clones share the function.
 #[derive(Clone)]
-pub struct Handler(Arc<dyn Fn(Request) -> Answering + Send + Sync>);
+pub struct Handler(Arc<dyn Fn(Request) -> ResponseFuture + Send + Sync>);
 
 impl Handler {
-    pub fn new(answer: impl Fn(Request) -> Answering + Send + Sync + 'static) -> Self {
+    pub fn new(answer: impl Fn(Request) -> ResponseFuture + Send + Sync + 'static) -> Self {
         Self(Arc::new(answer))
     }
 
-    pub fn answer(&self, request: Request) -> Answering {
+    pub fn handle(&self, request: Request) -> ResponseFuture {
         (self.0)(request)
     }
 }
@@ -43,14 +43,14 @@ impl From<Router> for Handler {
 impl Service<Request> for Handler {
     type Response = Response;
     type Error = Infallible;
-    type Future = Map<Answering, fn(Response) -> Result<Response, Infallible>>;
+    type Future = Map<ResponseFuture, fn(Response) -> Result<Response, Infallible>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
-        self.answer(request).map(Ok)
+        self.handle(request).map(Ok)
     }
 }
 

@@ -15,16 +15,16 @@ use tokio::time::timeout;
 use types::limits;
 
 /// How long to wait for more data or EOF from the client.
-const PATIENCE: Duration = Duration::from_secs(2);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 16 << 10;
 
 /// A stream that is returned to its owner when dropped.
-pub(crate) struct Lent<S> {
+pub(crate) struct ReturnOnDrop<S> {
     stream: Option<S>,
     owner: Option<oneshot::Sender<S>>,
 }
 
-impl<S> Lent<S> {
+impl<S> ReturnOnDrop<S> {
     /// Wraps `stream`. The receiver yields it once the wrapper is dropped.
     pub(crate) fn new(stream: S) -> (Self, oneshot::Receiver<S>) {
         let (owner, back) = oneshot::channel();
@@ -32,14 +32,14 @@ impl<S> Lent<S> {
     }
 }
 
-impl<S: Unpin> Lent<S> {
+impl<S: Unpin> ReturnOnDrop<S> {
     fn stream(self: Pin<&mut Self>) -> io::Result<Pin<&mut S>> {
         // The stream is only taken in `drop`.
         self.get_mut().stream.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 }
 
-impl<S> Drop for Lent<S> {
+impl<S> Drop for ReturnOnDrop<S> {
     fn drop(&mut self) {
         if let (Some(stream), Some(owner)) = (self.stream.take(), self.owner.take()) {
             // Sending fails only if the owner no longer wants the stream.
@@ -48,13 +48,13 @@ impl<S> Drop for Lent<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Lent<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ReturnOnDrop<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.stream()?.poll_read(context, buffer)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Lent<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ReturnOnDrop<S> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.stream()?.poll_write(context, bytes)
     }
@@ -81,11 +81,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Lent<S> {
 }
 
 /// Shuts down the write half, then discards input until the client closes the connection.
-pub(crate) async fn take_leave(mut socket: TcpStream) {
+pub(crate) async fn lingering_close(mut socket: TcpStream) {
     let end = async {
         socket.shutdown().await?;
         let mut buffer = vec![0; BUFFER_BYTES];
-        while timeout(PATIENCE, socket.read(&mut buffer)).await?? > 0 {}
+        while timeout(LINGER_TIMEOUT, socket.read(&mut buffer)).await?? > 0 {}
         io::Result::Ok(())
     };
     // Errors and timeouts are ignored: nothing more is owed to the client.

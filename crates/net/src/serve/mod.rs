@@ -48,22 +48,24 @@ use tokio_util::sync::CancellationToken;
 use types::{TlsDetails, limits};
 
 use crate::client_cert::expiring_soon::SeenClients;
-use crate::client_cert::expiry::{Acceptor, Stay, validity};
-use crate::client_cert::rejected::{CertificateFault, Lately, Refused, client_of, name_of};
+use crate::client_cert::expiry::{Acceptor, ConnectionLifetime, validity};
+use crate::client_cert::rejected::{
+    CertificateRejection, ClientCertificateError, LogThrottle, display_name, validate_client,
+};
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
-use crate::peer_handshake::{self, ExchangeError, PeerLink, Proven, ServingExchange};
-use crate::serve::backpressure::Unsent;
-use crate::serve::coalesce::Together;
+use crate::peer_handshake::{self, ExchangeError, PeerAuthentication, PeerLink, ServerExchange};
+use crate::serve::backpressure::SendQueue;
+use crate::serve::coalesce::CoalescingStream;
 use crate::serve::handler::Handler;
-use crate::serve::lingering_close::{Lent, take_leave};
-use crate::tls::{ClientTrust, H2, OWN_H2, Port, ServerTls};
+use crate::serve::lingering_close::{ReturnOnDrop, lingering_close};
+use crate::tls::{CONCLAVE_H2, ClientTrust, H2, Port, ServerTls};
 
 pub use plaintext::serve_plaintext;
 
 /// Delay after `accept` fails for lack of resources, such as file descriptors.
-const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(250);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How often to check that a peer's proof is still sufficient.
-const PROVEN_LOOK_PAUSE: Duration = Duration::from_secs(1);
+const PROOF_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The smallest buffer that hyper accepts for HTTP/1 request headers.
 const MIN_HEADER_BYTES: usize = 8_192;
 
@@ -80,22 +82,22 @@ pub struct ConnectionInfo {
     /// The negotiated TLS parameters.
     pub tls: Option<TlsDetails>,
     /// Signals that the connection is draining, for long-running responses.
-    pub leaving: Leaving,
+    pub leaving: DrainSignal,
 }
 
 /// Signals that a connection accepts no more requests, because the node is stopping or the client certificate is
 /// expiring.
 #[derive(Clone, Debug, Default)]
-pub struct Leaving(CancellationToken);
+pub struct DrainSignal(CancellationToken);
 
-impl Leaving {
+impl DrainSignal {
     /// Starts draining the connection.
-    pub fn ask(&self) {
+    pub fn start_draining(&self) {
         self.0.cancel();
     }
 
     /// Resolves when the connection starts draining. Unbounded streaming responses must finish then.
-    pub fn asked(self) -> impl Future<Output = ()> + Send + 'static {
+    pub fn draining(self) -> impl Future<Output = ()> + Send + 'static {
         self.0.cancelled_owned()
     }
 }
@@ -216,8 +218,8 @@ impl ListenerStats {
     }
 
     /// Returns the URI and expiry time of each recently seen client whose certificate expires within 30 days.
-    pub fn ending_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
-        self.clients.ending(now)
+    pub fn expiring_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
+        self.clients.expiring(now)
     }
 }
 
@@ -259,7 +261,7 @@ pub fn serve(
 /// Like [`serve`], for a node that may be removed from the cluster.
 ///
 /// Once `retired` is cancelled, all connections are drained and standard gRPC clients cannot reconnect, so they skip
-/// this node whatever their load-balancing policy. HTTP/1.1 clients and clients that offer [`OWN_H2`] still get
+/// this node whatever their load-balancing policy. HTTP/1.1 clients and clients that offer [`CONCLAVE_H2`] still get
 /// responses.
 pub fn serve_until_retired(
     listener: TcpListener,
@@ -273,12 +275,12 @@ pub fn serve_until_retired(
 }
 
 /// Like [`serve`], for the peer port. Each connection first runs `exchange`, and every request also has the resulting
-/// [`Proven`] extension.
+/// [`PeerAuthentication`] extension.
 pub fn serve_peers(
     listener: TcpListener,
     tls: Arc<ServerTls>,
     app: impl Into<Handler>,
-    exchange: Arc<dyn ServingExchange>,
+    exchange: Arc<dyn ServerExchange>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
@@ -289,7 +291,7 @@ fn listen(
     listener: TcpListener,
     tls: &ServerTls,
     app: Handler,
-    exchange: Option<Arc<dyn ServingExchange>>,
+    exchange: Option<Arc<dyn ServerExchange>>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
     retired: CancellationToken,
@@ -312,7 +314,7 @@ fn listen(
         limits,
         room,
         stats: stats.clone(),
-        told: Lately::default(),
+        told: LogThrottle::default(),
         shutdown,
         retired,
     };
@@ -323,35 +325,35 @@ struct Listener {
     acceptor: Acceptor,
     port: Port,
     app: Handler,
-    exchange: Option<Arc<dyn ServingExchange>>,
+    exchange: Option<Arc<dyn ServerExchange>>,
     http: auto::Builder<TokioExecutor>,
     limits: ListenerLimits,
     /// Enforces [`ListenerLimits::unsent_bytes`].
     room: FairPool<Source>,
     stats: Arc<ListenerStats>,
     /// Throttles warnings about unusable client certificates.
-    told: Lately,
+    told: LogThrottle,
     shutdown: CancellationToken,
     retired: CancellationToken,
 }
 
 /// A connection that has completed its handshake.
-struct Greeted {
+struct Established {
     stream: TlsStream<TcpStream>,
     info: ConnectionInfo,
-    proven: Option<Proven>,
+    proven: Option<PeerAuthentication>,
     /// Set if all requests must be rejected.
-    refused: Option<Arc<Refused>>,
+    refused: Option<Arc<CertificateRejection>>,
     /// The client's certificate chain, leaf first.
     chain: Vec<CertificateDer<'static>>,
 }
 
 /// How the node closes a connection.
-enum End {
+enum CloseMode {
     /// Gracefully, after in-flight requests complete.
-    Leave,
+    Drain,
     /// Immediately.
-    CutOff,
+    Abort,
 }
 
 async fn accept(socket: TcpListener, listener: Arc<Listener>) {
@@ -374,10 +376,10 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
                     listener.stats.refused.fetch_add(1, Ordering::Relaxed);
                 }
             },
-            Err(error) if concerns_one_connection(&error) => tracing::debug!(%error, "connection lost during accept"),
+            Err(error) if is_connection_error(&error) => tracing::debug!(%error, "connection lost during accept"),
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
-                sleep(ACCEPT_RETRY_PAUSE).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -397,7 +399,7 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
     }
 }
 
-fn concerns_one_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }
@@ -418,7 +420,7 @@ impl Listener {
             handshake = handshake => handshake,
         };
         match handshake.map_err(HandshakeError::from).flatten() {
-            Ok(greeted) => self.requests(greeted, retired, trust).await,
+            Ok(greeted) => self.serve_requests(greeted, retired, trust).await,
             Err(error) => {
                 self.stats.failed_handshakes.fetch_add(1, Ordering::Relaxed);
                 tracing::debug!(%peer_addr, %error, "handshake failed");
@@ -431,10 +433,10 @@ impl Listener {
         mut stream: TcpStream,
         peer_addr: SocketAddr,
         retired: bool,
-    ) -> Result<Greeted, HandshakeError> {
+    ) -> Result<Established, HandshakeError> {
         stream.set_nodelay(true)?;
-        if tls_required::refuse(&mut stream).await? {
-            take_leave(stream).await;
+        if tls_required::reject(&mut stream).await? {
+            lingering_close(stream).await;
             return Err(HandshakeError::PlainHttp);
         }
         let mut stream = self.acceptor.accept(stream, retired).await?;
@@ -450,19 +452,19 @@ impl Listener {
             client_identity: None,
             leaf: leaf.clone(),
             tls,
-            leaving: Leaving::default(),
+            leaving: DrainSignal::default(),
         };
         let mut refused = None;
         match (self.port, leaf) {
             (Port::Peer(_), Some(leaf)) => info.peer_identity = Some(PeerIdentity::from_certificate(&leaf)?),
-            (Port::Client, Some(leaf)) => match client_of(&leaf, SystemTime::now()) {
+            (Port::Client, Some(leaf)) => match validate_client(&leaf, SystemTime::now()) {
                 Ok(client) => {
                     if let Some(valid) = validity(&leaf) {
-                        self.stats.clients.note(client.uri(), &valid, SystemTime::now());
+                        self.stats.clients.record(client.uri(), &valid, SystemTime::now());
                     }
                     info.client_identity = Some(client);
                 }
-                Err(fault) => refused = Some(self.refuse(&leaf, fault, peer_addr)),
+                Err(fault) => refused = Some(self.reject_certificate(&leaf, fault, peer_addr)),
             },
             (Port::Peer(_), None) => return Err(HandshakeError::Anonymous),
             (Port::Client, None) => {}
@@ -475,45 +477,50 @@ impl Listener {
             }
             _ => None,
         };
-        Ok(Greeted { stream, info, proven, refused, chain })
+        Ok(Established { stream, info, proven, refused, chain })
     }
 
     /// Builds the rejection for an unusable client certificate, and counts and logs it.
-    fn refuse(&self, leaf: &CertificateDer<'_>, fault: CertificateFault, peer_addr: SocketAddr) -> Arc<Refused> {
+    fn reject_certificate(
+        &self,
+        leaf: &CertificateDer<'_>,
+        fault: ClientCertificateError,
+        peer_addr: SocketAddr,
+    ) -> Arc<CertificateRejection> {
         self.stats.refused_certificates.fetch_add(1, Ordering::Relaxed);
-        let name = name_of(leaf);
-        if self.told.is_due(&name) {
+        let name = display_name(leaf);
+        if self.told.should_log(&name) {
             tracing::warn!(certificate = name, %fault, %peer_addr, "a client certificate cannot be used");
         }
-        Arc::new(Refused::new(&name, fault))
+        Arc::new(CertificateRejection::new(&name, fault))
     }
 
     /// Resolves when the peer's proof is no longer sufficient for the connection.
-    async fn outlived(&self, proven: Option<Proven>) {
+    async fn proof_expired(&self, proven: Option<PeerAuthentication>) {
         let began = Instant::now();
         let (Some(exchange), Some(proven)) = (&self.exchange, proven) else { return std::future::pending().await };
-        while exchange.lasts(proven, began.elapsed()) {
-            sleep(PROVEN_LOOK_PAUSE).await;
+        while exchange.may_stay_open(proven, began.elapsed()) {
+            sleep(PROOF_CHECK_INTERVAL).await;
         }
     }
 
     /// Resolves when the node is retired, unless it already was when the connection was accepted.
-    async fn retires(&self, retired: bool) {
+    async fn wait_for_retirement(&self, retired: bool) {
         if retired {
             std::future::pending::<()>().await;
         }
         self.retired.cancelled().await;
     }
 
-    async fn requests(&self, greeted: Greeted, retired: bool, trust: ClientTrust) {
-        let Greeted { stream, info, proven, refused, chain } = greeted;
+    async fn serve_requests(&self, greeted: Established, retired: bool, trust: ClientTrust) {
+        let Established { stream, info, proven, refused, chain } = greeted;
         let (peer_addr, leaving) = (info.peer_addr, info.leaving.clone());
         let asked = Arc::new(AtomicBool::new(false));
         let stay = match refused {
-            Some(refused) => Stay::refused(refused),
-            None => Stay::of(self.port, info.leaf.as_deref(), self.limits.certificate_notice),
+            Some(refused) => ConnectionLifetime::refused(refused),
+            None => ConnectionLifetime::of(self.port, info.leaf.as_deref(), self.limits.certificate_notice),
         };
-        let unsent = Unsent::new(self.room.clone(), peer_addr.ip().into());
+        let unsent = SendQueue::new(self.room.clone(), peer_addr.ip().into());
         let is_bounded = self.limits.unsent_bytes < usize::MAX;
         let service = service_fn({
             let (app, asked, unsent) = (self.app.clone(), asked.clone(), unsent.clone());
@@ -523,10 +530,10 @@ impl Listener {
                 if let Some(proven) = proven {
                     request.extensions_mut().insert(proven);
                 }
-                let (answer, unsent) = (app.answer(request.map(Body::new)), unsent.clone());
+                let (answer, unsent) = (app.handle(request.map(Body::new)), unsent.clone());
                 async move {
                     let answer = answer.await;
-                    if is_bounded { unsent.keep(answer) } else { Ok(answer) }
+                    if is_bounded { unsent.track(answer) } else { Ok(answer) }
                 }
             }
         });
@@ -540,21 +547,21 @@ impl Listener {
 
         let end = async {
             tokio::select! {
-                () = stay.is_over() => End::Leave,
-                () = self.shutdown.cancelled() => End::Leave,
-                () = silent => End::Leave,
-                () = self.outlived(proven) => End::Leave,
-                () = trust.ends(&chain) => End::Leave,
-                () = self.retires(retired) => End::Leave,
-                () = unsent.is_stuck(self.limits.send_timeout) => End::CutOff,
+                () = stay.drain_due() => CloseMode::Drain,
+                () = self.shutdown.cancelled() => CloseMode::Drain,
+                () = silent => CloseMode::Drain,
+                () = self.proof_expired(proven) => CloseMode::Drain,
+                () = trust.distrusted(&chain) => CloseMode::Drain,
+                () = self.wait_for_retirement(retired) => CloseMode::Drain,
+                () = unsent.stalled(self.limits.send_timeout) => CloseMode::Abort,
             }
         };
         // `FuturesUnordered` polls these futures only when one of them is woken, not on every request.
         let mut end = FuturesUnordered::from_iter([end]);
 
-        let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | OWN_H2));
-        let (stream, back) = Lent::new(stream);
-        let stream = Together::new(stream, is_http_2);
+        let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
+        let (stream, back) = ReturnOnDrop::new(stream);
+        let stream = CoalescingStream::new(stream, is_http_2);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
             let ended = tokio::select! {
@@ -563,12 +570,12 @@ impl Listener {
             };
             match ended {
                 Ok(ended) => Ok(ended),
-                Err(End::CutOff) => {
+                Err(CloseMode::Abort) => {
                     tracing::debug!(%peer_addr, "connection aborted: the client is not reading its responses");
                     return;
                 }
-                Err(End::Leave) => {
-                    leaving.ask();
+                Err(CloseMode::Drain) => {
+                    leaving.start_draining();
                     connection.as_mut().graceful_shutdown();
                     // Without the timeout, a client that stalls in the HTTP/2 preface would keep the connection open.
                     timeout(stay.drain_timeout(self.limits.drain_timeout), connection).await
@@ -582,7 +589,7 @@ impl Listener {
         }
         if let (Ok(_), Port::Client, Ok(stream)) = (ended, self.port, back.await) {
             tokio::select! {
-                () = take_leave(stream.into_inner().0) => {}
+                () = lingering_close(stream.into_inner().0) => {}
                 () = self.shutdown.cancelled() => {}
             }
         }

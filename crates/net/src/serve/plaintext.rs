@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-use super::{ACCEPT_RETRY_PAUSE, ConnectionInfo, Leaving, ListenerLimits, concerns_one_connection};
+use super::{ACCEPT_RETRY_DELAY, ConnectionInfo, DrainSignal, ListenerLimits, is_connection_error};
 use crate::serve::handler::Handler;
 
 /// Serves `app` without TLS until the future is dropped.
@@ -29,23 +29,23 @@ pub async fn serve_plaintext(listener: TcpListener, app: Handler, limits: Listen
                     tasks::spawn(connection(stream, peer_addr, app.clone(), limits).map(move |()| drop(slot)));
                 }
             }
-            Err(error) if concerns_one_connection(&error) => tracing::debug!(%error, "connection lost during accept"),
+            Err(error) if is_connection_error(&error) => tracing::debug!(%error, "connection lost during accept"),
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
-                sleep(ACCEPT_RETRY_PAUSE).await;
+                sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
 }
 
 async fn connection(stream: TcpStream, peer_addr: SocketAddr, app: Handler, limits: ListenerLimits) {
-    let leaving = Leaving::default();
+    let leaving = DrainSignal::default();
     let info = ConnectionInfo { peer_addr, peer_identity: None, client_identity: None, leaf: None, tls: None, leaving };
     let has_request = AtomicBool::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
         request.extensions_mut().insert(info.clone());
-        app.answer(request.map(Body::new)).map(Ok::<_, Infallible>)
+        app.handle(request.map(Body::new)).map(Ok::<_, Infallible>)
     });
     let silent = async {
         sleep(limits.header_timeout).await;

@@ -11,7 +11,7 @@ const TEXT: &str = "This port requires TLS: use https://\n";
 
 /// Responds with 400 if the client's first byte starts an HTTP request rather than a TLS handshake. Returns whether it
 /// did.
-pub(crate) async fn refuse(stream: &mut TcpStream) -> io::Result<bool> {
+pub(crate) async fn reject(stream: &mut TcpStream) -> io::Result<bool> {
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 || !first[0].is_ascii_uppercase() {
         return Ok(false);
@@ -37,7 +37,7 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         client.write_all(begins).await.unwrap();
         let mut served = listener.accept().await.unwrap().0;
-        if !refuse(&mut served).await.unwrap() {
+        if !reject(&mut served).await.unwrap() {
             return None;
         }
         let mut answer = String::new();

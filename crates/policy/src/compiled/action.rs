@@ -2,7 +2,7 @@
 
 use crate::document::{Actions, Version};
 use crate::pattern::ActionPattern;
-use crate::template::{Template, Token, Wildcards, fits_literally, looks_per_byte};
+use crate::template::{Template, Token, Wildcards, looks_per_byte, matches_without_variables};
 
 /// A compiled `Action` or `NotAction` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,9 +23,9 @@ struct CompiledAction {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Name {
-    Every,
+    Any,
     Exactly(Box<str>),
-    Beginning(Box<str>),
+    Prefix(Box<str>),
     Pattern(Box<[Token]>),
 }
 
@@ -125,13 +125,13 @@ impl ActionHint {
             let services = pattern.service.as_deref().map_or(u64::MAX, |service| bit(service.as_bytes()));
             let names = match &pattern.name {
                 Name::Exactly(name) => bit(name.as_bytes()),
-                Name::Every | Name::Beginning(_) | Name::Pattern(_) => u64::MAX,
+                Name::Any | Name::Prefix(_) | Name::Pattern(_) => u64::MAX,
             };
             Self { services: filter.services | services, names: filter.names | names }
         })
     }
 
-    pub(super) const fn lets_through(self, action: Self) -> bool {
+    pub(super) const fn may_match(self, action: Self) -> bool {
         self.services & action.services != 0 && self.names & action.names != 0
     }
 }
@@ -161,8 +161,8 @@ impl Name {
         if name.contains(['*', '?']) {
             let begins = name.strip_suffix('*').filter(|start| !start.contains(['*', '?']));
             return match begins {
-                Some("") => Self::Every,
-                Some(start) => Self::Beginning(start.into()),
+                Some("") => Self::Any,
+                Some(start) => Self::Prefix(start.into()),
                 None => Self::pattern(name),
             };
         }
@@ -179,17 +179,19 @@ impl Name {
 
     fn looks_per_byte(&self) -> u64 {
         match self {
-            Self::Every | Self::Exactly(_) | Self::Beginning(_) => 0,
+            Self::Any | Self::Exactly(_) | Self::Prefix(_) => 0,
             Self::Pattern(tokens) => looks_per_byte(tokens),
         }
     }
 
     fn matches(&self, name: &[u8]) -> bool {
         match self {
-            Self::Every => true,
+            Self::Any => true,
             Self::Exactly(known) => known.as_bytes() == name,
-            Self::Beginning(start) => name.starts_with(start.as_bytes()),
-            Self::Pattern(tokens) => std::str::from_utf8(name).is_ok_and(|name| fits_literally(tokens, name)),
+            Self::Prefix(start) => name.starts_with(start.as_bytes()),
+            Self::Pattern(tokens) => {
+                std::str::from_utf8(name).is_ok_and(|name| matches_without_variables(tokens, name))
+            }
         }
     }
 }
@@ -201,7 +203,7 @@ mod tests {
     fn has(patterns: &[&str], action: &str) -> bool {
         let patterns = patterns.iter().map(|text| ActionPattern::parse(text).unwrap()).collect();
         let (set, action) = (ActionSet::new(&Actions::Are(patterns)), RequestAction::parse(action).unwrap());
-        assert!(!set.has(&action) || set.hint().lets_through(action.hint()), "the hint drops what is meant");
+        assert!(!set.has(&action) || set.hint().may_match(action.hint()), "the hint drops what is meant");
         set.has(&action)
     }
 

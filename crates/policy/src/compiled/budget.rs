@@ -8,23 +8,23 @@ use std::cell::Cell;
 
 use types::{Steps, limits};
 
-use crate::template::COMPARED_AT_ONCE;
+use crate::template::BYTES_PER_COMPARISON;
 
 /// Tracks the steps that a decision has left.
 #[derive(Debug)]
-pub(crate) struct Effort {
+pub(crate) struct DecisionBudget {
     given: u64,
     left: Cell<u64>,
     has_sufficed: Cell<bool>,
 }
 
-impl Default for Effort {
+impl Default for DecisionBudget {
     fn default() -> Self {
         Self::of(limits::DECISION_STEPS)
     }
 }
 
-impl Effort {
+impl DecisionBudget {
     /// Creates the budget for one decision, capped at what the request has left.
     pub(crate) fn within(request: &Steps) -> Self {
         Self::of(limits::DECISION_STEPS.min(request.left()))
@@ -34,23 +34,23 @@ impl Effort {
         Self { given: steps, left: Cell::new(steps), has_sufficed: Cell::new(true) }
     }
 
-    pub(crate) const fn taken(&self) -> u64 {
+    pub(crate) const fn consumed(&self) -> u64 {
         self.given - self.left.get()
     }
 
     /// Returns whether the budget has sufficed so far. If not, some match was indeterminate.
-    pub(crate) const fn has_sufficed(&self) -> bool {
+    pub(crate) const fn is_within_budget(&self) -> bool {
         self.has_sufficed.get()
     }
 
     /// Charges the cost of matching `texts`. If it exceeds the remaining budget, drains the budget and returns `false`.
-    pub(crate) fn suffices<'t>(&self, cost: Cost, texts: impl IntoIterator<Item = &'t str>) -> bool {
+    pub(crate) fn try_charge_match<'t>(&self, cost: Cost, texts: impl IntoIterator<Item = &'t str>) -> bool {
         let of_one = |text: &str| cost.per_text.saturating_add(cost.per_byte.saturating_mul(text.len() as u64));
-        self.has(texts.into_iter().map(of_one).fold(0, u64::saturating_add))
+        self.try_charge(texts.into_iter().map(of_one).fold(0, u64::saturating_add))
     }
 
     /// Charges `steps`. If that exceeds the remaining budget, drains the budget and returns `false`.
-    pub(crate) fn has(&self, steps: u64) -> bool {
+    pub(crate) fn try_charge(&self, steps: u64) -> bool {
         let left = self.left.get().checked_sub(steps);
         self.left.set(left.unwrap_or_default());
         if left.is_none() {
@@ -70,7 +70,7 @@ pub(crate) struct Cost {
 impl Cost {
     /// Computes the cost from the patterns' texts and their extra comparisons per input byte.
     pub(crate) fn of<'p>(texts: impl Iterator<Item = &'p str>, looks_per_byte: impl Iterator<Item = u64>) -> Self {
-        let per_text = texts.map(|text| 1 + (text.len() / COMPARED_AT_ONCE) as u64).sum();
+        let per_text = texts.map(|text| 1 + (text.len() / BYTES_PER_COMPARISON) as u64).sum();
         Self { per_text, per_byte: looks_per_byte.sum() }
     }
 }

@@ -9,10 +9,10 @@ use jiff::Timestamp;
 use super::{Cost, Request};
 use crate::arn::{Arn, ArnTemplate};
 use crate::condition::{Condition, Family, Operator, Order, Quantifier};
-use crate::context::{Context, ContextKey, Found};
+use crate::context::{Context, ContextKey, KeyLookup};
 use crate::document::Version;
 use crate::template::{Substitutes, Template, Wildcards};
-use crate::value::{Decimal, address, moment, network};
+use crate::value::{Decimal, address, network, parse_timestamp};
 
 /// A compiled condition: one operator applied to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ enum Values {
     TextsIgnoringCase(Box<[Template]>),
     Arns(Box<[ArnTemplate]>),
     Decimals(Order, Box<[Box<str>]>),
-    Moments(Order, Box<[Timestamp]>),
+    Dates(Order, Box<[Timestamp]>),
     Networks(Box<[IpNet]>),
     /// Base64 encoding is canonical, so the encoded strings can be compared directly.
     Binaries(Box<[Box<str>]>),
@@ -53,21 +53,21 @@ impl CompiledCondition {
         Ok(Self { key: ContextKey::new(key), operator: *operator, values: compiled, has_variables, cost })
     }
 
-    /// Returns whether the condition holds. Returns `in_doubt` if a key is ambiguous or the step budget is exhausted.
+    /// Returns whether the condition holds. Returns `indeterminate_result` if a key is ambiguous or the step budget is exhausted.
     pub(crate) fn holds(&self, request: &Request<'_>, in_doubt: bool) -> bool {
         let context = request.context;
         let found = match context.find(&self.key) {
-            Found::Ambiguous => return in_doubt,
-            Found::Absent => return self.holds_without_the_key(),
-            Found::Values(found) => found,
+            KeyLookup::Ambiguous => return in_doubt,
+            KeyLookup::Absent => return self.holds_without_the_key(),
+            KeyLookup::Values(found) => found,
         };
         if self.operator.family == Family::Null {
-            return self.values.have(false);
+            return self.values.contains_bool(false);
         }
         if self.has_variables && self.has_ambiguous_variable(context) {
             return in_doubt;
         }
-        if !request.effort.suffices(self.cost, found.iter().map(AsRef::as_ref)) {
+        if !request.effort.try_charge_match(self.cost, found.iter().map(AsRef::as_ref)) {
             return in_doubt;
         }
         let negated = self.operator.negated;
@@ -82,7 +82,7 @@ impl CompiledCondition {
 
     fn holds_without_the_key(&self) -> bool {
         match (self.operator.family, self.operator.quantifier) {
-            (Family::Null, _) => self.values.have(true),
+            (Family::Null, _) => self.values.contains_bool(true),
             _ if self.operator.if_exists => true,
             (_, Some(Quantifier::ForAllValues)) => true,
             (_, Some(Quantifier::ForAnyValue)) => false,
@@ -92,7 +92,7 @@ impl CompiledCondition {
 
     fn has_ambiguous_variable(&self, context: &Context<'_>) -> bool {
         let is_ambiguous = |template: &Template| {
-            template.variables().iter().any(|variable| matches!(context.find(&variable.key), Found::Ambiguous))
+            template.variables().iter().any(|variable| matches!(context.find(&variable.key), KeyLookup::Ambiguous))
         };
         self.templates().any(is_ambiguous)
     }
@@ -120,7 +120,7 @@ fn compile(family: Family, values: &[String], version: Version) -> Option<Result
             Ok(Values::Decimals(order, values.iter().map(decimal).collect::<Option<_>>()?))
         }
         Family::Date(order) => {
-            Ok(Values::Moments(order, values.iter().map(|text| moment(text)).collect::<Option<_>>()?))
+            Ok(Values::Dates(order, values.iter().map(|text| parse_timestamp(text)).collect::<Option<_>>()?))
         }
         Family::Ip => Ok(Values::Networks(values.iter().map(|text| network(text)).collect::<Option<_>>()?)),
         Family::Binary => Ok(Values::Binaries(values.iter().map(|text| text.as_str().into()).collect())),
@@ -165,25 +165,24 @@ impl Values {
             }),
             Self::Decimals(order, decimals) => Decimal::parse(value).is_some_and(|value| {
                 let known = decimals.iter().filter_map(|text| Decimal::parse(text));
-                stands(*order, known.map(|known| value.cmp(&known)))
+                any_satisfies(*order, known.map(|known| value.cmp(&known)))
             }),
-            Self::Moments(order, moments) => {
-                moment(value).is_some_and(|value| stands(*order, moments.iter().map(|known| value.cmp(known))))
-            }
+            Self::Dates(order, moments) => parse_timestamp(value)
+                .is_some_and(|value| any_satisfies(*order, moments.iter().map(|known| value.cmp(known)))),
             Self::Networks(networks) => {
                 address(value).is_some_and(|value| networks.iter().any(|network| network.contains(&value)))
             }
             Self::Binaries(texts) => texts.iter().any(|text| text.as_ref() == value),
             Self::Booleans { .. } => match value {
-                _ if value.eq_ignore_ascii_case("true") => self.have(true),
-                _ if value.eq_ignore_ascii_case("false") => self.have(false),
+                _ if value.eq_ignore_ascii_case("true") => self.contains_bool(true),
+                _ if value.eq_ignore_ascii_case("false") => self.contains_bool(false),
                 _ => false,
             },
         }
     }
 
     /// Returns whether the values include this boolean.
-    const fn have(&self, boolean: bool) -> bool {
+    const fn contains_bool(&self, boolean: bool) -> bool {
         match self {
             Self::Booleans { with_true, with_false } => (boolean && *with_true) || (!boolean && *with_false),
             _ => false,
@@ -202,7 +201,7 @@ fn with_variables<T>(
 }
 
 /// Returns whether any comparison satisfies `order`.
-fn stands(order: Order, mut comparisons: impl Iterator<Item = Ordering>) -> bool {
+fn any_satisfies(order: Order, mut comparisons: impl Iterator<Item = Ordering>) -> bool {
     comparisons.any(|comparison| match order {
         Order::Equal => comparison.is_eq(),
         Order::Less => comparison.is_lt(),

@@ -14,16 +14,16 @@ const WORDS: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hint {
     actions: ActionHint,
-    beginning: Beginning,
+    beginning: ResourcePrefix,
     /// The significant bits of `beginning`.
-    mask: Beginning,
+    mask: ResourcePrefix,
 }
 
 /// The first bytes of an ARN's last part, padded with zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Beginning([u64; WORDS]);
+struct ResourcePrefix([u64; WORDS]);
 
-impl Beginning {
+impl ResourcePrefix {
     fn of(text: &[u8]) -> Self {
         let mut words = [0; WORDS];
         for (word, bytes) in words.iter_mut().zip(text.chunks(size_of::<u64>())) {
@@ -35,33 +35,37 @@ impl Beginning {
 
 /// The summary of a request that hints are checked against.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Traits {
+pub(crate) struct RequestSummary {
     actions: ActionHint,
-    beginning: Beginning,
+    beginning: ResourcePrefix,
 }
 
-impl Traits {
+impl RequestSummary {
     pub(super) fn of(request: &Request<'_>) -> Self {
         let text = match &request.resource {
             RequestResource::Arn(arn) => arn.rest().as_bytes(),
             // Only `*` matches such a request, and it has an empty prefix.
             RequestResource::None => &[],
         };
-        Self { actions: request.action.hint(), beginning: Beginning::of(text) }
+        Self { actions: request.action.hint(), beginning: ResourcePrefix::of(text) }
     }
 }
 
 impl Hint {
     pub(super) fn of(statement: &CompiledStatement) -> Self {
-        let text = statement.resources.as_ref().map(ResourceSet::common_beginning).unwrap_or_default();
+        let text = statement.resources.as_ref().map(ResourceSet::common_resource_prefix).unwrap_or_default();
         let known = vec![u8::MAX; text.len()];
-        Self { actions: statement.actions.hint(), beginning: Beginning::of(text), mask: Beginning::of(&known) }
+        Self {
+            actions: statement.actions.hint(),
+            beginning: ResourcePrefix::of(text),
+            mask: ResourcePrefix::of(&known),
+        }
     }
 
     /// Returns whether the statement may apply to the request. There are no false negatives.
-    pub(super) fn lets_through(&self, request: &Traits) -> bool {
+    pub(super) fn may_match(&self, request: &RequestSummary) -> bool {
         let words = self.beginning.0.iter().zip(&self.mask.0).zip(&request.beginning.0);
         let differences = words.fold(0, |all, ((wanted, mask), word)| all | (wanted ^ word) & mask);
-        differences == 0 && self.actions.lets_through(request.actions)
+        differences == 0 && self.actions.may_match(request.actions)
     }
 }

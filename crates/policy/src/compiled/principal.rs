@@ -44,7 +44,7 @@ struct Named {
 /// How specifically a policy names a principal, from weakest to strongest. When a resource policy allows a request,
 /// this determines which other policies must also allow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Strength {
+pub(crate) enum MatchStrength {
     /// The principal's account. This only delegates to the account's own policies.
     Account,
     /// The session's role.
@@ -52,7 +52,7 @@ pub(crate) enum Strength {
     /// Every principal, through `*`.
     Anyone,
     /// The user, service or provider itself.
-    Itself,
+    Direct,
     /// The specific session.
     Session,
 }
@@ -84,13 +84,13 @@ impl CompiledPrincipals {
 
     /// Returns how specifically a statement with this effect names the subject, or `None` if it does not apply to the
     /// subject.
-    pub(crate) fn strength(&self, subject: &Subject<'_>, effect: Effect, has_boundary: bool) -> Option<Strength> {
+    pub(crate) fn strength(&self, subject: &Subject<'_>, effect: Effect, has_boundary: bool) -> Option<MatchStrength> {
         let closest = self.patterns.iter().filter_map(|pattern| pattern.covers(subject)).max();
         match (self.is_not, effect) {
             (false, _) => closest,
             // Any kind of match excludes the principal from an Allow with `NotPrincipal`.
-            (true, Effect::Allow) => closest.is_none().then_some(Strength::Anyone),
-            (true, Effect::Deny) => (has_boundary || !self.spare(subject)).then_some(Strength::Anyone),
+            (true, Effect::Allow) => closest.is_none().then_some(MatchStrength::Anyone),
+            (true, Effect::Deny) => (has_boundary || !self.exempts(subject)).then_some(MatchStrength::Anyone),
         }
     }
 
@@ -99,17 +99,17 @@ impl CompiledPrincipals {
     /// account exempts only its root.
     ///
     /// Source: "NotPrincipal" in the IAM user guide.
-    fn spare(&self, subject: &Subject<'_>) -> bool {
-        let lists = |wanted: Strength| {
+    fn exempts(&self, subject: &Subject<'_>) -> bool {
+        let lists = |wanted: MatchStrength| {
             let mut covering = self.patterns.iter().filter_map(|pattern| pattern.covers(subject));
-            covering.any(|strength| strength == wanted || strength == Strength::Anyone)
+            covering.any(|strength| strength == wanted || strength == MatchStrength::Anyone)
         };
         match subject.kind {
-            SubjectKind::Root => lists(Strength::Account),
+            SubjectKind::Root => lists(MatchStrength::Account),
             SubjectKind::Session { .. } => {
-                lists(Strength::Account) && lists(Strength::Role) && lists(Strength::Session)
+                lists(MatchStrength::Account) && lists(MatchStrength::Role) && lists(MatchStrength::Session)
             }
-            SubjectKind::User { .. } | SubjectKind::Service | SubjectKind::Federated => lists(Strength::Itself),
+            SubjectKind::User { .. } | SubjectKind::Service | SubjectKind::Federated => lists(MatchStrength::Direct),
         }
     }
 }
@@ -140,27 +140,27 @@ impl CompiledPrincipal {
         }
     }
 
-    fn covers(&self, subject: &Subject<'_>) -> Option<Strength> {
+    fn covers(&self, subject: &Subject<'_>) -> Option<MatchStrength> {
         let (fits, strength) = match (self, subject.kind) {
-            (Self::Anyone, _) => (true, Strength::Anyone),
-            (Self::Account(account), _) => (subject.account == Some(*account), Strength::Account),
+            (Self::Anyone, _) => (true, MatchStrength::Anyone),
+            (Self::Account(account), _) => (subject.account == Some(*account), MatchStrength::Account),
             (Self::User(user), SubjectKind::User { id }) => {
-                (user.is(id, || user.arn.as_ref() == subject.arn), Strength::Itself)
+                (user.is(id, || user.arn.as_ref() == subject.arn), MatchStrength::Direct)
             }
             (Self::Role(role), SubjectKind::Session { role_id }) => {
-                (role.is(role_id, || subject.is_session_of(&role.arn)), Strength::Role)
+                (role.is(role_id, || subject.is_session_of(&role.arn)), MatchStrength::Role)
             }
             (Self::Session(session), SubjectKind::Session { role_id }) => {
-                (session.arn.as_ref() == subject.arn && session.is(role_id, || true), Strength::Session)
+                (session.arn.as_ref() == subject.arn && session.is(role_id, || true), MatchStrength::Session)
             }
-            (Self::UniqueId(known), SubjectKind::User { id }) => (id == Some(known.as_ref()), Strength::Itself),
+            (Self::UniqueId(known), SubjectKind::User { id }) => (id == Some(known.as_ref()), MatchStrength::Direct),
             (Self::UniqueId(known), SubjectKind::Session { role_id }) => {
-                (role_id == Some(known.as_ref()), Strength::Role)
+                (role_id == Some(known.as_ref()), MatchStrength::Role)
             }
             (Self::Service(name), SubjectKind::Service) | (Self::Federated(name), SubjectKind::Federated) => {
-                (name.as_ref() == subject.arn, Strength::Itself)
+                (name.as_ref() == subject.arn, MatchStrength::Direct)
             }
-            _ => (false, Strength::Account),
+            _ => (false, MatchStrength::Account),
         };
         fits.then_some(strength)
     }

@@ -49,12 +49,12 @@ impl ResourceSet {
         Ok(Self { is_not, patterns, cost })
     }
 
-    /// Returns whether the request's resource matches, or `in_doubt` if a variable is ambiguous or the step budget is
+    /// Returns whether the request's resource matches, or `indeterminate_result` if a variable is ambiguous or the step budget is
     /// exhausted.
     pub(crate) fn has(&self, request: &Request<'_>, in_doubt: bool) -> bool {
         let Request { resource, context, effort, .. } = request;
         if let RequestResource::Arn(arn) = resource
-            && !effort.suffices(self.cost, [arn.text()])
+            && !effort.try_charge_match(self.cost, [arn.text()])
         {
             return in_doubt;
         }
@@ -66,14 +66,14 @@ impl ResourceSet {
     }
 
     /// Returns the common prefix of the last part of every ARN that the statement can match.
-    pub(super) fn common_beginning(&self) -> &[u8] {
+    pub(super) fn common_resource_prefix(&self) -> &[u8] {
         // With an ambiguous variable, a Deny matches every ARN.
         let has_variables = |pattern: &ArnTemplate| !pattern.template().variables().is_empty();
         if self.is_not || self.patterns.iter().any(has_variables) {
             return &[];
         }
-        let beginnings = self.patterns.iter().map(|pattern| pattern.beginning_of_the_last_part().as_bytes());
-        beginnings.reduce(common).unwrap_or_default()
+        let beginnings = self.patterns.iter().map(|pattern| pattern.resource_prefix().as_bytes());
+        beginnings.reduce(common_prefix).unwrap_or_default()
     }
 
     pub(crate) fn patterns(&self) -> &[ArnTemplate] {
@@ -81,7 +81,7 @@ impl ResourceSet {
     }
 }
 
-fn common<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
+fn common_prefix<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
     let length = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     one.get(..length).unwrap_or_default()
 }

@@ -198,7 +198,7 @@ pub(super) const ESCALATING: &[&str] = &[
 ];
 
 /// Single-valued keys that every authenticated request has.
-const ALWAYS: &[&str] = &[
+const ALWAYS_PRESENT_KEYS: &[&str] = &[
     "aws:currenttime",
     "aws:epochtime",
     "aws:principalaccount",
@@ -210,11 +210,11 @@ const ALWAYS: &[&str] = &[
     "aws:userid",
 ];
 
-pub(super) fn is_always_there(key: &str) -> bool {
-    ALWAYS.iter().any(|known| known.eq_ignore_ascii_case(key))
+pub(super) fn is_always_present(key: &str) -> bool {
+    ALWAYS_PRESENT_KEYS.iter().any(|known| known.eq_ignore_ascii_case(key))
 }
 
-const MANY_VALUES: &[&str] = &[
+const MULTIVALUED_KEYS: &[&str] = &[
     "aws:calledvia",
     "aws:principalorgpaths",
     "aws:principalservicenameslist",
@@ -228,24 +228,24 @@ const MANY_VALUES: &[&str] = &[
     "sts:transitivetagkeys",
 ];
 
-pub(super) fn has_many_values(key: &str) -> bool {
-    MANY_VALUES.iter().any(|known| known.eq_ignore_ascii_case(key))
+pub(super) fn is_multivalued(key: &str) -> bool {
+    MULTIVALUED_KEYS.iter().any(|known| known.eq_ignore_ascii_case(key))
 }
 
 /// Strips the `secretsmanager:` prefix from a key. Returns `None` for any other service.
-pub(super) fn own_key(key: &str) -> Option<&str> {
+pub(super) fn secrets_manager_key_name(key: &str) -> Option<&str> {
     let (service, name) = key.split_once(':')?;
     service.eq_ignore_ascii_case("secretsmanager").then_some(name)
 }
 
 /// Keys available in every action on a secret.
-const OF_SECRETS: &[&str] = &["SecretId", "resource/AllowRotationLambdaArn", "SecretPrimaryRegion", "resource/Type"];
+const SECRET_KEYS: &[&str] = &["SecretId", "resource/AllowRotationLambdaArn", "SecretPrimaryRegion", "resource/Type"];
 /// The prefix of tag keys, which are available in every action on a secret and in CreateSecret.
-const OF_TAGS: &str = "ResourceTag/";
+const TAG_KEY_PREFIX: &str = "ResourceTag/";
 const WITHOUT_KEYS: &[&str] = &["BatchGetSecretValue", "GetRandomPassword", "ListSecrets"];
 
 /// Keys specific to individual actions.
-const OF_ACTIONS: &[(&str, &[&str])] = &[
+const ACTION_KEYS: &[(&str, &[&str])] = &[
     (
         "CreateSecret",
         &["Name", "Description", "KmsKeyArn", "KmsKeyId", "AddReplicaRegions", "ForceOverwriteReplicaSecret", "Type"],
@@ -270,9 +270,10 @@ pub(super) fn is_secrets_manager_key(name: &str) -> bool {
 /// Returns whether requests for an action may have the key.
 pub(super) fn action_has_key(action: &str, name: &str) -> bool {
     let is = |known: &&str| known.eq_ignore_ascii_case(name);
-    let names_a_tag =
-        name.split_at_checked(OF_TAGS.len()).is_some_and(|(start, _)| start.eq_ignore_ascii_case(OF_TAGS));
-    let of_it = OF_ACTIONS.iter().any(|(known, keys)| *known == action && keys.iter().any(is));
+    let names_a_tag = name
+        .split_at_checked(TAG_KEY_PREFIX.len())
+        .is_some_and(|(start, _)| start.eq_ignore_ascii_case(TAG_KEY_PREFIX));
+    let of_it = ACTION_KEYS.iter().any(|(known, keys)| *known == action && keys.iter().any(is));
     let is_on_a_secret = !WITHOUT_KEYS.contains(&action) && action != "CreateSecret";
-    of_it || (is_on_a_secret && OF_SECRETS.iter().any(is)) || (!WITHOUT_KEYS.contains(&action) && names_a_tag)
+    of_it || (is_on_a_secret && SECRET_KEYS.iter().any(is)) || (!WITHOUT_KEYS.contains(&action) && names_a_tag)
 }

@@ -1,7 +1,7 @@
 //! Detects condition keys that are never present in the requests a statement covers. A Deny that tests such a key
 //! protects nothing.
 
-use super::catalog::own_key;
+use super::catalog::secrets_manager_key_name;
 use crate::document::{Kind, Principals, Statement};
 use crate::principal::PrincipalPattern;
 use crate::web_identity::{
@@ -67,7 +67,7 @@ pub(super) fn why_absent(key: &str, statement: &Statement, kind: Kind) -> Option
         // Statements for service principals are copied from AWS's guides and never match a caller here.
         let is_for_service = principals.iter().any(|pattern| matches!(pattern, PrincipalPattern::Service(_)));
         return match is_listed(key, AUTHENTICATED_KEYS) {
-            _ if is_for_service || own_key(key).is_some() || is_listed(key, REQUEST_KEYS) => None,
+            _ if is_for_service || secrets_manager_key_name(key).is_some() || is_listed(key, REQUEST_KEYS) => None,
             true => is_federated_only.then_some("AssumeRoleWithWebIdentity does not set it"),
             false => Some("Conclave does not set it"),
         };

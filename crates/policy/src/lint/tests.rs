@@ -149,9 +149,9 @@ fn secrets_manager_keys_match_aws() {
         assert!(catalog::actions("secretsmanager").unwrap().contains(&action.as_str()), "{action}");
         let keys: Vec<&str> = of_it["keys"].as_array().unwrap().iter().map(|key| key.as_str().unwrap()).collect();
         for key in conditions.keys() {
-            let Some(name) = catalog::own_key(key) else { continue };
+            let Some(name) = catalog::secrets_manager_key_name(key) else { continue };
             assert_eq!(catalog::action_has_key(action, name), keys.contains(&key.as_str()), "{action} {key}");
-            assert_eq!(catalog::has_many_values(key), conditions[key] == "ArrayOfString", "{key}");
+            assert_eq!(catalog::is_multivalued(key), conditions[key] == "ArrayOfString", "{key}");
         }
     }
 }

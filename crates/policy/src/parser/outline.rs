@@ -7,7 +7,7 @@ use crate::document::{Policy, Position, Span};
 /// Returns the spans of a policy's statements, in order. The result is meaningless if `text` is not a policy.
 ///
 /// # Errors
-/// Fails if the document is nested deeper than [`Policy::DEPTH`] or has more than [`Policy::TEXTS`] strings.
+/// Fails if the document is nested deeper than [`Policy::MAX_DEPTH`] or has more than [`Policy::MAX_STRINGS`] strings.
 pub(super) fn read(text: &str) -> Result<Vec<Span>, Malformed> {
     let mut outline = Outline::default();
     for c in text.chars() {
@@ -18,7 +18,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Span>, Malformed> {
 
 #[derive(Default)]
 struct Outline {
-    place: Place,
+    place: Cursor,
     is_text: bool,
     is_escaped: bool,
     /// The number of open objects and lists.
@@ -32,9 +32,9 @@ struct Outline {
 }
 
 /// Tracks the current line and column.
-struct Place(Position);
+struct Cursor(Position);
 
-impl Default for Place {
+impl Default for Cursor {
     fn default() -> Self {
         Self(Position { line: 1, column: 1 })
     }
@@ -54,12 +54,13 @@ impl Outline {
             '}' | ']' => self.close(),
             _ => {}
         }
-        self.place.pass(c);
-        if self.depth > Policy::DEPTH {
-            return Err(self.too(format!("the policy is nested more than {} objects and lists deep", Policy::DEPTH)));
+        self.place.advance(c);
+        if self.depth > Policy::MAX_DEPTH {
+            return Err(self
+                .limit_error(format!("the policy is nested more than {} objects and lists deep", Policy::MAX_DEPTH)));
         }
-        if self.texts > Policy::TEXTS {
-            return Err(self.too(format!("the policy has more than {} strings", Policy::TEXTS)));
+        if self.texts > Policy::MAX_STRINGS {
+            return Err(self.limit_error(format!("the policy has more than {} strings", Policy::MAX_STRINGS)));
         }
         Ok(())
     }
@@ -85,14 +86,14 @@ impl Outline {
         self.is_in_list &= self.depth > 1;
     }
 
-    fn too(&self, what: String) -> Malformed {
+    fn limit_error(&self, what: String) -> Malformed {
         let Position { line, column } = self.place.0;
         Malformed { what, line, column, is_principal: false }
     }
 }
 
-impl Place {
-    fn pass(&mut self, c: char) {
+impl Cursor {
+    fn advance(&mut self, c: char) {
         self.0 = match c {
             '\n' => Position { line: self.0.line + 1, column: 1 },
             _ => Position { line: self.0.line, column: self.0.column + 1 },
@@ -135,8 +136,8 @@ mod tests {
     fn limit_errors_include_position() {
         let deep = format!("{{\n{}", "[".repeat(1_000));
         let error = read(&deep).unwrap_err();
-        assert_eq!((error.line, error.column), (2, Policy::DEPTH + 1));
-        let fits = format!("[{}1]", "\"\",".repeat(Policy::TEXTS));
+        assert_eq!((error.line, error.column), (2, Policy::MAX_DEPTH + 1));
+        let fits = format!("[{}1]", "\"\",".repeat(Policy::MAX_STRINGS));
         assert!(read(&fits).is_ok());
         assert!(read(&format!("[\"\",{}", &fits[1..])).unwrap_err().what.contains("more than 10000 texts"));
     }

@@ -11,7 +11,7 @@ pub fn replace_principals(text: &str, other: impl Fn(&str) -> Option<String>) ->
     let mut rest = text;
     while let Some((before, from)) = rest.find(['"', '{', '[', '}', ']']).and_then(|at| rest.split_at_checked(at)) {
         replaced.push_str(before);
-        let length = if from.starts_with('"') { length_of_text(from) } else { 1 };
+        let length = if from.starts_with('"') { quoted_string_len(from) } else { 1 };
         let (token, behind) = from.split_at_checked(length).unwrap_or((from, ""));
         rest = behind;
         let mut written = None;
@@ -42,7 +42,7 @@ fn is_principal(open: &[Option<String>]) -> bool {
 }
 
 /// Returns the length of the quoted string at the start of `from`.
-fn length_of_text(from: &str) -> usize {
+fn quoted_string_len(from: &str) -> usize {
     let mut is_escaped = false;
     for (at, c) in from.char_indices().skip(1) {
         match c {

@@ -158,8 +158,8 @@ fn required_elements_depend_on_kind() {
 #[test]
 fn statement_count_is_limited() {
     let of = |count: usize| format!(r#"{{"Statement":[{}]}}"#, vec![format!("{{{REST}}}"); count].join(","));
-    assert!(resource(&of(Policy::STATEMENTS)).is_ok());
-    assert!(resource(&of(Policy::STATEMENTS + 1)).unwrap_err().what.contains("more than 1000 statements"));
+    assert!(resource(&of(Policy::MAX_STATEMENTS)).is_ok());
+    assert!(resource(&of(Policy::MAX_STATEMENTS + 1)).unwrap_err().what.contains("more than 1000 statements"));
 }
 
 #[test]

@@ -147,7 +147,7 @@ fn invalid_simulations_are_rejected() {
         (Simulation { context: &number, ..plain }, SimulationError::Values("a:b".to_owned())),
         (Simulation { context: &two, ..plain }, SimulationError::Values("a:b".to_owned())),
         (Simulation { context: &none, ..plain }, SimulationError::Values("a:b".to_owned())),
-        (Simulation { context: &twice, ..plain }, SimulationError::Twice("A:B".to_owned())),
+        (Simulation { context: &twice, ..plain }, SimulationError::DuplicateKey("A:B".to_owned())),
         (Simulation { actions: &many, resources: &resources, ..plain }, SimulationError::TooMany),
     ] {
         assert_eq!(simulate(&simulation).unwrap_err(), error);
@@ -185,6 +185,6 @@ fn parses_aws_context_key_types() {
         ("booleanList", "true", "yes"),
     ] {
         let kind = EntryKind::parse(kind).unwrap();
-        assert!(kind.takes(good) && !kind.takes(bad), "{kind:?}");
+        assert!(kind.accepts(good) && !kind.accepts(bad), "{kind:?}");
     }
 }

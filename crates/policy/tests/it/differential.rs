@@ -11,10 +11,10 @@ use policy::{
 use serde_json::Value;
 
 use crate::generators;
-use crate::reference::{Answer, Case, decide};
+use crate::reference::{Case, Verdict, decide};
 
 /// A test case with its policies parsed.
-pub(crate) struct Read {
+pub(crate) struct ParsedCase {
     identity: Vec<(String, Policy)>,
     boundary: Option<Policy>,
     session: Option<Vec<(String, Policy)>>,
@@ -35,7 +35,7 @@ fn named(policies: &[(String, Policy)]) -> Vec<Named<'_>> {
     policies.iter().map(|(name, policy)| Named { name, policy }).collect()
 }
 
-impl Read {
+impl ParsedCase {
     fn new(case: &Case) -> Self {
         let resource = case.owner.as_ref().and_then(|owner| {
             let kind = if owner.rule == "trust" { Kind::Trust } else { Kind::Resource };
@@ -52,8 +52,8 @@ impl Read {
 }
 
 /// Decides a case with the real evaluator.
-fn evaluated(case: &Case) -> Answer {
-    let read = Read::new(case);
+fn evaluated(case: &Case) -> Verdict {
+    let read = ParsedCase::new(case);
     let (identity, guardrails) = (named(&read.identity), named(&read.guardrails));
     let session = read.session.as_deref().map(named);
     let layers = Layers {
@@ -90,10 +90,10 @@ fn evaluated(case: &Case) -> Answer {
             all => context.set_many(key, all),
         }
     }
-    answer(&evaluate(&subject, &case.action, case.resource.as_deref(), &context, &layers))
+    verdict_of(&evaluate(&subject, &case.action, case.resource.as_deref(), &context, &layers))
 }
 
-fn answer(decision: &Decision<'_>) -> Answer {
+fn verdict_of(decision: &Decision<'_>) -> Verdict {
     let effect = match decision.effect {
         Outcome::Allow => "allow",
         Outcome::ExplicitDeny => "explicit",

@@ -36,7 +36,7 @@ pub(crate) fn use_it(text: &str) {
             for action in ["secretsmanager:GetSecretValue", "kms:Decrypt", "sts:AssumeRole"] {
                 let decision = evaluate(&subject, action, resource, &context, &layers);
                 assert_eq!(explain(&subject, action, resource, &context, &layers).decision, decision);
-                if !layers.asks_context() {
+                if !layers.uses_context() {
                     assert_eq!(evaluate(&subject, action, resource, &Context::new(), &layers), decision);
                 }
             }

@@ -1,6 +1,8 @@
 //! Tests with malicious policy documents.
 
-use policy::{Context, Kind, Layers, Named, Outcome, Policy, Subject, Weighed, evaluate, weigh};
+use policy::{
+    BudgetedDecision, Context, Kind, Layers, Named, Outcome, Policy, Subject, evaluate, evaluate_with_budget,
+};
 use types::{Steps, limits};
 
 const REST: &str = r#""Effect":"Allow","Action":"*","Resource":"*""#;
@@ -194,8 +196,8 @@ fn decisions_consume_request_budget() {
     let subject = Subject::from_arn("arn:aws:iam::111122223333:user/alice").unwrap();
     let layers = Layers { identity: &identity, ..Layers::default() };
     let weighed = |steps: &Steps, resource: &str| {
-        let Weighed { decision, is_certain } =
-            weigh(steps, &subject, "kms:Decrypt", Some(resource), &Context::new(), &layers);
+        let BudgetedDecision { decision, is_certain } =
+            evaluate_with_budget(steps, &subject, "kms:Decrypt", Some(resource), &Context::new(), &layers);
         (decision.effect, is_certain)
     };
     let steps = Steps::default();
@@ -206,5 +208,5 @@ fn decisions_consume_request_budget() {
 
     let few = Steps::new(1_000);
     assert_eq!(weighed(&few, "arn:aws:a:b:c:d"), (Outcome::ImplicitDeny, false));
-    assert!(few.are_spent());
+    assert!(few.is_exhausted());
 }

@@ -43,7 +43,7 @@ pub(crate) struct Owner {
 }
 
 /// The outcome (`allow`, `explicit` or `implicit`), the deciding layer, and the policy and statement indexes of a Deny.
-pub(crate) type Answer = (&'static str, &'static str, Option<(usize, usize)>);
+pub(crate) type Verdict = (&'static str, &'static str, Option<(usize, usize)>);
 
 /// Three-valued logic, because a caller can make a condition key ambiguous.
 #[derive(Clone, Copy, PartialEq)]
@@ -80,7 +80,7 @@ impl Truth {
     }
 }
 
-pub(crate) fn decide(case: &Case) -> Answer {
+pub(crate) fn decide(case: &Case) -> Verdict {
     let action = case.action.to_ascii_lowercase();
     if action == "sts:getcalleridentity" {
         return ("allow", "unconditional", None);
@@ -159,7 +159,7 @@ pub(crate) fn decide(case: &Case) -> Answer {
 }
 
 /// A statement that applies to the request.
-struct Said {
+struct AppliedStatement {
     effect: String,
     /// How the statement names the caller: `account`, `role`, `anyone`, `itself`, `session`, or empty if it does not.
     names: &'static str,
@@ -167,7 +167,7 @@ struct Said {
     statement: usize,
 }
 
-fn layer(case: &Case, policies: &[Value]) -> Vec<Said> {
+fn layer(case: &Case, policies: &[Value]) -> Vec<AppliedStatement> {
     let mut all = Vec::new();
     for (number, policy) in policies.iter().enumerate() {
         let variables = policy.get("Version").and_then(Value::as_str) == Some("2012-10-17");
@@ -187,7 +187,7 @@ fn layer(case: &Case, policies: &[Value]) -> Vec<Said> {
                 Truth::Unknown => effect == "Deny",
             };
             if applies {
-                all.push(Said { effect, names, policy: number, statement: place });
+                all.push(AppliedStatement { effect, names, policy: number, statement: place });
             }
         }
     }
@@ -314,7 +314,7 @@ fn conditions(case: &Case, statement: &Map<String, Value>, variables: bool) -> T
 }
 
 /// Looks up a condition key. Fails if it is present in two spellings.
-fn looked_up(case: &Case, key: &str) -> Result<Option<Vec<String>>, ()> {
+fn look_up_key(case: &Case, key: &str) -> Result<Option<Vec<String>>, ()> {
     let mut found: Vec<&(String, Vec<String>)> =
         case.context.iter().filter(|(known, _)| known.eq_ignore_ascii_case(key)).collect();
     found.dedup_by(|one, other| one.0 == other.0);
@@ -326,7 +326,7 @@ fn looked_up(case: &Case, key: &str) -> Result<Option<Vec<String>>, ()> {
 }
 
 fn condition(case: &Case, operator: &str, key: &str, values: &[String], variables: bool) -> Truth {
-    let Ok(found) = looked_up(case, key) else { return Truth::Unknown };
+    let Ok(found) = look_up_key(case, key) else { return Truth::Unknown };
     let (set, operator) = operator.split_once(':').unwrap_or(("", operator));
     let (operator, if_exists) =
         operator.strip_suffix("IfExists").map_or((operator, false), |operator| (operator, true));
@@ -505,7 +505,7 @@ fn expanded(case: &Case, text: &str, variables: bool, wildcards: bool) -> Expand
             Some((key, default)) => (key, Some(default.trim_matches(' ').trim_matches('\''))),
             None => (name, None),
         };
-        match looked_up(case, key.trim()) {
+        match look_up_key(case, key.trim()) {
             Err(()) => unknown = true,
             Ok(Some(values)) if values.len() == 1 => pieces.extend(pieces_of(&values[0], false)),
             Ok(_) => match default {

@@ -19,13 +19,13 @@ fn context(vector: &Value) -> Vec<(String, Vec<String>)> {
 }
 
 /// Returns whether the policy names principals, as resource policies do.
-fn is_of_a_resource(vector: &Value) -> bool {
+fn is_resource_policy(vector: &Value) -> bool {
     let statements = vector["policy"]["Statement"].as_array().unwrap();
     statements.iter().any(|statement| statement.get("Principal").is_some() || statement.get("NotPrincipal").is_some())
 }
 
 fn evaluated(vector: &Value) -> Result<Outcome, Malformed> {
-    let of_a_resource = is_of_a_resource(vector);
+    let of_a_resource = is_resource_policy(vector);
     let kind = if of_a_resource { Kind::Resource } else { Kind::Identity };
     let policy = Policy::parse(&vector["policy"].to_string(), kind)?;
     let named = [Named { name: "policy", policy: &policy }];
@@ -74,7 +74,7 @@ fn reference_matches_vectors() {
     for vector in &vectors {
         let arn = vector["principal"].as_str().unwrap();
         let kind = if arn.contains(":user/") { "user" } else { "session" };
-        let of_a_resource = is_of_a_resource(vector);
+        let of_a_resource = is_resource_policy(vector);
         let policy = vector["policy"].clone();
         let case = Case {
             caller: Caller { kind, arn: arn.to_owned(), account: ACCOUNT.to_owned(), id: None },

@@ -9,7 +9,7 @@ use jiff::civil::{Date, Weekday};
 use types::Timestamp;
 
 use super::{
-    DAY_NAMES, DAYS_OF_MONTH, DAYS_OF_WEEK, Day, Days, MONTH_NAMES, MONTHS, Set, parse_days_of_month,
+    BitSet, DAY_NAMES, DAYS_OF_MONTH, DAYS_OF_WEEK, Day, Days, MONTH_NAMES, MONTHS, parse_days_of_month,
     parse_days_of_week, unsigned,
 };
 use crate::schedule::number;
@@ -58,11 +58,11 @@ pub struct Timetable {
 struct DaysOfMonth {
     days: Days,
     /// `15W`: the weekday nearest to that day, within the month.
-    near: Set,
+    near: BitSet,
     /// `LW`.
     last_weekday: bool,
     /// `L-2`: that many days before the last one.
-    before_last: Set,
+    before_last: BitSet,
 }
 
 impl Timetable {

@@ -5,7 +5,7 @@ use super::*;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// Limits that no test reaches.
-const PLENTY: Bounds = Bounds { at_once: 10_000, taken_up: 10_000 };
+const UNLIMITED: ConcurrencyLimits = ConcurrencyLimits { at_once: 10_000, taken_up: 10_000 };
 
 fn at(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)
@@ -16,16 +16,16 @@ fn entry(schedule: &str, counted_from: u64) -> Entry {
     Entry {
         schedule: Some(Arc::new(schedule)),
         counted_from: at(counted_from),
-        progress: Progress::Ended,
+        progress: Progress::Idle,
         rotator: "one".into(),
     }
 }
 
-fn under_way(rotator: &str, turn: Turn, not_before: u64) -> Entry {
+fn in_progress(rotator: &str, turn: QueueClass, not_before: u64) -> Entry {
     Entry {
         schedule: None,
         counted_from: at(0),
-        progress: Progress::UnderWay(turn, at(not_before)),
+        progress: Progress::InProgress(turn, at(not_before)),
         rotator: rotator.into(),
     }
 }
@@ -47,11 +47,11 @@ fn secret_rotates_once_within_its_window() {
     planner.set(1, Some(entry("rate(10 days)", 0)), at(0));
     let due = planner.next_due().unwrap();
     assert!(due >= at(10 * DAY_MS) && due < at(10 * DAY_MS + 6 * HOUR_MS), "{due:?}");
-    assert_eq!(planner.plan(at(due.as_millis() - 1), PLENTY, |_| 1), []);
-    let [task] = planner.plan(due, PLENTY, |_| 1)[..] else { panic!("one task") };
+    assert_eq!(planner.plan(at(due.as_millis() - 1), UNLIMITED, |_| 1), []);
+    let [task] = planner.plan(due, UNLIMITED, |_| 1)[..] else { panic!("one task") };
     assert_eq!(task.window, Some(Window { start: at(10 * DAY_MS), end: at(11 * DAY_MS) }));
     assert!(planner.running.contains_key(&1));
-    assert_eq!(planner.plan(due, PLENTY, |_| 1), []);
+    assert_eq!(planner.plan(due, UNLIMITED, |_| 1), []);
 
     // The rotation has finished, and the next window is computed from that time.
     planner.set(1, Some(entry("rate(10 days)", due.as_millis())), due);
@@ -67,17 +67,17 @@ fn missed_or_failed_rotation_runs_in_next_window() {
     let mut planner = Planner::default();
     let now = at(70 * DAY_MS + 20 * HOUR_MS);
     planner.set(1, Some(entry("rate(10 days)", 0)), now);
-    let [task] = planner.plan(now, PLENTY, |_| 1)[..] else { panic!("one task") };
+    let [task] = planner.plan(now, UNLIMITED, |_| 1)[..] else { panic!("one task") };
     assert_eq!(task.window, Some(Window { start: at(70 * DAY_MS), end: at(71 * DAY_MS) }));
 
     // The rotation fails and waits until tomorrow.
     let failed = Entry { progress: Progress::Failed(now), ..entry("rate(10 days)", 0) };
     planner.set(1, Some(failed), now);
     planner.finished(1, now);
-    assert_eq!(planner.plan(at(71 * DAY_MS - 1), PLENTY, |_| 1), []);
+    assert_eq!(planner.plan(at(71 * DAY_MS - 1), UNLIMITED, |_| 1), []);
     let due = planner.next_due().unwrap();
     assert!(due >= at(71 * DAY_MS) && due < at(72 * DAY_MS));
-    assert_eq!(secrets(&planner.plan(due, PLENTY, |_| 1)), [1]);
+    assert_eq!(secrets(&planner.plan(due, UNLIMITED, |_| 1)), [1]);
 
     // A cron schedule retries only on its own days.
     let schedule = Schedule::parse("cron(0 8 1 * ? *)", Some("2h")).unwrap();
@@ -89,17 +89,17 @@ fn missed_or_failed_rotation_runs_in_next_window() {
 fn interrupted_rotations_resume_first() {
     let mut planner = Planner::default();
     for secret in 0..100 {
-        planner.set(secret, Some(under_way("one", Turn::AskedFor, 1_000 - secret)), at(0));
+        planner.set(secret, Some(in_progress("one", QueueClass::Requested, 1_000 - secret)), at(0));
     }
-    planner.set(200, Some(under_way("one", Turn::Interrupted, 1_000)), at(0));
-    planner.set(201, Some(under_way("two", Turn::Interrupted, 1_000)), at(0));
-    let bounds = |taken_up| Bounds { taken_up, ..PLENTY };
+    planner.set(200, Some(in_progress("one", QueueClass::Interrupted, 1_000)), at(0));
+    planner.set(201, Some(in_progress("two", QueueClass::Interrupted, 1_000)), at(0));
+    let bounds = |taken_up| ConcurrencyLimits { taken_up, ..UNLIMITED };
     assert_eq!(secrets(&planner.plan(at(1_000), bounds(0), |_| 100)), [200, 201]);
-    assert!(planner.has_more(at(1_000), PLENTY, |_| 100));
+    assert!(planner.has_more(at(1_000), UNLIMITED, |_| 100));
     // The longest-waiting rotations come next.
     assert_eq!(secrets(&planner.plan(at(1_000), bounds(2), |_| 100)), [99, 98]);
     assert_eq!(planner.plan(at(1_000), bounds(0), |_| 100), []);
-    assert!(!planner.has_more(at(1_000), PLENTY, |_| 1));
+    assert!(!planner.has_more(at(1_000), UNLIMITED, |_| 1));
 }
 
 #[test]
@@ -109,14 +109,16 @@ fn no_queue_starves_another() {
     for secret in 0..300 {
         let known = match secret / 100 {
             0 => entry("rate(10 days)", 0),
-            1 => under_way("one", Turn::AskedFor, now.as_millis() - 10),
-            _ => under_way("one", Turn::HalfDone, now.as_millis()),
+            1 => in_progress("one", QueueClass::Requested, now.as_millis() - 10),
+            _ => in_progress("one", QueueClass::PartiallyApplied, now.as_millis()),
         };
         planner.set(secret, Some(known), now);
     }
     let mut begun = Vec::new();
     for _ in 0..30 {
-        let [task] = planner.plan(now, Bounds { taken_up: 1, ..PLENTY }, |_| 1_000)[..] else { panic!("one task") };
+        let [task] = planner.plan(now, ConcurrencyLimits { taken_up: 1, ..UNLIMITED }, |_| 1_000)[..] else {
+            panic!("one task")
+        };
         begun.push(task.secret / 100);
         // The rotation could not start its window, so the secret is due again immediately.
         planner.finished(task.secret, now);
@@ -126,11 +128,11 @@ fn no_queue_starves_another() {
 
 #[test]
 fn concurrency_limits_are_enforced() {
-    const TWENTY: Bounds = Bounds { at_once: 20, ..PLENTY };
+    const TWENTY: ConcurrencyLimits = ConcurrencyLimits { at_once: 20, ..UNLIMITED };
     let mut planner = Planner::default();
     for secret in 0..100 {
         let rotator = if secret < 80 { "slow" } else { "fast" };
-        planner.set(secret, Some(under_way(rotator, Turn::AskedFor, 0)), at(0));
+        planner.set(secret, Some(in_progress(rotator, QueueClass::Requested, 0)), at(0));
     }
     let at_once = |rotator: &str| if rotator == "slow" { 3 } else { 50 };
     let first = planner.plan(at(1), TWENTY, at_once);
@@ -150,8 +152,9 @@ fn starts_are_spread_over_window() {
         planner.set(secret, Some(entry("cron(0 8 * * ? *)", 0)), at(0));
     }
     let start = 8 * HOUR_MS;
-    let quarters: Vec<usize> =
-        (1..=4).map(|quarter| planner.plan(at(start + quarter * 4 * HOUR_MS / 4), PLENTY, |_| 10_000).len()).collect();
+    let quarters: Vec<usize> = (1..=4)
+        .map(|quarter| planner.plan(at(start + quarter * 4 * HOUR_MS / 4), UNLIMITED, |_| 10_000).len())
+        .collect();
     assert_eq!(quarters.iter().sum::<usize>(), 1_000);
     assert!(quarters.iter().all(|count| (150..350).contains(count)), "{quarters:?}");
 }
@@ -160,10 +163,10 @@ fn starts_are_spread_over_window() {
 fn retries_back_off_until_window_closes() {
     let retries = Retries::default();
     let minutes = |minutes: u64| at(minutes * 60_000);
-    let tries = (0..5).map(|failures| retries.next_try(failures, minutes(10), None)).collect::<Vec<_>>();
+    let tries = (0..5).map(|failures| retries.next_retry(failures, minutes(10), None)).collect::<Vec<_>>();
     assert_eq!(tries, [Some(minutes(11)), Some(minutes(15)), Some(minutes(35)), None, None]);
-    assert_eq!(retries.next_try(1, minutes(10), Some(minutes(15))), None);
-    assert_eq!(retries.next_try(1, minutes(10), Some(minutes(16))), Some(minutes(15)));
+    assert_eq!(retries.next_retry(1, minutes(10), Some(minutes(15))), None);
+    assert_eq!(retries.next_retry(1, minutes(10), Some(minutes(16))), Some(minutes(15)));
 }
 
 fn schedule() -> impl Strategy<Value = Schedule> {
@@ -223,7 +226,7 @@ proptest! {
         let known = Entry {
             schedule: Some(Arc::new(schedule)),
             counted_from: at(start),
-            progress: Progress::Ended,
+            progress: Progress::Idle,
             rotator: "one".into(),
         };
         let mut planner = Planner::default();
@@ -232,11 +235,11 @@ proptest! {
         for (succeeds, pause_days) in steps {
             // The clock skips some days, then advances until a secret is due.
             now = at(now.as_millis() + pause_days * DAY_MS);
-            let mut tasks = planner.plan(now, PLENTY, |_| 1);
+            let mut tasks = planner.plan(now, UNLIMITED, |_| 1);
             for _ in 0..3 {
                 if tasks.is_empty() {
                     now = now.max(planner.next_due().unwrap());
-                    tasks = planner.plan(now, PLENTY, |_| 1);
+                    tasks = planner.plan(now, UNLIMITED, |_| 1);
                 }
             }
             let [task] = tasks[..] else { panic!("{} tasks", tasks.len()) };
@@ -245,7 +248,7 @@ proptest! {
             prop_assert!(last.is_none_or(|last| last.start < window.start));
             last = Some(window);
             if succeeds {
-                entry = Entry { counted_from: now, progress: Progress::Ended, ..entry };
+                entry = Entry { counted_from: now, progress: Progress::Idle, ..entry };
             } else {
                 entry.progress = Progress::Failed(now);
             }

@@ -14,7 +14,7 @@ fn at(day: Date, hour: u64) -> Timestamp {
 }
 
 /// Formats a time as `2024-02-29 07`.
-fn shown(at: Timestamp) -> String {
+fn format_hour(at: Timestamp) -> String {
     let day = date(1970, 1, 1).checked_add(jiff::Span::new().days(i64::try_from(day_of(at)).unwrap())).unwrap();
     format!("{day} {:02}", hour_of(at) % 24)
 }
@@ -26,7 +26,12 @@ fn windows(expression: &str, duration: Option<&str>, after: Timestamp, expected:
     for (start, hours) in expected {
         let window = schedule.next_window(after).unwrap();
         let length = window.end.since(window.start).as_secs() / 3_600;
-        assert_eq!((shown(window.start).as_str(), length), (*start, *hours), "{expression} after {}", shown(after));
+        assert_eq!(
+            (format_hour(window.start).as_str(), length),
+            (*start, *hours),
+            "{expression} after {}",
+            format_hour(after)
+        );
         after = window.start;
     }
 }
@@ -98,61 +103,61 @@ fn hour_increments_restart_each_day() {
 #[test]
 fn invalid_schedules_report_cause() {
     for (expression, duration, why) in [
-        ("", None, Invalid::Expression),
-        ("rate", None, Invalid::Expression),
-        ("RATE(1 day)", None, Invalid::Expression),
-        ("every(1 day)", None, Invalid::Expression),
-        ("cron(0 0 * * ? *", None, Invalid::Expression),
-        ("rate()", None, Invalid::Rate),
-        ("rate(1)", None, Invalid::Rate),
-        ("rate(0 days)", None, Invalid::Rate),
-        ("rate(1001 days)", None, Invalid::Rate),
-        ("rate(3 hours)", None, Invalid::Rate),
-        ("rate(240 minutes)", None, Invalid::Rate),
-        ("rate(1 day ago)", None, Invalid::Rate),
-        ("rate(+1 days)", None, Invalid::Rate),
-        ("rate(99999999999999999999 days)", None, Invalid::Rate),
-        ("cron(0 0 * * ?)", None, Invalid::Fields),
-        ("cron(0 0 * * ? * *)", None, Invalid::Fields),
-        ("cron(1 0 * * ? *)", None, Invalid::Minutes),
-        ("cron(* 0 * * ? *)", None, Invalid::Minutes),
-        ("cron(0 24 * * ? *)", None, Invalid::Hours),
-        ("cron(0 * * * ? *)", None, Invalid::Hours),
-        ("cron(0 1,5 * * ? *)", None, Invalid::Hours),
-        ("cron(0 /3 * * ? *)", None, Invalid::Hours),
-        ("cron(0 0/24 * * ? *)", None, Invalid::Hours),
-        ("cron(0 0 0 * ? *)", None, Invalid::DayOfMonth),
-        ("cron(0 0 32 * ? *)", None, Invalid::DayOfMonth),
-        ("cron(0 0 5-1 * ? *)", None, Invalid::DayOfMonth),
-        ("cron(0 0 1, * ? *)", None, Invalid::DayOfMonth),
-        ("cron(0 0 1#1 * ? *)", None, Invalid::DayOfMonth),
-        ("cron(0 0 15W * ? *)", None, Invalid::DayOfMonth),
-        ("cron(0 0 1 13 ? *)", None, Invalid::Month),
-        ("cron(0 0 1 JUNE ? *)", None, Invalid::Month),
-        ("cron(0 0 1 ? ? *)", None, Invalid::Month),
-        ("cron(0 0 1 ? * *)", None, Invalid::TwoKindsOfDays),
-        ("cron(0 0 ? * ? *)", None, Invalid::TwoKindsOfDays),
-        ("cron(0 0 * * * *)", None, Invalid::TwoKindsOfDays),
-        ("cron(0 0 ? * 0 *)", None, Invalid::DayOfWeek),
-        ("cron(0 0 ? * 8 *)", None, Invalid::DayOfWeek),
-        ("cron(0 0 ? * MON#6 *)", None, Invalid::DayOfWeek),
-        ("cron(0 0 1 * ? 2024)", None, Invalid::Year),
-        ("cron(0 0 30 2 ? *)", None, Invalid::Never),
-        ("cron(0 0 31 4,6,9,11 ? *)", None, Invalid::Never),
-        ("rate(1 day)", Some("0h"), Invalid::Duration),
-        ("rate(1 day)", Some("25h"), Invalid::Duration),
-        ("rate(1 day)", Some("3"), Invalid::Duration),
-        ("rate(4 hours)", Some("5h"), Invalid::LongerThanRate),
-        ("rate(10 hours)", Some("3h"), Invalid::LongerThanRate),
-        ("rate(5 hours)", Some("2h"), Invalid::LongerThanRate),
-        ("cron(0 16 * * ? *)", Some("9h"), Invalid::PastMidnight),
-        ("cron(0 /8 * * ? *)", Some("9h"), Invalid::PastMidnight),
-        ("cron(0 /9 * * ? *)", Some("7h"), Invalid::PastMidnight),
+        ("", None, InvalidSchedule::Expression),
+        ("rate", None, InvalidSchedule::Expression),
+        ("RATE(1 day)", None, InvalidSchedule::Expression),
+        ("every(1 day)", None, InvalidSchedule::Expression),
+        ("cron(0 0 * * ? *", None, InvalidSchedule::Expression),
+        ("rate()", None, InvalidSchedule::Rate),
+        ("rate(1)", None, InvalidSchedule::Rate),
+        ("rate(0 days)", None, InvalidSchedule::Rate),
+        ("rate(1001 days)", None, InvalidSchedule::Rate),
+        ("rate(3 hours)", None, InvalidSchedule::Rate),
+        ("rate(240 minutes)", None, InvalidSchedule::Rate),
+        ("rate(1 day ago)", None, InvalidSchedule::Rate),
+        ("rate(+1 days)", None, InvalidSchedule::Rate),
+        ("rate(99999999999999999999 days)", None, InvalidSchedule::Rate),
+        ("cron(0 0 * * ?)", None, InvalidSchedule::Fields),
+        ("cron(0 0 * * ? * *)", None, InvalidSchedule::Fields),
+        ("cron(1 0 * * ? *)", None, InvalidSchedule::Minutes),
+        ("cron(* 0 * * ? *)", None, InvalidSchedule::Minutes),
+        ("cron(0 24 * * ? *)", None, InvalidSchedule::Hours),
+        ("cron(0 * * * ? *)", None, InvalidSchedule::Hours),
+        ("cron(0 1,5 * * ? *)", None, InvalidSchedule::Hours),
+        ("cron(0 /3 * * ? *)", None, InvalidSchedule::Hours),
+        ("cron(0 0/24 * * ? *)", None, InvalidSchedule::Hours),
+        ("cron(0 0 0 * ? *)", None, InvalidSchedule::DayOfMonth),
+        ("cron(0 0 32 * ? *)", None, InvalidSchedule::DayOfMonth),
+        ("cron(0 0 5-1 * ? *)", None, InvalidSchedule::DayOfMonth),
+        ("cron(0 0 1, * ? *)", None, InvalidSchedule::DayOfMonth),
+        ("cron(0 0 1#1 * ? *)", None, InvalidSchedule::DayOfMonth),
+        ("cron(0 0 15W * ? *)", None, InvalidSchedule::DayOfMonth),
+        ("cron(0 0 1 13 ? *)", None, InvalidSchedule::Month),
+        ("cron(0 0 1 JUNE ? *)", None, InvalidSchedule::Month),
+        ("cron(0 0 1 ? ? *)", None, InvalidSchedule::Month),
+        ("cron(0 0 1 ? * *)", None, InvalidSchedule::DayFields),
+        ("cron(0 0 ? * ? *)", None, InvalidSchedule::DayFields),
+        ("cron(0 0 * * * *)", None, InvalidSchedule::DayFields),
+        ("cron(0 0 ? * 0 *)", None, InvalidSchedule::DayOfWeek),
+        ("cron(0 0 ? * 8 *)", None, InvalidSchedule::DayOfWeek),
+        ("cron(0 0 ? * MON#6 *)", None, InvalidSchedule::DayOfWeek),
+        ("cron(0 0 1 * ? 2024)", None, InvalidSchedule::Year),
+        ("cron(0 0 30 2 ? *)", None, InvalidSchedule::Never),
+        ("cron(0 0 31 4,6,9,11 ? *)", None, InvalidSchedule::Never),
+        ("rate(1 day)", Some("0h"), InvalidSchedule::Duration),
+        ("rate(1 day)", Some("25h"), InvalidSchedule::Duration),
+        ("rate(1 day)", Some("3"), InvalidSchedule::Duration),
+        ("rate(4 hours)", Some("5h"), InvalidSchedule::LongerThanRate),
+        ("rate(10 hours)", Some("3h"), InvalidSchedule::LongerThanRate),
+        ("rate(5 hours)", Some("2h"), InvalidSchedule::LongerThanRate),
+        ("cron(0 16 * * ? *)", Some("9h"), InvalidSchedule::PastMidnight),
+        ("cron(0 /8 * * ? *)", Some("9h"), InvalidSchedule::PastMidnight),
+        ("cron(0 /9 * * ? *)", Some("7h"), InvalidSchedule::PastMidnight),
     ] {
         assert_eq!(Schedule::parse(expression, duration), Err(why), "{expression} {duration:?}");
     }
     for days in [0, 1_001] {
-        assert_eq!(Schedule::after_days(days, None), Err(Invalid::Rate));
+        assert_eq!(Schedule::after_days(days, None), Err(InvalidSchedule::Rate));
     }
 }
 
@@ -197,7 +202,7 @@ fn every_schedule_reports_days_between_rotations() {
 fn next_rotation_date_is_last_second_of_window() {
     let schedule = Schedule::parse("cron(0 16 1,15 * ? *)", Some("2h")).unwrap();
     let window = schedule.next_window(at(date(2022, 10, 1), 20)).unwrap();
-    assert_eq!(shown(window.start), "2022-10-15 16");
+    assert_eq!(format_hour(window.start), "2022-10-15 16");
     assert_eq!(window.last_second().as_millis(), at(date(2022, 10, 15), 18).as_millis() - 1_000);
 }
 
@@ -259,7 +264,7 @@ proptest! {
         let schedule = match Schedule::parse(&expression, duration.as_deref()) {
             Ok(schedule) => schedule,
             Err(error) => {
-                prop_assert!(matches!(error, Invalid::LongerThanRate | Invalid::PastMidnight | Invalid::Never), "{expression}: {error}");
+                prop_assert!(matches!(error, InvalidSchedule::LongerThanRate | InvalidSchedule::PastMidnight | InvalidSchedule::Never), "{expression}: {error}");
                 return Ok(());
             }
         };

@@ -1,7 +1,7 @@
 //! The host and port of a database server named in a secret.
 
 /// MongoDB's limit on replica set members. At most this many servers are tried.
-pub(super) const MOST_MEMBERS: usize = 50;
+pub(super) const MAX_MEMBERS: usize = 50;
 
 /// A standalone database server or a replica set member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +16,7 @@ impl Member {
         Self { host: host.to_ascii_lowercase(), port }
     }
 
-    /// Parses `HOST` or `HOST:PORT`. An IPv6 address goes in brackets.
+    /// Parses `HOST` or `HOST:DEFAULT_PORT`. An IPv6 address goes in brackets.
     pub(super) fn parse(text: &str, default_port: u16) -> Option<Self> {
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, port.parse().ok()?),

@@ -22,21 +22,21 @@ use mongodb::{Client, Database};
 use rotation::{Failure, Store};
 use rustls::pki_types::ServerName;
 
-use super::{Denied, Login, MOST_MEMBERS, Member, Server, Session, TEST_FAILED};
-use crate::connection::{CONNECT_TIMEOUT, reason};
-use crate::relay::{Protocol, Relay, Way};
+use super::{Login, LoginError, MAX_MEMBERS, Member, Server, Session, TEST_FAILED};
+use crate::connection::{CONNECT_TIMEOUT, error_chain};
+use crate::relay::{Protocol, Relay, Upstream};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 
 /// The default authentication database.
-const USERS: &str = "admin";
+const DEFAULT_AUTH_DATABASE: &str = "admin";
 /// MongoDB itself has no limit.
-const LONGEST_USER: usize = 255;
-const PORT: u16 = 27_017;
+const MAX_USER_NAME_LEN: usize = 255;
+const DEFAULT_PORT: u16 = 27_017;
 /// Error codes for an unknown command field. DocumentDB does not support authentication restrictions.
 const UNKNOWN_FIELD: [i32; 3] = [9, 303, 40_415];
 /// A fragment of the driver's error for a server that is too old or too new.
-const OTHER_VERSION: &str = "wire version";
+const WIRE_VERSION_ERROR: &str = "wire version";
 
 #[derive(Debug)]
 pub(crate) struct MongoDb;
@@ -48,7 +48,7 @@ impl Server for MongoDb {
     const EXCLUDED: &'static str = "/@\"'\\";
 
     fn default_port(_: &str) -> u16 {
-        PORT
+        DEFAULT_PORT
     }
 
     /// Parses a comma-separated list of hosts, each with an optional port.
@@ -59,47 +59,47 @@ impl Server for MongoDb {
                  HOST1:PORT,HOST2:PORT",
             ));
         }
-        let port = login.port().unwrap_or(PORT);
+        let port = login.port().unwrap_or(DEFAULT_PORT);
         let members = login.host().split(',').map(|member| Member::parse(member.trim(), port));
-        let members = members.take(MOST_MEMBERS + 1).collect::<Option<Vec<_>>>();
+        let members = members.take(MAX_MEMBERS + 1).collect::<Option<Vec<_>>>();
         members
-            .filter(|members| members.len() <= MOST_MEMBERS)
-            .ok_or_else(|| Failure::new(format_args!("the value's \"host\" is not one to {MOST_MEMBERS} servers")))
+            .filter(|members| members.len() <= MAX_MEMBERS)
+            .ok_or_else(|| Failure::new(format_args!("the value's \"host\" is not one to {MAX_MEMBERS} servers")))
     }
 
-    fn longest_user(_: &str) -> usize {
-        LONGEST_USER
+    fn max_user_name_len(_: &str) -> usize {
+        MAX_USER_NAME_LEN
     }
 
-    fn users_of(login: &Login) -> &str {
-        login.database().unwrap_or(USERS)
+    fn auth_database(login: &Login) -> &str {
+        login.database().unwrap_or(DEFAULT_AUTH_DATABASE)
     }
 
-    async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MongoDbSession, Denied> {
+    async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MongoDbSession, LoginError> {
         let failed = |what: &str, error: &dyn std::error::Error| {
-            Denied::Failed(Failure::new(format_args!("{what}: {}", reason(error))))
+            LoginError::Failed(Failure::new(format_args!("{what}: {}", error_chain(error))))
         };
         let host = ServerName::try_from(login.host().to_owned()).map_err(|error| failed("the host is none", &error))?;
-        let way = Way { protocol: Protocol::MongoDb, address, host, tls: tls.clone() };
+        let way = Upstream { protocol: Protocol::MongoDb, address, host, tls: tls.clone() };
         let relay = Relay::start(way).await.map_err(|error| failed("the server does not answer", &error))?;
         let credential = Credential::builder()
             .username(login.user().to_owned())
             .password(login.password().to_owned())
-            .source(Self::users_of(login).to_owned())
+            .source(Self::auth_database(login).to_owned())
             .build();
-        let client = connected(&relay, Some(credential)).map_err(|error| denied(&error))?;
+        let client = client_via(&relay, Some(credential)).map_err(|error| login_error(&error))?;
         // The driver authenticates lazily, on the first command.
-        let greeting = client.database(Self::users_of(login)).run_command(greeting()).await;
+        let greeting = client.database(Self::auth_database(login)).run_command(hello_command()).await;
         let greeting = match greeting {
             Ok(greeting) => greeting,
-            Err(error) => return Err(refused_by(&relay, denied(&error)).await),
+            Err(error) => return Err(refer_if_secondary(&relay, login_error(&error)).await),
         };
-        if takes_changes(&greeting) { Ok(MongoDbSession { client, relay }) } else { Err(elsewhere(&greeting)) }
+        if is_primary(&greeting) { Ok(MongoDbSession { client, relay }) } else { Err(referral(&greeting)) }
     }
 }
 
 /// Creates a client that connects through the relay.
-fn connected(relay: &Relay, credential: Option<Credential>) -> Result<Client, Error> {
+fn client_via(relay: &Relay, credential: Option<Credential>) -> Result<Client, Error> {
     let mut options = ClientOptions::builder()
         .hosts(vec![ServerAddress::Unix { path: relay.socket() }])
         // Keep the driver from discovering other replica set members.
@@ -116,38 +116,38 @@ fn connected(relay: &Relay, credential: Option<Credential>) -> Result<Client, Er
 }
 
 /// Returns the server status command, in the form that all versions and DocumentDB support.
-fn greeting() -> Document {
+fn hello_command() -> Document {
     doc! {"isMaster": 1}
 }
 
-fn takes_changes(greeting: &Document) -> bool {
+fn is_primary(greeting: &Document) -> bool {
     greeting.get_bool("ismaster").unwrap_or_default()
 }
 
-fn elsewhere(greeting: &Document) -> Denied {
-    Denied::Elsewhere(greeting.get_str("primary").ok().and_then(|primary| Member::parse(primary, PORT)))
+fn referral(greeting: &Document) -> LoginError {
+    LoginError::NotPrimary(greeting.get_str("primary").ok().and_then(|primary| Member::parse(primary, DEFAULT_PORT)))
 }
 
 /// Turns a rejected login into a referral if the server is not the primary, because a secondary may not have the newest
 /// password yet. The status command needs no authentication.
-async fn refused_by(relay: &Relay, denied: Denied) -> Denied {
-    if matches!(denied, Denied::Refused(_))
-        && let Ok(client) = connected(relay, None)
-        && let Ok(greeting) = client.database(USERS).run_command(greeting()).await
-        && !takes_changes(&greeting)
+async fn refer_if_secondary(relay: &Relay, denied: LoginError) -> LoginError {
+    if matches!(denied, LoginError::Refused(_))
+        && let Ok(client) = client_via(relay, None)
+        && let Ok(greeting) = client.database(DEFAULT_AUTH_DATABASE).run_command(hello_command()).await
+        && !is_primary(&greeting)
     {
-        return elsewhere(&greeting);
+        return referral(&greeting);
     }
     denied
 }
 
-fn denied(error: &Error) -> Denied {
+fn login_error(error: &Error) -> LoginError {
     match &*error.kind {
-        ErrorKind::Authentication { .. } => Denied::Refused("authentication failed".to_owned()),
+        ErrorKind::Authentication { .. } => LoginError::Refused("authentication failed".to_owned()),
         ErrorKind::Command(said) => {
-            Denied::Refused(format!("the server answers error {} ({})", said.code, said.code_name))
+            LoginError::Refused(format!("the server answers error {} ({})", said.code, said.code_name))
         }
-        _ => Denied::Failed(failure("no login", error)),
+        _ => LoginError::Failed(failure("no login", error)),
     }
 }
 
@@ -156,10 +156,12 @@ fn denied(error: &Error) -> Denied {
 fn failure(what: &str, error: &Error) -> Failure {
     match &*error.kind {
         ErrorKind::Command(said) => Failure::new(format_args!("{what}: error {} ({})", said.code, said.code_name)),
-        ErrorKind::ServerSelection { message, .. } if message.contains(OTHER_VERSION) => Failure::new(format_args!(
-            "{what}: the rotator does not speak with this version of the server: it has to be MongoDB 4.4, DocumentDB 5.0 \
+        ErrorKind::ServerSelection { message, .. } if message.contains(WIRE_VERSION_ERROR) => {
+            Failure::new(format_args!(
+                "{what}: the rotator does not speak with this version of the server: it has to be MongoDB 4.4, DocumentDB 5.0 \
              or newer"
-        )),
+            ))
+        }
         _ => Failure::new(format_args!("{what}: the server does not answer as MongoDB does")),
     }
 }
@@ -170,10 +172,10 @@ pub(crate) struct MongoDbSession {
 }
 
 impl Session for MongoDbSession {
-    async fn try_out(self, query: Option<&str>) -> Result<(), Failure> {
+    async fn run_test(self, query: Option<&str>) -> Result<(), Failure> {
         let Some(query) = query else {
             // The login has already run a command, but check the server again.
-            let asked = self.client.database(USERS).run_command(doc! {"ping": 1}).await;
+            let asked = self.client.database(DEFAULT_AUTH_DATABASE).run_command(doc! {"ping": 1}).await;
             return asked.map(drop).map_err(|error| failure("a query failed", &error));
         };
         let (database, collection) = query.split_once('.').ok_or_else(|| {
@@ -185,13 +187,13 @@ impl Session for MongoDbSession {
         found.map(drop).map_err(|error| failure(TEST_FAILED, &error))
     }
 
-    async fn change_own(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
+    async fn change_own_password(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
         self.change(to, doc! {"updateUser": to.user()}, store).await
     }
 
-    async fn change_other(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
-        let wanted = self.rights(like).await?.ok_or_else(|| Failure::new("the server does not know the user"))?;
-        let present = self.rights(to).await?;
+    async fn change_other_password(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
+        let wanted = self.privileges(like).await?.ok_or_else(|| Failure::new("the server does not know the user"))?;
+        let present = self.privileges(to).await?;
         let mut command = match present {
             Some(_) => doc! {"updateUser": to.user()},
             None => doc! {"createUser": to.user(), "roles": []},
@@ -203,12 +205,12 @@ impl Session for MongoDbSession {
 
 /// A user's roles and authentication restrictions.
 #[derive(Default)]
-struct Rights {
+struct UserPrivileges {
     roles: Array,
     restrictions: Array,
 }
 
-impl Rights {
+impl UserPrivileges {
     fn of(user: &Document) -> Result<Self, Failure> {
         let roles =
             user.get_array("roles").map_err(|_| Failure::new("the server does not tell the roles of the user"))?;
@@ -233,12 +235,12 @@ impl Rights {
 
 impl MongoDbSession {
     fn users(&self, login: &Login) -> Database {
-        self.client.database(MongoDb::users_of(login))
+        self.client.database(MongoDb::auth_database(login))
     }
 
     /// Runs a command that sets a user's password.
     async fn change(&self, login: &Login, mut command: Document, store: &dyn Store) -> Result<(), Failure> {
-        if self.relay.may_see_passwords() {
+        if self.relay.allows_cleartext_password() {
             command.insert("pwd", login.password());
         } else {
             command.extend(doc! {"pwd": digest(login), "digestPassword": false, "mechanisms": ["SCRAM-SHA-1"]});
@@ -248,7 +250,7 @@ impl MongoDbSession {
         // Otherwise a failover could bring back the old password.
         command.insert("writeConcern", doc! {"w": "majority", "wtimeout": limit});
         let asked = Instant::now();
-        store.must_lead().await?;
+        store.confirm_leadership().await?;
         self.relay.gate().close_after(asked, SESSION_IDLE_LIMIT);
         let changed = self.users(login).run_command(command).await;
         let changed = changed.map_err(|error| failure("the user was not changed", &error))?;
@@ -259,8 +261,8 @@ impl MongoDbSession {
     }
 
     /// Returns a user's privileges, or `None` if the user does not exist.
-    async fn rights(&self, login: &Login) -> Result<Option<Rights>, Failure> {
-        let user = doc! {"user": login.user(), "db": MongoDb::users_of(login)};
+    async fn privileges(&self, login: &Login) -> Result<Option<UserPrivileges>, Failure> {
+        let user = doc! {"user": login.user(), "db": MongoDb::auth_database(login)};
         let whole = doc! {"usersInfo": &user, "showAuthenticationRestrictions": true};
         let mut answer = self.users(login).run_command(whole).await;
         if let Err(error) = &answer
@@ -272,7 +274,7 @@ impl MongoDbSession {
         let answer = answer.map_err(|error| failure("a query failed", &error))?;
         let unknown = |_| Failure::new("the server does not tell its users as MongoDB does");
         let users = answer.get_array("users").map_err(unknown)?;
-        users.first().and_then(|user| user.as_document()).map(Rights::of).transpose()
+        users.first().and_then(|user| user.as_document()).map(UserPrivileges::of).transpose()
     }
 }
 

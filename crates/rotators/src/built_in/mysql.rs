@@ -23,23 +23,23 @@ use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use super::{Denied, Login, Server, Session, TEST_FAILED, TEST_LIMIT, new_password};
-use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, reason};
-use crate::relay::{Protocol, Relay, Way};
+use super::{Login, LoginError, Server, Session, TEST_FAILED, TEST_TIMEOUT, new_password};
+use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, error_chain};
+use crate::relay::{Protocol, Relay, Upstream};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_method::Method;
-use errors::{EXPIRED, WANTS_CURRENT_PASSWORD, failure, told};
+use errors::{EXPIRED, MISSING_CURRENT_PASSWORD, describe_error, failure};
 use quoting::{account, hash, literal};
 use settings::{Settings, common_host};
 
 /// The error for an insecure connection on which the server does not accept a password hash.
-const SHOWS_NEW_PASSWORD: &str = "MySQL takes the user's new password only as it is, and others may read it on this \
+const NEW_PASSWORD_EXPOSED: &str = "MySQL takes the user's new password only as it is, and others may read it on this \
                                   connection: let the server have TLS with a certificate that --rotator-ca verifies, \
                                   or choose --tls-mode require";
 
 /// Maximum number of rows in a result. A user has one row per grant.
-const MOST_ROWS: usize = 10_000;
+const MAX_ROWS: usize = 10_000;
 
 #[derive(Debug)]
 pub(crate) struct MySql;
@@ -54,15 +54,15 @@ impl Server for MySql {
         3306
     }
 
-    fn longest_user(engine: &str) -> usize {
+    fn max_user_name_len(engine: &str) -> usize {
         if engine == "mariadb" { 128 } else { 32 }
     }
 
-    fn length_of(user: &str) -> usize {
+    fn user_name_len(user: &str) -> usize {
         user.chars().count()
     }
 
-    async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MySqlSession, Denied> {
+    async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MySqlSession, LoginError> {
         // An empty `sql_mode` makes quoting independent of the server's configuration.
         let limits = format!(
             "SET SESSION sql_mode = '', wait_timeout = {}, lock_wait_timeout = {}",
@@ -70,10 +70,10 @@ impl Server for MySql {
             STATEMENT_LIMIT.as_secs()
         );
         let failed = |what: &str, error: &dyn std::error::Error| {
-            Denied::Failed(Failure::new(format_args!("{what}: {}", reason(error))))
+            LoginError::Failed(Failure::new(format_args!("{what}: {}", error_chain(error))))
         };
         let host = ServerName::try_from(login.host().to_owned()).map_err(|error| failed("the host is none", &error))?;
-        let way = Way { protocol: Protocol::MySql, address, host, tls: tls.clone() };
+        let way = Upstream { protocol: Protocol::MySql, address, host, tls: tls.clone() };
         let relay = Relay::start(way).await.map_err(|error| failed("the server does not answer", &error))?;
         let options = OptsBuilder::default()
             .socket(Some(relay.socket().display().to_string()))
@@ -82,22 +82,22 @@ impl Server for MySql {
             // Otherwise the driver would switch to the server's own Unix socket.
             .prefer_socket(false)
             .stmt_cache_size(0)
-            .max_allowed_packet(Some(ANSWER_BYTES))
+            .max_allowed_packet(Some(MAX_RESPONSE_BYTES))
             // This is the client-side setting. Connections are not kept for reuse.
             .wait_timeout(Some(usize::try_from(SESSION_IDLE_LIMIT.as_secs()).unwrap_or(1)))
             .setup(vec![limits]);
         let connected = timeout(CONNECT_TIMEOUT, Conn::new(options)).await;
-        let connected = connected.map_err(|_| Denied::Failed(Failure::new("the server does not answer")))?;
+        let connected = connected.map_err(|_| LoginError::Failed(Failure::new("the server does not answer")))?;
         match connected {
             Ok(connection) => {
                 Ok(MySqlSession { connection, relay, password: Zeroizing::new(login.password().to_owned()) })
             }
-            Err(Error::Server(said)) => Err(Denied::Refused(told(&said))),
+            Err(Error::Server(said)) => Err(LoginError::Refused(describe_error(&said))),
             Err(error) => Err(match relay.refusal() {
                 // MySQL requests a random authentication plugin for an unknown user.
-                Some((ErrorKind::PermissionDenied, refusal)) => Denied::Refused(refusal),
-                Some((_, refusal)) => Denied::Failed(Failure::new(format_args!("no login: {refusal}"))),
-                None => Denied::Failed(failure("no login", &error)),
+                Some((ErrorKind::PermissionDenied, refusal)) => LoginError::Refused(refusal),
+                Some((_, refusal)) => LoginError::Failed(Failure::new(format_args!("no login: {refusal}"))),
+                None => LoginError::Failed(failure("no login", &error)),
             }),
         }
     }
@@ -110,7 +110,7 @@ pub(crate) struct MySqlSession {
 }
 
 impl Session for MySqlSession {
-    async fn try_out(mut self, query: Option<&str>) -> Result<(), Failure> {
+    async fn run_test(mut self, query: Option<&str>) -> Result<(), Failure> {
         let Some(query) = query else {
             return self.connection.query_drop("SELECT 1").await.map_err(|error| failure("a query failed", &error));
         };
@@ -119,7 +119,7 @@ impl Session for MySqlSession {
         } else {
             format!("max_execution_time = {}", STATEMENT_LIMIT.as_millis())
         };
-        let tried = timeout(TEST_LIMIT, async {
+        let tried = timeout(TEST_TIMEOUT, async {
             self.connection.query_drop(format!("SET SESSION sql_select_limit = 1, {limit}")).await?;
             self.connection.query_drop("START TRANSACTION READ ONLY").await?;
             // A prepared statement cannot contain a second statement, which could end the transaction and write.
@@ -131,17 +131,19 @@ impl Session for MySqlSession {
             .map_err(|error| failure(TEST_FAILED, &error))
     }
 
-    async fn change_own(mut self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
-        let password = match (self.relay.may_see_passwords(), self.is_mariadb().await?) {
+    async fn change_own_password(mut self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
+        let password = match (self.relay.allows_cleartext_password(), self.is_mariadb().await?) {
             (true, false) => literal(to.password()),
             (true, true) => format!("PASSWORD({})", literal(to.password())),
             (false, true) => literal(&hash(to.password())),
-            (false, false) => return Err(Failure::new(SHOWS_NEW_PASSWORD)),
+            (false, false) => return Err(Failure::new(NEW_PASSWORD_EXPOSED)),
         };
         let change = format!("SET PASSWORD = {password}");
         match self.try_to_change(&change, store).await? {
             // MariaDB never asks for the current password, but an untrusted server could be posing as MariaDB.
-            Err(Error::Server(said)) if said.code == WANTS_CURRENT_PASSWORD && self.relay.may_see_passwords() => {
+            Err(Error::Server(said))
+                if said.code == MISSING_CURRENT_PASSWORD && self.relay.allows_cleartext_password() =>
+            {
                 let proved = format!("{change} REPLACE {}", literal(&self.password));
                 self.change(&proved, store).await
             }
@@ -149,7 +151,7 @@ impl Session for MySqlSession {
         }
     }
 
-    async fn change_other(mut self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
+    async fn change_other_password(mut self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
         let (hosts, hosts_of_alternate) = (self.hosts(like.user()).await?, self.hosts(to.user()).await?);
         let host = common_host(&hosts, &hosts_of_alternate)?;
         let method = self.method(like.user(), host).await?;
@@ -162,7 +164,7 @@ impl Session for MySqlSession {
             // Another node may have created it concurrently.
             self.change(&format!("CREATE USER IF NOT EXISTS {alternate} {nobodys}"), store).await?;
         }
-        let given = self.give(&wanted, &alternate, store).await;
+        let given = self.apply_settings(&wanted, &alternate, store).await;
         if given.is_err() && is_new {
             // If this fails too, the account remains, with a password that nobody knows.
             let _dropped = self.change(&format!("DROP USER {alternate}"), store).await;
@@ -191,7 +193,7 @@ impl MySqlSession {
 
     /// Chooses how to set the password of an account's alternate.
     async fn method(&mut self, user: &str, host: &str) -> Result<Method, Failure> {
-        match (self.relay.may_see_passwords(), self.is_mariadb().await?) {
+        match (self.relay.allows_cleartext_password(), self.is_mariadb().await?) {
             (true, true) => Ok(Method::MariaDb),
             (true, false) => {
                 let (user, host) = (literal(user), literal(host));
@@ -203,7 +205,7 @@ impl MySqlSession {
                 let has = "SELECT 1 FROM information_schema.plugins WHERE plugin_name = 'mysql_native_password' AND \
                            plugin_status = 'ACTIVE'";
                 let has = self.column(has).await?;
-                if has.is_empty() { Err(Failure::new(SHOWS_NEW_PASSWORD)) } else { Ok(Method::Hash) }
+                if has.is_empty() { Err(Failure::new(NEW_PASSWORD_EXPOSED)) } else { Ok(Method::Hash) }
             }
         }
     }
@@ -216,9 +218,9 @@ impl MySqlSession {
     }
 
     /// Applies settings to an account.
-    async fn give(&mut self, wanted: &Settings, to: &str, store: &dyn Store) -> Result<(), Failure> {
+    async fn apply_settings(&mut self, wanted: &Settings, to: &str, store: &dyn Store) -> Result<(), Failure> {
         let has = self.settings(to, to).await?;
-        if has.are_locked() {
+        if has.is_locked() {
             return Err(Failure::new(
                 "somebody has locked the account whose turn it is: ALTER USER ... ACCOUNT UNLOCK opens it",
             ));
@@ -234,20 +236,20 @@ impl MySqlSession {
     }
 
     async fn try_to_change(&mut self, statement: &str, store: &dyn Store) -> Result<Result<(), Error>, Failure> {
-        store.must_lead().await?;
+        store.confirm_leadership().await?;
         Ok(self.connection.query_drop(statement).await)
     }
 
     async fn column(&mut self, query: &str) -> Result<Vec<String>, Failure> {
         let keep = |mut rows: Vec<String>, row| {
-            if rows.len() <= MOST_ROWS {
+            if rows.len() <= MAX_ROWS {
                 rows.push(row);
             }
             rows
         };
         let rows = self.connection.query_fold(query, Vec::new(), keep);
         let rows = rows.await.map_err(|error| failure("a query failed", &error))?;
-        if rows.len() > MOST_ROWS { Err(Failure::new("the server answers too much")) } else { Ok(rows) }
+        if rows.len() > MAX_ROWS { Err(Failure::new("the server answers too much")) } else { Ok(rows) }
     }
 }
 

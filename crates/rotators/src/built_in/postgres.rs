@@ -22,8 +22,8 @@ use tokio_postgres::{Client, Config, Error, SimpleQueryMessage, SimpleQueryRow};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use types::TlsMode;
 
-use super::{Denied, Login, Server, Session, TEST_FAILED, TEST_LIMIT};
-use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, Metered, metered, reason};
+use super::{Login, LoginError, Server, Session, TEST_FAILED, TEST_TIMEOUT};
+use crate::connection::{CONNECT_TIMEOUT, MAX_RESPONSE_BYTES, Metered, error_chain, metered};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_guard::{Connector, Guard};
@@ -31,9 +31,9 @@ use auth_guard::{Connector, Guard};
 /// Maximum session lifetime. A session runs a few statements, each with its own timeout.
 const SESSION_LIMIT: Duration = Duration::from_secs(60);
 /// PostgreSQL silently truncates longer names.
-const LONGEST_USER: usize = 63;
+const MAX_USER_NAME_LEN: usize = 63;
 /// The client authentication file. Server messages contain this name in every locale.
-const RULES: &str = "pg_hba.conf";
+const HBA_FILE: &str = "pg_hba.conf";
 /// The privileges that a master user needs.
 const NEEDS_ADMIN: &str = "the master user needs CREATEROLE and, from PostgreSQL 16 on, the admin option on both users: \
                            GRANT \"NAME\" TO \"MASTER\" WITH ADMIN OPTION, INHERIT FALSE, SET FALSE";
@@ -51,11 +51,11 @@ impl Server for Postgres {
         if engine == "redshift" { 5439 } else { 5432 }
     }
 
-    fn longest_user(_: &str) -> usize {
-        LONGEST_USER
+    fn max_user_name_len(_: &str) -> usize {
+        MAX_USER_NAME_LEN
     }
 
-    async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<PostgresSession, Denied> {
+    async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<PostgresSession, LoginError> {
         let redshift = login.engine() == "redshift";
         let database = login.database().unwrap_or(if redshift { "dev" } else { "postgres" });
         let mut config = Config::new();
@@ -67,16 +67,17 @@ impl Server for Postgres {
             TlsMode::Require | TlsMode::VerifyCa | TlsMode::VerifyFull => SslMode::Require,
         });
         let unreachable = |error: &dyn std::error::Error| {
-            Denied::Failed(Failure::new(format_args!("the server does not answer: {error}")))
+            LoginError::Failed(Failure::new(format_args!("the server does not answer: {error}")))
         };
         let socket =
             timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.map_err(|error| unreachable(&error))?;
         let socket = socket.map_err(|error| unreachable(&error))?;
-        let socket = Guard::new(metered(socket, ANSWER_BYTES), tls.mode != TlsMode::Disable);
+        let socket = Guard::new(metered(socket, MAX_RESPONSE_BYTES), tls.mode != TlsMode::Disable);
         let (client, acquaintance) = tls.client().map_err(|error| unreachable(&error))?;
         let Ok(tls) = MakeTlsConnect::<Metered>::make_tls_connect(&mut MakeRustlsConnect::new(client), login.host());
         let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, acquaintance })).await;
-        let (client, connection) = connected.map_err(|error| unreachable(&error))?.map_err(|error| denied(&error))?;
+        let (client, connection) =
+            connected.map_err(|error| unreachable(&error))?.map_err(|error| login_error(&error))?;
         // The task ends when the client is dropped, but needs a timeout because the server may never read the final
         // message.
         tokio::spawn(timeout(SESSION_LIMIT, connection));
@@ -84,14 +85,14 @@ impl Server for Postgres {
     }
 }
 
-fn denied(error: &Error) -> Denied {
-    let Some(said) = error.as_db_error() else { return Denied::Failed(failure("no login", error)) };
-    let told = told(said);
-    Denied::Refused(if *said.code() == SqlState::PROTOCOL_VIOLATION {
+fn login_error(error: &Error) -> LoginError {
+    let Some(said) = error.as_db_error() else { return LoginError::Failed(failure("no login", error)) };
+    let told = describe_error(said);
+    LoginError::Refused(if *said.code() == SqlState::PROTOCOL_VIOLATION {
         format!("{told}, by which PgBouncer refuses a user or a password")
-    } else if said.message().contains(RULES) {
+    } else if said.message().contains(HBA_FILE) {
         format!(
-            "{told}: the password was not looked at, because {RULES} on the server lets the user in neither from the \
+            "{told}: the password was not looked at, because {HBA_FILE} on the server lets the user in neither from the \
              address of this node nor without TLS (--tls-mode require)"
         )
     } else if *said.code() == SqlState::INVALID_AUTHORIZATION_SPECIFICATION {
@@ -103,14 +104,14 @@ fn denied(error: &Error) -> Denied {
 
 /// Describes an error without the server's message. That message names users, which callers who can see a rotation
 /// failure must not learn.
-fn told(error: &DbError) -> String {
+fn describe_error(error: &DbError) -> String {
     format!("the server answers SQLSTATE {}", error.code().code())
 }
 
 fn failure(what: &str, error: &Error) -> Failure {
     match error.as_db_error() {
-        Some(said) => Failure::new(format_args!("{what}: {}", told(said))),
-        None => Failure::new(format_args!("{what}: {}", reason(error))),
+        Some(said) => Failure::new(format_args!("{what}: {}", describe_error(said))),
+        None => Failure::new(format_args!("{what}: {}", error_chain(error))),
     }
 }
 
@@ -120,7 +121,7 @@ pub(crate) struct PostgresSession {
 }
 
 impl Session for PostgresSession {
-    async fn try_out(self, query: Option<&str>) -> Result<(), Failure> {
+    async fn run_test(self, query: Option<&str>) -> Result<(), Failure> {
         let Some(query) = query else {
             return self
                 .client
@@ -132,7 +133,7 @@ impl Session for PostgresSession {
         let begin = format!("BEGIN READ ONLY; SET LOCAL statement_timeout = {}", STATEMENT_LIMIT.as_millis());
         // A cursor fetches only one row, however large the result is.
         let cursor = format!("DECLARE test NO SCROLL CURSOR FOR {}", query.trim_end().trim_end_matches(';'));
-        let tried = timeout(TEST_LIMIT, async {
+        let tried = timeout(TEST_TIMEOUT, async {
             self.client.batch_execute(&begin).await?;
             // This call accepts only one statement. A second one could end the transaction and write.
             self.client.query_typed(&cursor, &[]).await?;
@@ -144,13 +145,13 @@ impl Session for PostgresSession {
             .map_err(|error| failure(TEST_FAILED, &error))
     }
 
-    async fn change_own(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
+    async fn change_own_password(self, to: &Login, store: &dyn Store) -> Result<(), Failure> {
         let hash = self.hash(to).await?;
         self.begin().await?;
         self.commit(&with_password(to, &hash), store, failure).await
     }
 
-    async fn change_other(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
+    async fn change_other_password(self, to: &Login, like: &Login, store: &dyn Store) -> Result<(), Failure> {
         if self.redshift {
             return Err(Failure::new(
                 "users of Redshift cannot take turns: their rights cannot be passed on as a whole",
@@ -158,8 +159,8 @@ impl Session for PostgresSession {
         }
         let hash = self.hash(to).await?;
         self.begin().await?;
-        self.stand_in(to.user(), like.user()).await?;
-        self.commit(&with_password(to, &hash), store, refusal).await
+        self.prepare_alternate(to.user(), like.user()).await?;
+        self.commit(&with_password(to, &hash), store, failure_with_privilege_hint).await
     }
 }
 
@@ -205,7 +206,7 @@ impl PostgresSession {
         store: &dyn Store,
         explain: fn(&str, &Error) -> Failure,
     ) -> Result<(), Failure> {
-        store.must_lead().await?;
+        store.confirm_leadership().await?;
         let changed = self.client.batch_execute(&format!("{change}; COMMIT")).await;
         changed.map_err(|error| explain("the password was not changed", &error))
     }
@@ -226,7 +227,7 @@ fn text(row: &SimpleQueryRow, column: usize) -> Option<&str> {
 }
 
 /// Converts an error, and lists the required privileges if one is missing.
-fn refusal(what: &str, error: &Error) -> Failure {
+fn failure_with_privilege_hint(what: &str, error: &Error) -> Failure {
     let failure = failure(what, error);
     if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
         return Failure::new(format_args!("{failure}: {NEEDS_ADMIN}"));

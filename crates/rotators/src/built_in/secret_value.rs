@@ -9,7 +9,7 @@ use zeroize::Zeroize;
 
 use super::{Member, Server};
 
-const NEEDED: [&str; 4] = ["engine", "host", "username", "password"];
+const REQUIRED_FIELDS: [&str; 4] = ["engine", "host", "username", "password"];
 
 const TEST_QUERY: &str = "testquery";
 /// Maximum size of a test query.
@@ -17,7 +17,7 @@ const TEST_QUERY_BYTES: usize = 4 << 10;
 /// A password at least this long is unlikely to appear in a query by coincidence.
 const QUOTED_PASSWORD_BYTES: usize = 8;
 
-const NO_MODE: &str = "the value's \"sslmode\" is none of disable, prefer, require, verify-ca and verify-full";
+const INVALID_SSLMODE: &str = "the value's \"sslmode\" is none of disable, prefer, require, verify-ca and verify-full";
 
 /// Database credentials. Unknown JSON fields are preserved.
 pub(crate) struct Login(Map<String, Value>);
@@ -32,7 +32,7 @@ impl Login {
             return Err(Failure::new("the value is no JSON object"));
         };
         let login = Self(members);
-        if let Some(missing) = NEEDED.into_iter().find(|name| login.text(name).is_empty()) {
+        if let Some(missing) = REQUIRED_FIELDS.into_iter().find(|name| login.text(name).is_empty()) {
             return Err(Failure::new(format_args!("the value has no {missing:?}")));
         }
         // Wire protocols terminate strings at NUL, so the name used would differ from the name checked.
@@ -52,7 +52,7 @@ impl Login {
             None | Some(Value::Null) => return Ok(()),
             Some(Value::String(query)) if query.len() > TEST_QUERY_BYTES => "is too long",
             // Servers log queries.
-            Some(Value::String(query)) if self.is_quoted_in(query) => "has the password in it",
+            Some(Value::String(query)) if self.password_appears_in(query) => "has the password in it",
             Some(Value::String(_)) => return Ok(()),
             Some(_) => "is no text",
         };
@@ -60,7 +60,7 @@ impl Login {
     }
 
     /// Serializes a copy with a different user and password.
-    pub(super) fn with(&self, user: &str, password: &Plaintext) -> Result<Plaintext, Failure> {
+    pub(super) fn with_credentials(&self, user: &str, password: &Plaintext) -> Result<Plaintext, Failure> {
         let password = str::from_utf8(password.expose_secret()).map_err(|_| Failure::new("the password is no text"))?;
         let mut changed = Self(self.0.clone());
         changed.0.insert("username".to_owned(), user.into());
@@ -72,7 +72,7 @@ impl Login {
 
     /// Returns whether `text` contains the password. Short passwords are ignored, because they can match by
     /// coincidence.
-    fn is_quoted_in(&self, text: &str) -> bool {
+    fn password_appears_in(&self, text: &str) -> bool {
         self.password().len() >= QUOTED_PASSWORD_BYTES && text.contains(self.password())
     }
 
@@ -138,19 +138,19 @@ impl Login {
                 Some("") => None,
                 // `allow` tries plaintext first, which has no benefit here.
                 Some("allow") => Some(TlsMode::Prefer),
-                name => Some(name.and_then(TlsMode::named).ok_or_else(|| Failure::new(NO_MODE))?),
+                name => Some(name.and_then(TlsMode::from_name).ok_or_else(|| Failure::new(INVALID_SSLMODE))?),
             },
         };
         Ok(by_ssl.max(by_sslmode))
     }
 
     /// Returns whether the user and password are equal.
-    pub(super) fn is(&self, other: &Self) -> bool {
+    pub(super) fn same_credentials(&self, other: &Self) -> bool {
         self.user() == other.user() && self.password() == other.password()
     }
 
     /// Returns whether both name the same server, or the same replica set members.
-    pub(super) fn is_beside<S: Server>(&self, other: &Self) -> bool {
+    pub(super) fn same_servers<S: Server>(&self, other: &Self) -> bool {
         let members = |login: &Self| {
             let mut members = S::members(login).ok()?;
             members.sort();
@@ -161,7 +161,7 @@ impl Login {
     }
 
     /// Returns a copy that points to one server.
-    pub(super) fn at(&self, member: &Member) -> Self {
+    pub(super) fn for_member(&self, member: &Member) -> Self {
         let mut moved = self.0.clone();
         moved.insert("host".to_owned(), member.host.as_str().into());
         moved.insert("port".to_owned(), member.port.into());

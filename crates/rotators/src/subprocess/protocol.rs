@@ -7,12 +7,12 @@
 use std::io;
 use std::time::Duration;
 
-use rotation::{Failure, Step, Which};
+use rotation::{Failure, SecretStage, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use types::{Plaintext, TlsMode, limits};
 use zeroize::Zeroizing;
 
-use crate::config::{Config, Database, Kind, Reach};
+use crate::config::{Config, Database, Kind, RotatorAllowlist};
 
 /// Maximum size of a request or response: a secret value plus overhead.
 pub(super) const FRAME_BYTES: usize = 2 * limits::SECRET_VALUE_BYTES;
@@ -30,24 +30,24 @@ pub(super) struct Job {
 
 /// A store request from the child.
 #[derive(Debug)]
-pub(super) enum Ask {
-    Value(Which),
+pub(super) enum StoreRequest {
+    Value(SecretStage),
     Master(String),
     RandomPassword { length: u32, excluded: String },
     PutPending(Plaintext),
-    MustLead,
+    ConfirmLeadership,
 }
 
 /// A message from the child.
 #[derive(Debug)]
-pub(super) enum Said {
-    Ask(Ask),
+pub(super) enum ChildMessage {
+    StoreRequest(StoreRequest),
     Done(Result<(), Failure>),
 }
 
 /// The parent's response to a store request.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum StoreResponse {
     Done,
     Value(Option<Plaintext>),
     Failed(String),
@@ -61,7 +61,7 @@ impl Job {
         if let Kind::BuiltIn { database, reach, tls_mode } = kind {
             out.byte(position(&DATABASES, database));
             out.byte(tls_mode.map_or(NO_MODE, |mode| position(&TlsMode::ALL, &mode)));
-            let Reach { hosts, cidrs, users, master_secrets } = reach;
+            let RotatorAllowlist { hosts, cidrs, users, master_secrets } = reach;
             for texts in [hosts, cidrs, users, master_secrets] {
                 out.number(texts.len());
                 texts.iter().for_each(|text| out.text(text));
@@ -86,7 +86,7 @@ impl Job {
             let count = reader.number()?;
             (0..count).map(|_| reader.text()).collect::<Option<Vec<_>>>()
         };
-        let reach = Reach { hosts: texts()?, cidrs: texts()?, users: texts()?, master_secrets: texts()? };
+        let reach = RotatorAllowlist { hosts: texts()?, cidrs: texts()?, users: texts()?, master_secrets: texts()? };
         let has_ca = reader.byte()? == 1;
         let ca = Some(reader.text()?).filter(|_| has_ca);
         let timeout = Duration::from_millis(reader.number()?.into());
@@ -97,23 +97,23 @@ impl Job {
 }
 
 const DATABASES: [Database; 3] = [Database::Postgres, Database::MySql, Database::MongoDb];
-const VERSIONS: [Which; 3] = [Which::Current, Which::Pending, Which::Previous];
+const VERSIONS: [SecretStage; 3] = [SecretStage::Current, SecretStage::Pending, SecretStage::Previous];
 const NO_MODE: u8 = u8::MAX;
 
 fn position<T: PartialEq>(all: &[T], one: &T) -> u8 {
     all.iter().position(|other| other == one).and_then(|at| at.try_into().ok()).unwrap_or(u8::MAX)
 }
 
-impl Said {
+impl ChildMessage {
     pub(super) fn encode(&self) -> Frame {
         match self {
-            Self::Ask(Ask::Value(which)) => frame(1, &[position(&VERSIONS, which)]),
-            Self::Ask(Ask::Master(arn)) => frame(2, arn.as_bytes()),
-            Self::Ask(Ask::RandomPassword { length, excluded }) => {
+            Self::StoreRequest(StoreRequest::Value(which)) => frame(1, &[position(&VERSIONS, which)]),
+            Self::StoreRequest(StoreRequest::Master(arn)) => frame(2, arn.as_bytes()),
+            Self::StoreRequest(StoreRequest::RandomPassword { length, excluded }) => {
                 frame(3, &[&length.to_le_bytes(), excluded.as_bytes()].concat())
             }
-            Self::Ask(Ask::PutPending(value)) => frame(4, value.expose_secret()),
-            Self::Ask(Ask::MustLead) => frame(5, &[]),
+            Self::StoreRequest(StoreRequest::PutPending(value)) => frame(4, value.expose_secret()),
+            Self::StoreRequest(StoreRequest::ConfirmLeadership) => frame(5, &[]),
             Self::Done(Ok(())) => frame(6, &[]),
             Self::Done(Err(failure)) => frame(7, shortened(&failure.message)),
         }
@@ -123,15 +123,17 @@ impl Said {
         let (kind, body) = frame.split_first()?;
         let text = || String::from_utf8(body.to_vec()).ok();
         Some(match kind {
-            1 if body.len() == 1 => Self::Ask(Ask::Value(*VERSIONS.get(usize::from(*body.first()?))?)),
-            2 => Self::Ask(Ask::Master(text()?)),
+            1 if body.len() == 1 => {
+                Self::StoreRequest(StoreRequest::Value(*VERSIONS.get(usize::from(*body.first()?))?))
+            }
+            2 => Self::StoreRequest(StoreRequest::Master(text()?)),
             3 => {
                 let (length, excluded) = body.split_first_chunk()?;
                 let excluded = str::from_utf8(excluded).ok()?.to_owned();
-                Self::Ask(Ask::RandomPassword { length: u32::from_le_bytes(*length), excluded })
+                Self::StoreRequest(StoreRequest::RandomPassword { length: u32::from_le_bytes(*length), excluded })
             }
-            4 => Self::Ask(Ask::PutPending(Plaintext::copy_from(body))),
-            5 if body.is_empty() => Self::Ask(Ask::MustLead),
+            4 => Self::StoreRequest(StoreRequest::PutPending(Plaintext::copy_from(body))),
+            5 if body.is_empty() => Self::StoreRequest(StoreRequest::ConfirmLeadership),
             6 if body.is_empty() => Self::Done(Ok(())),
             // Sanitize the message, because it is stored, displayed and logged.
             7 => Self::Done(Err(Failure::new(printable(shortened(&text()?))))),
@@ -140,7 +142,7 @@ impl Said {
     }
 }
 
-impl Answer {
+impl StoreResponse {
     pub(super) fn encode(&self) -> Frame {
         match self {
             Self::Done => frame(1, &[]),
@@ -255,7 +257,7 @@ mod tests {
 
     fn job() -> Job {
         let texts = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect();
-        let reach = Reach {
+        let reach = RotatorAllowlist {
             hosts: texts(&["db", "*.db.internal"]),
             cidrs: Vec::new(),
             users: texts(&["Ünï*"]),
@@ -285,32 +287,38 @@ mod tests {
     fn messages_round_trip_and_reject_malformed_frames() {
         let value = || Plaintext::copy_from(b"hunter2");
         for said in [
-            Said::Ask(Ask::Value(Which::Previous)),
-            Said::Ask(Ask::Master("arn".to_owned())),
-            Said::Ask(Ask::RandomPassword { length: 32, excluded: "/@".to_owned() }),
-            Said::Ask(Ask::PutPending(value())),
-            Said::Ask(Ask::MustLead),
-            Said::Done(Ok(())),
-            Said::Done(Err(Failure::new("no login"))),
+            ChildMessage::StoreRequest(StoreRequest::Value(SecretStage::Previous)),
+            ChildMessage::StoreRequest(StoreRequest::Master("arn".to_owned())),
+            ChildMessage::StoreRequest(StoreRequest::RandomPassword { length: 32, excluded: "/@".to_owned() }),
+            ChildMessage::StoreRequest(StoreRequest::PutPending(value())),
+            ChildMessage::StoreRequest(StoreRequest::ConfirmLeadership),
+            ChildMessage::Done(Ok(())),
+            ChildMessage::Done(Err(Failure::new("no login"))),
         ] {
             let frame = said.encode();
-            assert_eq!(Said::decode(&frame).unwrap().encode(), frame, "{said:?}");
+            assert_eq!(ChildMessage::decode(&frame).unwrap().encode(), frame, "{said:?}");
         }
-        for answer in [Answer::Done, Answer::Value(None), Answer::Value(Some(value())), Answer::Failed("no".to_owned())]
-        {
+        for answer in [
+            StoreResponse::Done,
+            StoreResponse::Value(None),
+            StoreResponse::Value(Some(value())),
+            StoreResponse::Failed("no".to_owned()),
+        ] {
             let frame = answer.encode();
-            assert_eq!(Answer::decode(&frame).unwrap().encode(), frame, "{answer:?}");
+            assert_eq!(StoreResponse::decode(&frame).unwrap().encode(), frame, "{answer:?}");
         }
         for wrong in [&b""[..], b"\0", b"\x01", b"\x01\x09", b"\x01\0\0", b"\x05x", b"\x08"] {
-            assert!(Said::decode(wrong).is_none(), "{wrong:?}");
+            assert!(ChildMessage::decode(wrong).is_none(), "{wrong:?}");
         }
-        assert!(Answer::decode(b"").is_none() && Answer::decode(b"\x05").is_none());
+        assert!(StoreResponse::decode(b"").is_none() && StoreResponse::decode(b"\x05").is_none());
     }
 
     #[test]
     fn failure_message_is_truncated_and_sanitized() {
-        let hostile = Said::Done(Err(Failure::new(format!("one\nline\u{1b}[2J{}", "é".repeat(100_000)))));
-        let Some(Said::Done(Err(failure))) = Said::decode(&hostile.encode()) else { unreachable!("another one") };
+        let hostile = ChildMessage::Done(Err(Failure::new(format!("one\nline\u{1b}[2J{}", "é".repeat(100_000)))));
+        let Some(ChildMessage::Done(Err(failure))) = ChildMessage::decode(&hostile.encode()) else {
+            unreachable!("another one")
+        };
         assert!(failure.message.starts_with("one line [2J") && failure.message.len() <= 4_096, "{failure}");
     }
 

@@ -5,19 +5,19 @@ use std::os::fd::AsFd;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use rotation::{Answering, Failure, Invocation, Store, Which};
+use rotation::{Failure, Invocation, RotationFuture, SecretStage, Store};
 use tokio::net::unix::pipe::Receiver;
 use tokio::runtime::Builder;
 use tokio::sync::{Mutex, mpsc};
 use types::{Plaintext, SecretArn, VersionId};
 
-use super::protocol::{self, Answer, Ask, Job, Said};
+use super::protocol::{self, ChildMessage, Job, StoreRequest, StoreResponse};
 use crate::built_in;
 
 /// The exit status after a panic.
 const PANICKED: i32 = 101;
 /// Time for the drivers to send their final messages after a session closes.
-const GOODBYE: Duration = Duration::from_millis(20);
+const SHUTDOWN_DELAY: Duration = Duration::from_millis(20);
 
 /// Runs one rotation step over standard input and output, and returns when it is done.
 ///
@@ -66,16 +66,16 @@ async fn serve() -> io::Result<()> {
         }
         Err(invalid) => Err(Failure::new(invalid)),
     };
-    say(&Said::Done(done))?;
-    tokio::time::sleep(GOODBYE).await;
+    send_to_parent(&ChildMessage::Done(done))?;
+    tokio::time::sleep(SHUTDOWN_DELAY).await;
     Ok(())
 }
 
 /// Forwards the parent's responses. Exits the process when the parent is gone, because leadership can no longer be
 /// confirmed.
-async fn listen(mut input: Receiver, sender: mpsc::Sender<Answer>) {
+async fn listen(mut input: Receiver, sender: mpsc::Sender<StoreResponse>) {
     while let Ok(frame) = protocol::read_frame(&mut input, protocol::FRAME_BYTES).await {
-        let Some(answer) = Answer::decode(&frame) else { break };
+        let Some(answer) = StoreResponse::decode(&frame) else { break };
         if sender.send(answer).await.is_err() {
             break;
         }
@@ -84,7 +84,7 @@ async fn listen(mut input: Receiver, sender: mpsc::Sender<Answer>) {
 }
 
 /// Writes a message to the parent. Blocking is fine, because there is nothing else to do meanwhile.
-fn say(said: &Said) -> io::Result<()> {
+fn send_to_parent(said: &ChildMessage) -> io::Result<()> {
     let frame = said.encode();
     let length = u32::try_from(frame.len()).ok().filter(|_| frame.len() <= protocol::FRAME_BYTES);
     let length = length.ok_or(io::ErrorKind::InvalidInput)?;
@@ -96,32 +96,32 @@ fn say(said: &Said) -> io::Result<()> {
 
 /// A [`Store`] that forwards every call to the parent.
 struct Parent {
-    answers: Mutex<mpsc::Receiver<Answer>>,
+    answers: Mutex<mpsc::Receiver<StoreResponse>>,
 }
 
 impl Parent {
-    async fn ask(&self, ask: Ask) -> Result<Answer, Failure> {
+    async fn request(&self, ask: StoreRequest) -> Result<StoreResponse, Failure> {
         let gone = || Failure::new("the node does not answer its rotator");
         // Only one request may be in flight.
         let mut answers = self.answers.lock().await;
-        say(&Said::Ask(ask)).map_err(|_| gone())?;
+        send_to_parent(&ChildMessage::StoreRequest(ask)).map_err(|_| gone())?;
         match answers.recv().await.ok_or_else(gone)? {
-            Answer::Failed(message) => Err(Failure { message }),
+            StoreResponse::Failed(message) => Err(Failure { message }),
             answer => Ok(answer),
         }
     }
 
-    async fn ask_for_value(&self, ask: Ask) -> Result<Option<Plaintext>, Failure> {
-        match self.ask(ask).await? {
-            Answer::Value(value) => Ok(value),
-            Answer::Done | Answer::Failed(_) => Err(unexpected()),
+    async fn request_value(&self, ask: StoreRequest) -> Result<Option<Plaintext>, Failure> {
+        match self.request(ask).await? {
+            StoreResponse::Value(value) => Ok(value),
+            StoreResponse::Done | StoreResponse::Failed(_) => Err(unexpected()),
         }
     }
 
-    async fn ask_whether(&self, ask: Ask) -> Result<(), Failure> {
-        match self.ask(ask).await? {
-            Answer::Done => Ok(()),
-            Answer::Value(_) | Answer::Failed(_) => Err(unexpected()),
+    async fn request_ack(&self, ask: StoreRequest) -> Result<(), Failure> {
+        match self.request(ask).await? {
+            StoreResponse::Done => Ok(()),
+            StoreResponse::Value(_) | StoreResponse::Failed(_) => Err(unexpected()),
         }
     }
 }
@@ -131,30 +131,30 @@ fn unexpected() -> Failure {
 }
 
 impl Store for Parent {
-    fn value(&self, which: Which) -> Answering<'_, Option<Plaintext>> {
-        Box::pin(self.ask_for_value(Ask::Value(which)))
+    fn value(&self, which: SecretStage) -> RotationFuture<'_, Option<Plaintext>> {
+        Box::pin(self.request_value(StoreRequest::Value(which)))
     }
 
-    fn master(&self, arn: &str) -> Answering<'_, Plaintext> {
-        let ask = Ask::Master(arn.to_owned());
-        Box::pin(async { self.ask_for_value(ask).await?.ok_or_else(unexpected) })
+    fn master(&self, arn: &str) -> RotationFuture<'_, Plaintext> {
+        let ask = StoreRequest::Master(arn.to_owned());
+        Box::pin(async { self.request_value(ask).await?.ok_or_else(unexpected) })
     }
 
-    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> Answering<'a, Plaintext> {
+    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> RotationFuture<'a, Plaintext> {
         let length = u32::try_from(length).unwrap_or(u32::MAX);
-        let ask = Ask::RandomPassword { length, excluded: excluded.to_owned() };
-        Box::pin(async { self.ask_for_value(ask).await?.ok_or_else(unexpected) })
+        let ask = StoreRequest::RandomPassword { length, excluded: excluded.to_owned() };
+        Box::pin(async { self.request_value(ask).await?.ok_or_else(unexpected) })
     }
 
-    fn put_pending(&self, value: Plaintext) -> Answering<'_, ()> {
-        Box::pin(self.ask_whether(Ask::PutPending(value)))
+    fn put_pending(&self, value: Plaintext) -> RotationFuture<'_, ()> {
+        Box::pin(self.request_ack(StoreRequest::PutPending(value)))
     }
 
-    fn finish(&self) -> Answering<'_, ()> {
+    fn finish(&self) -> RotationFuture<'_, ()> {
         Box::pin(async { Err(Failure::new("the node finishes rotations itself")) })
     }
 
-    fn must_lead(&self) -> Answering<'_, ()> {
-        Box::pin(self.ask_whether(Ask::MustLead))
+    fn confirm_leadership(&self) -> RotationFuture<'_, ()> {
+        Box::pin(self.request_ack(StoreRequest::ConfirmLeadership))
     }
 }

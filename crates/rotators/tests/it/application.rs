@@ -8,38 +8,38 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use rotation::Rotator;
 use serde_json::Value;
-use testkit::Software;
+use testkit::DatabaseKind;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_postgres::NoTls;
 
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 use crate::mock_store::Secret;
 
 const HAS_FAILED: &str = "the application has failed";
 
-impl Served {
+impl TestDatabase {
     /// Grants the application's role to a user.
-    pub(crate) async fn employ(&self, user: &str) {
+    pub(crate) async fn grant_application_role(&self, user: &str) {
         let statements = match self.software {
-            Software::Postgres => vec![
+            DatabaseKind::Postgres => vec![
                 "CREATE ROLE seller".to_owned(),
                 "CREATE SCHEMA shop".to_owned(),
                 "GRANT ALL ON SCHEMA shop TO seller".to_owned(),
                 format!("GRANT seller TO {user}"),
                 format!("ALTER ROLE {user} SET search_path = shop"),
             ],
-            Software::MySql | Software::MariaDb => vec![
+            DatabaseKind::MySql | DatabaseKind::MariaDb => vec![
                 "CREATE DATABASE shop".to_owned(),
                 "CREATE ROLE seller".to_owned(),
                 "GRANT SELECT, INSERT, CREATE, ALTER ON shop.* TO seller".to_owned(),
                 format!("GRANT seller TO {user}@'%'"),
                 match self.software {
-                    Software::MySql => format!("SET DEFAULT ROLE seller TO {user}@'%'"),
+                    DatabaseKind::MySql => format!("SET DEFAULT ROLE seller TO {user}@'%'"),
                     _ => format!("SET DEFAULT ROLE seller FOR {user}@'%'"),
                 },
             ],
-            Software::MongoDb => {
+            DatabaseKind::MongoDb => {
                 // Inserting the first document creates a collection.
                 let rights = doc! {"resource": {"db": "shop", "collection": ""}, "actions": ["find", "insert"]};
                 self.server.command(doc! {"createRole": "seller", "privileges": [rights], "roles": []}).await.unwrap();
@@ -48,7 +48,7 @@ impl Served {
             }
         };
         for statement in statements {
-            self.server.ask(&statement).await.unwrap();
+            self.server.query(&statement).await.unwrap();
         }
     }
 }
@@ -67,30 +67,30 @@ impl Application {
         let (sender, seen) = watch::channel((0, 0));
         let running = tokio::spawn(run(secret.clone(), sender));
         let mut application = Self { secret: secret.clone(), seen, running };
-        application.has_used(secret.current().0).await;
+        application.wait_for_version(secret.current().0).await;
         application
     }
 
     /// Rotates the secret `rotations` times. After each, checks that a second client with the previous value still
     /// works.
-    pub(crate) async fn outlives(&mut self, rotations: usize, rotator: &dyn Rotator) {
+    pub(crate) async fn survive_rotations(&mut self, rotations: usize, rotator: &dyn Rotator) {
         for _ in 0..rotations {
             let (_, former) = self.secret.current();
             let version = self.secret.rotate(rotator).await;
-            let tables = self.has_used(version).await;
+            let tables = self.wait_for_version(version).await;
             let worked = work(&former, tables).await;
             assert!(worked.is_ok(), "{} is refused, the user before version {version}: {worked:?}", former["username"]);
         }
     }
 
     /// Waits until the application has used this version, and returns its number of tables.
-    async fn has_used(&mut self, version: u32) -> usize {
+    async fn wait_for_version(&mut self, version: u32) -> usize {
         let (_, tables) = *self.seen.wait_for(|(seen, _)| *seen == version).await.expect(HAS_FAILED);
         tables
     }
 
     /// Waits for a successful iteration that started after this call.
-    pub(crate) async fn goes_on(&mut self) {
+    pub(crate) async fn wait_for_progress(&mut self) {
         self.seen.mark_unchanged();
         // The first iteration to finish may have started earlier.
         for _ in 0..2 {

@@ -9,7 +9,7 @@ use proto::rotator::v1::{RotateRequest, RotateResponse};
 use proto::tonic::transport::Server;
 use proto::tonic::{Code, Request, Response, Status};
 use rotation::{Failure, Invocation, Rotator, Step};
-use rotators::{Config, Invalid, Kind};
+use rotators::{Config, InvalidConfig, Kind};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -229,16 +229,16 @@ async fn grpc_service_receives_steps_within_concurrency_limit() {
 async fn invalid_config_reports_cause() {
     for url in ["", "example", "ftp://a", "http://", "http://a:0", "http://user@a", "http://a/?b=c", "http://a b"] {
         for kind in [Kind::Lambda { url: url.to_owned() }, Kind::Grpc { url: url.to_owned() }] {
-            assert!(matches!(rotators::rotator(&config(kind), None), Err(Invalid::Url(_))), "{url:?}");
+            assert!(matches!(rotators::rotator(&config(kind), None), Err(InvalidConfig::Url(_))), "{url:?}");
         }
     }
     let good = config(Kind::Lambda { url: "https://[::1]:8080/x".to_owned() });
     assert!(rotators::rotator(&good, None).is_ok());
     for (wrong, why) in [
-        (Config { ca: Some("no PEM".to_owned()), ..good.clone() }, Invalid::Ca),
-        (Config { timeout: Duration::ZERO, ..good.clone() }, Invalid::Timeout),
-        (Config { timeout: Duration::from_secs(1_000_000), ..good.clone() }, Invalid::Timeout),
-        (Config { at_once: 0, ..good.clone() }, Invalid::AtOnce),
+        (Config { ca: Some("no PEM".to_owned()), ..good.clone() }, InvalidConfig::Ca),
+        (Config { timeout: Duration::ZERO, ..good.clone() }, InvalidConfig::Timeout),
+        (Config { timeout: Duration::from_secs(1_000_000), ..good.clone() }, InvalidConfig::Timeout),
+        (Config { at_once: 0, ..good.clone() }, InvalidConfig::Concurrency),
     ] {
         assert_eq!(rotators::rotator(&wrong, None).unwrap_err(), why);
     }

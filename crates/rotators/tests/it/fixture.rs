@@ -4,32 +4,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rotation::Rotator;
-use rotators::{Config, Database, Helper, Kind, Reach};
+use rotators::{ChildCommand, Config, Database, Kind, RotatorAllowlist};
 use serde_json::Value;
 use testkit::databases::{MASTER, MASTER_PASSWORD};
-use testkit::{DatabaseServer, Software};
+use testkit::{DatabaseKind, DatabaseServer};
 
 use crate::mock_store::{MASTER_SECRET, Secret};
 
 /// Returns the example binary that stands in for a node's own binary as the rotator process. Cargo builds examples
 /// along with the tests.
-pub(crate) fn helper() -> Helper {
+pub(crate) fn helper() -> ChildCommand {
     let tests = std::env::current_exe().unwrap();
     // Look next to Cargo's `deps` directory, or next to the test binary if it was copied.
     let mut programs = tests.ancestors().skip(1).take(2).map(|folder| folder.join("examples/rotator_helper"));
     let program = programs.find(|program| program.is_file());
-    Helper { program: program.expect("cargo build -p rotators --examples"), arguments: Vec::new() }
+    ChildCommand { program: program.expect("cargo build -p rotators --examples"), arguments: Vec::new() }
 }
 
 /// A database server on which tests create users.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct TestDatabase {
     pub(crate) server: DatabaseServer,
-    pub(crate) software: Software,
+    pub(crate) software: DatabaseKind,
 }
 
-impl Served {
-    pub(crate) async fn start(software: Software) -> Self {
+impl TestDatabase {
+    pub(crate) async fn start(software: DatabaseKind) -> Self {
         Self { server: DatabaseServer::start(software).await.unwrap(), software }
     }
 
@@ -40,11 +40,11 @@ impl Served {
 
     pub(crate) fn rotator_with(&self, change: impl FnOnce(&mut Config)) -> Arc<dyn Rotator> {
         let database = match self.software {
-            Software::Postgres => Database::Postgres,
-            Software::MariaDb | Software::MySql => Database::MySql,
-            Software::MongoDb => Database::MongoDb,
+            DatabaseKind::Postgres => Database::Postgres,
+            DatabaseKind::MariaDb | DatabaseKind::MySql => Database::MySql,
+            DatabaseKind::MongoDb => Database::MongoDb,
         };
-        let reach = Reach {
+        let reach = RotatorAllowlist {
             hosts: Vec::new(),
             cidrs: vec!["127.0.0.1/32".to_owned()],
             users: vec!["*".to_owned()],
@@ -76,8 +76,8 @@ impl Served {
         Secret::new(value, self.server.secret(MASTER, MASTER_PASSWORD))
     }
 
-    pub(crate) async fn takes(&self, value: &Value) -> bool {
-        self.server.takes(value).await.unwrap()
+    pub(crate) async fn accepts_login(&self, value: &Value) -> bool {
+        self.server.accepts_login(value).await.unwrap()
     }
 
     /// Returns whether a login's password appears in the server log. PostgreSQL logs every statement.

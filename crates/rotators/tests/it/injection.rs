@@ -1,12 +1,12 @@
 //! Tests with malicious secret values and SQL injection through user names.
 
 use rotation::Step;
-use rotators::{Config, Kind, Reach};
+use rotators::{Config, Kind, RotatorAllowlist};
 use serde_json::{Value, json};
-use testkit::Software;
+use testkit::DatabaseKind;
 use testkit::databases::foreign_ca;
 
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 use crate::mock_store::{MASTER_SECRET, STEPS};
 
 /// Names that try to break out of every kind of quoting.
@@ -18,8 +18,8 @@ const NAMES: [&str; 5] = [
     "Ünï \n TO victim",
 ];
 
-async fn names_are_only_names(software: Software) {
-    let served = Served::start(software).await;
+async fn quotes_hostile_names(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     let victim = served.user("victim", false).await;
     for name in NAMES {
@@ -28,39 +28,39 @@ async fn names_are_only_names(software: Software) {
             let secret = served.user(&name, alternating).await;
             for _ in 0..rotations {
                 secret.rotate(&*rotator).await;
-                assert!(served.takes(&secret.current().1).await, "{name:?}");
+                assert!(served.accepts_login(&secret.current().1).await, "{name:?}");
             }
         }
     }
-    assert!(served.takes(&victim.current().1).await);
+    assert!(served.accepts_login(&victim.current().1).await);
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_quotes_hostile_names() {
-    names_are_only_names(Software::Postgres).await;
+    quotes_hostile_names(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_quotes_hostile_names() {
-    names_are_only_names(Software::MariaDb).await;
+    quotes_hostile_names(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_quotes_hostile_names() {
-    names_are_only_names(Software::MongoDb).await;
+    quotes_hostile_names(DatabaseKind::MongoDb).await;
 }
 
-fn reach(config: &mut Config) -> &mut Reach {
+fn reach(config: &mut Config) -> &mut RotatorAllowlist {
     let Kind::BuiltIn { reach, .. } = &mut config.kind else { unreachable!("not a database") };
     reach
 }
 
 /// Each case is a value that an attacker writes as AWSPENDING, with the expected error.
-async fn nobody_else_is_changed(software: Software) {
-    let served = Served::start(software).await;
+async fn cannot_change_other_users(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator_with(|config| reach(config).users = vec!["app*".to_owned(), "victim".to_owned()]);
     let victim = served.user("victim", false).await;
     let secret = served.user("app", false).await;
@@ -91,30 +91,30 @@ async fn nobody_else_is_changed(software: Software) {
         assert!(written.all(|text| !failure.message.contains(text)), "{change}: {failure}");
     }
     for value in [victim.current().1, secret.current().1, turns.current().1] {
-        assert!(served.takes(&value).await, "somebody was changed: {}", value["username"]);
+        assert!(served.accepts_login(&value).await, "somebody was changed: {}", value["username"]);
     }
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_pending_value_cannot_change_other_users() {
-    nobody_else_is_changed(Software::Postgres).await;
+    cannot_change_other_users(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_pending_value_cannot_change_other_users() {
-    nobody_else_is_changed(Software::MariaDb).await;
+    cannot_change_other_users(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_pending_value_cannot_change_other_users() {
-    nobody_else_is_changed(Software::MongoDb).await;
+    cannot_change_other_users(DatabaseKind::MongoDb).await;
 }
 
-async fn certificates_are_checked(software: Software) {
-    let served = Served::start(software).await;
+async fn certificates_are_checked(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let secret = served.user("app", false).await;
     secret.rotate(&*served.rotator()).await;
 
@@ -140,17 +140,17 @@ async fn certificates_are_checked(software: Software) {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_certificate_is_verified() {
-    certificates_are_checked(Software::Postgres).await;
+    certificates_are_checked(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_certificate_is_verified() {
-    certificates_are_checked(Software::MariaDb).await;
+    certificates_are_checked(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_certificate_is_verified() {
-    certificates_are_checked(Software::MongoDb).await;
+    certificates_are_checked(DatabaseKind::MongoDb).await;
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rotation::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
@@ -68,7 +68,7 @@ impl Secret {
 
     /// Returns the rotation that creates `version`, run by the leader.
     pub(crate) fn rotation(&self, version: u32) -> Rotation {
-        Rotation { secret: self.clone(), version, leads: Leads::Always }
+        Rotation { secret: self.clone(), version, leads: Leadership::Always }
     }
 
     /// Starts setSecret for version 2 on a leader that pauses just before its statement. It resumes once the semaphore
@@ -76,7 +76,7 @@ impl Secret {
     pub(crate) async fn paused(&self, rotator: &Arc<dyn Rotator>) -> (Arc<Semaphore>, JoinHandle<Result<(), Failure>>) {
         let (asked, goes_on) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
         let mut paused = self.rotation(2);
-        paused.leads = Leads::Paused(asked.clone(), goes_on.clone());
+        paused.leads = Leadership::Paused(asked.clone(), goes_on.clone());
         paused.step(&**rotator, Step::CreateSecret).await.unwrap();
         let rotator = rotator.clone();
         let late = tokio::spawn(async move { paused.step(&*rotator, Step::SetSecret).await });
@@ -105,7 +105,7 @@ impl Secret {
 
 /// How the store responds to leadership checks.
 #[derive(Clone, Debug)]
-pub(crate) enum Leads {
+pub(crate) enum Leadership {
     Always,
     /// Succeeds this many times, then fails.
     Times(Arc<AtomicUsize>),
@@ -118,7 +118,7 @@ pub(crate) enum Leads {
 pub(crate) struct Rotation {
     secret: Secret,
     version: u32,
-    pub(crate) leads: Leads,
+    pub(crate) leads: Leadership,
 }
 
 impl Rotation {
@@ -130,31 +130,31 @@ impl Rotation {
 }
 
 impl Store for Rotation {
-    fn value(&self, which: Which) -> Answering<'_, Option<Plaintext>> {
+    fn value(&self, which: SecretStage) -> RotationFuture<'_, Option<Plaintext>> {
         let versions = self.secret.versions.borrow().clone();
         let version = match which {
-            Which::Current => Some(versions.current),
-            Which::Pending => Some(self.version),
-            Which::Previous => versions.previous,
+            SecretStage::Current => Some(versions.current),
+            SecretStage::Pending => Some(self.version),
+            SecretStage::Previous => versions.previous,
         };
         let value = version.and_then(|version| versions.values.get(&version));
         let value = value.map(|value| Plaintext::new(value.to_string().into_bytes()));
         Box::pin(async { Ok(value) })
     }
 
-    fn master(&self, arn: &str) -> Answering<'_, Plaintext> {
+    fn master(&self, arn: &str) -> RotationFuture<'_, Plaintext> {
         let known = arn == MASTER_SECRET;
         let value = Plaintext::new(self.secret.master.to_string().into_bytes());
         Box::pin(async move { if known { Ok(value) } else { Err(Failure::new("no such secret")) } })
     }
 
-    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> Answering<'a, Plaintext> {
+    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> RotationFuture<'a, Plaintext> {
         let allowed: Vec<u8> = (b'!'..=b'~').filter(|byte| !excluded.as_bytes().contains(byte)).collect();
         let password = (0..length).map(|_| allowed[fastrand::usize(..allowed.len())]).collect();
         Box::pin(async { Ok(Plaintext::new(password)) })
     }
 
-    fn put_pending(&self, value: Plaintext) -> Answering<'_, ()> {
+    fn put_pending(&self, value: Plaintext) -> RotationFuture<'_, ()> {
         let value = serde_json::from_slice(value.expose_secret()).unwrap();
         self.secret.versions.send_modify(|versions| {
             versions.values.entry(self.version).or_insert(value);
@@ -162,7 +162,7 @@ impl Store for Rotation {
         Box::pin(async { Ok(()) })
     }
 
-    fn finish(&self) -> Answering<'_, ()> {
+    fn finish(&self) -> RotationFuture<'_, ()> {
         self.secret.versions.send_modify(|versions| {
             if versions.current != self.version {
                 versions.previous = Some(versions.current);
@@ -172,15 +172,15 @@ impl Store for Rotation {
         Box::pin(async { Ok(()) })
     }
 
-    fn must_lead(&self) -> Answering<'_, ()> {
+    fn confirm_leadership(&self) -> RotationFuture<'_, ()> {
         Box::pin(async {
             match &self.leads {
-                Leads::Always => Ok(()),
-                Leads::Times(left) => {
+                Leadership::Always => Ok(()),
+                Leadership::Times(left) => {
                     let led = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
                     led.map(drop).map_err(|_| Failure::new("this node does not lead"))
                 }
-                Leads::Paused(asked, goes_on) => {
+                Leadership::Paused(asked, goes_on) => {
                     asked.add_permits(1);
                     goes_on.acquire().await.unwrap().forget();
                     Ok(())
@@ -204,27 +204,27 @@ impl NoStore {
 }
 
 impl Store for NoStore {
-    fn value(&self, _: Which) -> Answering<'_, Option<Plaintext>> {
+    fn value(&self, _: SecretStage) -> RotationFuture<'_, Option<Plaintext>> {
         Box::pin(async { self.refuse() })
     }
 
-    fn master(&self, _: &str) -> Answering<'_, Plaintext> {
+    fn master(&self, _: &str) -> RotationFuture<'_, Plaintext> {
         Box::pin(async { self.refuse() })
     }
 
-    fn random_password<'a>(&'a self, _: usize, _: &'a str) -> Answering<'a, Plaintext> {
+    fn random_password<'a>(&'a self, _: usize, _: &'a str) -> RotationFuture<'a, Plaintext> {
         Box::pin(async { self.refuse() })
     }
 
-    fn put_pending(&self, _: Plaintext) -> Answering<'_, ()> {
+    fn put_pending(&self, _: Plaintext) -> RotationFuture<'_, ()> {
         Box::pin(async { self.refuse() })
     }
 
-    fn finish(&self) -> Answering<'_, ()> {
+    fn finish(&self) -> RotationFuture<'_, ()> {
         Box::pin(async { self.refuse() })
     }
 
-    fn must_lead(&self) -> Answering<'_, ()> {
+    fn confirm_leadership(&self) -> RotationFuture<'_, ()> {
         Box::pin(async { self.refuse() })
     }
 }

@@ -4,15 +4,15 @@ use std::net::TcpListener;
 
 use mongodb::bson::{Bson, doc};
 use rotation::Step;
-use rotators::{Config, Database, Kind, Reach};
+use rotators::{Config, Database, Kind, RotatorAllowlist};
 use serde_json::{Value, json};
 use testkit::databases::{MASTER, MASTER_PASSWORD};
-use testkit::{DatabaseServer, PATIENCE, Software};
+use testkit::{DatabaseKind, DatabaseServer, WAIT_TIMEOUT};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use types::TlsMode;
 
 use crate::application::Application;
-use crate::fixture::{Served, helper};
+use crate::fixture::{TestDatabase, helper};
 use crate::mock_store::{MASTER_SECRET, Secret};
 use crate::rotations::rotations;
 
@@ -20,7 +20,7 @@ use crate::rotations::rotations;
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn users_are_scoped_to_their_database() {
-    let served = Served::start(Software::MongoDb).await;
+    let served = TestDatabase::start(DatabaseKind::MongoDb).await;
     let (secret, twin) = (served.user("app", true).await, served.user("app_clone", false).await);
     let mut value = secret.value(1);
     value["username"] = "app_clone".into();
@@ -29,13 +29,13 @@ async fn users_are_scoped_to_their_database() {
     secret.put(2, value);
     let refused = secret.rotation(2).step(&*served.rotator(), Step::SetSecret).await.unwrap_err().to_string();
     assert!(refused.contains("do not name the same server and user"), "{refused}");
-    assert!(served.takes(&twin.current().1).await);
+    assert!(served.accepts_login(&twin.current().1).await);
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn wrong_password_differs_from_unreachable_server() {
-    let served = Served::start(Software::MongoDb).await;
+    let served = TestDatabase::start(DatabaseKind::MongoDb).await;
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
     served.server.set_password("app", "another").await.unwrap();
@@ -56,7 +56,7 @@ async fn wrong_password_differs_from_unreachable_server() {
 }
 
 /// Returns a user's roles and authentication restrictions.
-async fn rights(served: &Served, user: &str) -> (Bson, Bson) {
+async fn rights(served: &TestDatabase, user: &str) -> (Bson, Bson) {
     let known = doc! {"usersInfo": {"user": user, "db": "admin"}, "showAuthenticationRestrictions": true};
     let known = served.server.command(known).await.unwrap();
     let user = known.get_array("users").unwrap()[0].as_document().unwrap().clone();
@@ -66,7 +66,7 @@ async fn rights(served: &Served, user: &str) -> (Bson, Bson) {
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn alternate_tracks_roles_and_restrictions() {
-    let served = Served::start(Software::MongoDb).await;
+    let served = TestDatabase::start(DatabaseKind::MongoDb).await;
     let (rotator, secret) = (served.rotator(), served.user("app", true).await);
     for restrictions in [vec![doc! {"clientSource": ["127.0.0.1", "10.0.0.0/8"]}], Vec::new()] {
         let (_, value) = secret.current();
@@ -118,9 +118,13 @@ async fn outdated_server_is_reported() {
         "engine": "mongo", "host": "127.0.0.1", "port": old_server().await, "username": "app", "password": "hunter2",
         "ssl": false,
     });
-    let reach = Reach { cidrs: vec!["127.0.0.1".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+    let reach = RotatorAllowlist {
+        cidrs: vec!["127.0.0.1".to_owned()],
+        users: vec!["*".to_owned()],
+        ..RotatorAllowlist::default()
+    };
     let kind = Kind::BuiltIn { database: Database::MongoDb, reach, tls_mode: None };
-    let config = Config { kind, ca: None, timeout: PATIENCE, at_once: 1 };
+    let config = Config { kind, ca: None, timeout: WAIT_TIMEOUT, at_once: 1 };
     let rotator = rotators::rotator(&config, Some(&helper())).unwrap();
     let secret = Secret::new(value, Value::Null);
     let refused = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
@@ -128,11 +132,11 @@ async fn outdated_server_is_reported() {
 }
 
 /// Starts a replica set whose first member is the primary. Also returns the CAs of all members.
-async fn replica_set() -> (Vec<Served>, String) {
+async fn replica_set() -> (Vec<TestDatabase>, String) {
     let members = DatabaseServer::start_replica_set().await.unwrap();
     members[0].create_user("app", "the first").await.unwrap();
     let authorities = members.iter().map(DatabaseServer::ca).collect();
-    (members.into_iter().map(|server| Served { server, software: Software::MongoDb }).collect(), authorities)
+    (members.into_iter().map(|server| TestDatabase { server, software: DatabaseKind::MongoDb }).collect(), authorities)
 }
 
 /// Returns an alternating-users secret for these hosts.
@@ -148,16 +152,16 @@ fn secret_at(hosts: &str) -> Secret {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_and_application_survive_failover() {
     let (mut members, authorities) = replica_set().await;
-    members[0].employ("app").await;
+    members[0].grant_application_role("app").await;
     let hosts: Vec<_> = members.iter().map(|member| member.server.address()).collect();
     let rotator = members[0].rotator_with(|config| config.ca = Some(authorities));
     let secret = secret_at(&hosts.join(","));
     let mut application = Application::start(&secret).await;
     // Run half of the rotations on each primary.
-    application.outlives(rotations().div_ceil(2), &*rotator).await;
+    application.survive_rotations(rotations().div_ceil(2), &*rotator).await;
     drop(members.remove(0));
-    application.goes_on().await;
-    application.outlives(rotations().div_ceil(2), &*rotator).await;
+    application.wait_for_progress().await;
+    application.survive_rotations(rotations().div_ceil(2), &*rotator).await;
     application.end().await;
 
     // One member out of three cannot elect a primary.
@@ -176,7 +180,7 @@ async fn referral_to_primary_is_followed_if_allowed() {
     let rotator = members[0].rotator_with(|config| config.ca = Some(authorities.clone()));
     for _ in 0..2 {
         secret.rotate(&*rotator).await;
-        assert!(members[0].takes(&secret.current().1).await);
+        assert!(members[0].accepts_login(&secret.current().1).await);
     }
 
     let only_localhost = members[0].rotator_with(|config| {

@@ -3,55 +3,57 @@
 
 use rotation::Step;
 use rotators::Kind;
-use testkit::Software;
+use testkit::DatabaseKind;
 use types::TlsMode;
 
 use crate::application::connect_to_mysql;
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 use crate::mock_store::Secret;
 
-impl Served {
+impl TestDatabase {
     /// Runs statements as the master user.
-    async fn all(&self, statements: &[&str]) {
+    async fn execute_all(&self, statements: &[&str]) {
         for statement in statements {
-            self.server.ask(statement).await.unwrap();
+            self.server.query(statement).await.unwrap();
         }
     }
 
     /// Counts the accounts with this user name.
     async fn accounts(&self, name: &str) -> usize {
-        self.server.ask(&format!("SELECT Host FROM mysql.user WHERE User = '{name}'")).await.unwrap().len()
+        self.server.query(&format!("SELECT Host FROM mysql.user WHERE User = '{name}'")).await.unwrap().len()
     }
 
     /// Returns an account's settings, without its name and password.
     async fn settings(&self, account: &str) -> String {
-        let created = self.server.ask(&format!("SHOW CREATE USER {account}")).await.unwrap().concat();
+        let created = self.server.query(&format!("SHOW CREATE USER {account}")).await.unwrap().concat();
         // MySQL keeps printing a limit after it was reset.
         created.split_once(" REQUIRE ").expect("no settings").1.replace(" MAX_USER_CONNECTIONS 0", "")
     }
 }
 
 /// Runs setSecret for the next version and returns why it fails.
-async fn refusal(served: &Served, secret: &Secret) -> String {
+async fn refusal(served: &TestDatabase, secret: &Secret) -> String {
     let (rotator, rotation) = (served.rotator(), secret.rotation(2));
     rotation.step(&*rotator, Step::CreateSecret).await.unwrap();
     rotation.step(&*rotator, Step::SetSecret).await.unwrap_err().message
 }
 
 /// The alternate mirrors the original user, even after its settings change.
-async fn an_alternate_has_the_settings_of_its_user(software: Software) {
-    let served = Served::start(software).await;
+async fn alternate_copies_settings(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     let rules = "REQUIRE SSL WITH MAX_USER_CONNECTIONS 30 PASSWORD EXPIRE INTERVAL 90 DAY";
-    let of_mysql = if software == Software::MySql { "PASSWORD HISTORY 3 FAILED_LOGIN_ATTEMPTS 9" } else { "" };
-    served.all(&[&format!("CREATE USER app@'127.0.0.%' IDENTIFIED BY 'the first' {rules} {of_mysql}")]).await;
+    let of_mysql = if software == DatabaseKind::MySql { "PASSWORD HISTORY 3 FAILED_LOGIN_ATTEMPTS 9" } else { "" };
+    served.execute_all(&[&format!("CREATE USER app@'127.0.0.%' IDENTIFIED BY 'the first' {rules} {of_mysql}")]).await;
     let secret = served.secret("app", true);
     secret.rotate(&*rotator).await;
     let settings = served.settings("app@'127.0.0.%'").await;
     assert!(settings.contains("SSL") && settings.contains("MAX_USER_CONNECTIONS 30"), "{settings}");
     assert_eq!(served.settings("app_clone@'127.0.0.%'").await, settings);
 
-    served.all(&["ALTER USER app_clone@'127.0.0.%' WITH MAX_QUERIES_PER_HOUR 4000 MAX_USER_CONNECTIONS 0"]).await;
+    served
+        .execute_all(&["ALTER USER app_clone@'127.0.0.%' WITH MAX_QUERIES_PER_HOUR 4000 MAX_USER_CONNECTIONS 0"])
+        .await;
     secret.rotate(&*rotator).await;
     let settings = served.settings("app@'127.0.0.%'").await;
     assert!(settings.contains("QUERIES_PER_HOUR 4000") && !settings.contains("CONNECTIONS 30"), "{settings}");
@@ -62,26 +64,26 @@ async fn an_alternate_has_the_settings_of_its_user(software: Software) {
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_alternate_copies_settings() {
-    an_alternate_has_the_settings_of_its_user(Software::MySql).await;
+    alternate_copies_settings(DatabaseKind::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_alternate_copies_settings() {
-    an_alternate_has_the_settings_of_its_user(Software::MariaDb).await;
+    alternate_copies_settings(DatabaseKind::MariaDb).await;
 }
 
 /// Covers accounts that cannot alternate, and logins that need a manual fix.
-async fn a_refusal_says_why_and_leaves_nothing(software: Software) {
-    let served = Served::start(software).await;
+async fn failure_explains_and_cleans_up(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let several = served.user("several", true).await;
-    served.all(&["CREATE USER several@localhost IDENTIFIED BY 'another'"]).await;
+    served.execute_all(&["CREATE USER several@localhost IDENTIFIED BY 'another'"]).await;
     let refused = refusal(&served, &several).await;
     assert!(refused.contains("accounts for several hosts"), "{refused}");
 
     let weak = served.user("weak", true).await;
     served
-        .all(&[
+        .execute_all(&[
             "CREATE DATABASE shop",
             "GRANT SELECT ON shop.* TO weak@'%'",
             "CREATE USER deputy@'%' IDENTIFIED BY 'the first'",
@@ -97,13 +99,13 @@ async fn a_refusal_says_why_and_leaves_nothing(software: Software) {
     }
 
     let locked = served.user("locked", false).await;
-    served.all(&["ALTER USER locked@'%' ACCOUNT LOCK"]).await;
+    served.execute_all(&["ALTER USER locked@'%' ACCOUNT LOCK"]).await;
     let refused = refusal(&served, &locked).await;
     assert!(refused.starts_with("AWSCURRENT cannot log in") && refused.contains("is locked"), "{refused}");
 
-    if software == Software::MySql {
+    if software == DatabaseKind::MySql {
         let old = served.user("old", false).await;
-        served.all(&["ALTER USER old@'%' PASSWORD EXPIRE"]).await;
+        served.execute_all(&["ALTER USER old@'%' PASSWORD EXPIRE"]).await;
         let refused = refusal(&served, &old).await;
         assert!(refused.contains("the password has expired"), "{refused}");
     }
@@ -112,33 +114,33 @@ async fn a_refusal_says_why_and_leaves_nothing(software: Software) {
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_failure_explains_and_cleans_up() {
-    a_refusal_says_why_and_leaves_nothing(Software::MySql).await;
+    failure_explains_and_cleans_up(DatabaseKind::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_failure_explains_and_cleans_up() {
-    a_refusal_says_why_and_leaves_nothing(Software::MariaDb).await;
+    failure_explains_and_cleans_up(DatabaseKind::MariaDb).await;
 }
 
 /// MariaDB lets such a user log in to change the password. MySQL does not.
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_rotates_expired_password() {
-    let served = Served::start(Software::MariaDb).await;
+    let served = TestDatabase::start(DatabaseKind::MariaDb).await;
     let secret = served.user("app", false).await;
-    served.all(&["ALTER USER app@'%' PASSWORD EXPIRE"]).await;
+    served.execute_all(&["ALTER USER app@'%' PASSWORD EXPIRE"]).await;
     secret.rotate(&*served.rotator()).await;
 }
 
 /// The server locks a user after failed logins, and the step itself starts with a failed login.
-async fn a_blocked_alternate_is_opened(software: Software) {
-    let served = Served::start(software).await;
+async fn unlocks_blocked_alternate(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     let secret = served.user("app", true).await;
     secret.rotate(&*rotator).await;
     served
-        .all(&[if software == Software::MySql {
+        .execute_all(&[if software == DatabaseKind::MySql {
             "ALTER USER app@'%' FAILED_LOGIN_ATTEMPTS 2 PASSWORD_LOCK_TIME UNBOUNDED"
         } else {
             "SET GLOBAL max_password_errors = 2"
@@ -157,20 +159,20 @@ async fn a_blocked_alternate_is_opened(software: Software) {
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_unlocks_blocked_alternate() {
-    a_blocked_alternate_is_opened(Software::MySql).await;
+    unlocks_blocked_alternate(DatabaseKind::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_unlocks_blocked_alternate() {
-    a_blocked_alternate_is_opened(Software::MariaDb).await;
+    unlocks_blocked_alternate(DatabaseKind::MariaDb).await;
 }
 
 /// For about half of all unknown user names, MySQL 8.4 responds as if it lacked their authentication plugin.
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_creates_missing_alternate() {
-    let served = Served::start(Software::MySql).await;
+    let served = TestDatabase::start(DatabaseKind::MySql).await;
     let rotator = served.rotator();
     for name in ["app", "shop", "billing", "orders", "users", "mail", "search", "stock"] {
         let secret = served.user(name, true).await;
@@ -182,10 +184,10 @@ async fn mysql_creates_missing_alternate() {
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_supports_require_current_password() {
-    let served = Served::start(Software::MySql).await;
+    let served = TestDatabase::start(DatabaseKind::MySql).await;
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
-    served.all(&["ALTER USER app@'%' PASSWORD REQUIRE CURRENT"]).await;
+    served.execute_all(&["ALTER USER app@'%' PASSWORD REQUIRE CURRENT"]).await;
     for _ in 0..2 {
         secret.rotate(&*rotator).await;
         connect_to_mysql(&secret.current().1).await.unwrap();
@@ -195,15 +197,15 @@ async fn mysql_supports_require_current_password() {
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_generated_certificate_matches_no_host() {
-    let served = Served::start(Software::MySql).await;
+    let served = TestDatabase::start(DatabaseKind::MySql).await;
     let secret = served.user("app", false).await;
     served
-        .all(&[
+        .execute_all(&[
             "SET GLOBAL ssl_ca = 'ca.pem', ssl_cert = 'server-cert.pem', ssl_key = 'server-key.pem'",
             "ALTER INSTANCE RELOAD TLS",
         ])
         .await;
-    let own = served.server.own_ca().unwrap();
+    let own = served.server.generated_ca().unwrap();
     for (ca, mode, refusal) in [
         (Some(&own), None, Some("choose --tls-mode verify-ca")),
         (Some(&own), Some(TlsMode::VerifyCa), None),

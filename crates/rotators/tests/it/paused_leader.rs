@@ -1,12 +1,12 @@
 //! Tests a leader that is paused just before its statement and resumes after the cluster has moved on.
 
 use rotation::Step;
-use testkit::{PATIENCE, Software, until_async};
+use testkit::{DatabaseKind, WAIT_TIMEOUT, until_async};
 
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 
-async fn a_late_statement_changes_nothing(software: Software) {
-    let served = Served::start(software).await;
+async fn fences_paused_leader(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     let mut sleepers = Vec::new();
     for (name, alternating) in [("single", false), ("turns", true)] {
@@ -18,7 +18,7 @@ async fn a_late_statement_changes_nothing(software: Software) {
     // After this time, the relay stops forwarding to MongoDB and the other databases close their sessions. The next
     // leader waits even longer.
     tokio::time::sleep(rotators::SESSION_IDLE_LIMIT).await;
-    let ended = until_async("the end of the idle sessions", PATIENCE, async || {
+    let ended = until_async("the end of the idle sessions", WAIT_TIMEOUT, async || {
         Ok((served.server.idle_sessions().await? == 0).then_some(()))
     });
     ended.await.unwrap();
@@ -32,30 +32,30 @@ async fn a_late_statement_changes_nothing(software: Software) {
 
         goes_on.add_permits(1_000);
         late.await.unwrap().unwrap_err();
-        assert!(served.takes(&secret.current().1).await, "the late statement has locked the application out");
+        assert!(served.accepts_login(&secret.current().1).await, "the late statement has locked the application out");
     }
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_fences_paused_leader() {
-    a_late_statement_changes_nothing(Software::Postgres).await;
+    fences_paused_leader(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_fences_paused_leader() {
-    a_late_statement_changes_nothing(Software::MariaDb).await;
+    fences_paused_leader(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_fences_paused_leader() {
-    a_late_statement_changes_nothing(Software::MySql).await;
+    fences_paused_leader(DatabaseKind::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_fences_paused_leader() {
-    a_late_statement_changes_nothing(Software::MongoDb).await;
+    fences_paused_leader(DatabaseKind::MongoDb).await;
 }

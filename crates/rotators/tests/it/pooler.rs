@@ -1,32 +1,32 @@
 //! Tests PostgreSQL behind PgBouncer, which handles logins itself and rejects them with its own error code.
 
 use rotation::Step;
-use testkit::Software;
+use testkit::DatabaseKind;
 use testkit::databases::Pooler;
 
 use crate::application::Application;
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 use crate::rotations::rotations;
 
 #[cfg_attr(not(feature = "real-pgbouncer"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotates_behind_pooler_under_load() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let rotator = served.rotator();
     let mut turns = served.user("turns", true).await;
-    served.employ("turns").await;
+    served.grant_application_role("turns").await;
     for mode in ["session", "transaction"] {
         let pooler = Pooler::start(&served.server, mode).await.unwrap();
         turns.move_to(pooler.port());
         let mut application = Application::start(&turns).await;
-        application.outlives(rotations(), &*rotator).await;
+        application.survive_rotations(rotations(), &*rotator).await;
         application.end().await;
 
         let mut single = served.user(&format!("{mode}_single"), false).await;
         single.move_to(pooler.port());
         for _ in 0..rotations() {
             single.rotate(&*rotator).await;
-            assert!(served.takes(&single.current().1).await, "{mode}");
+            assert!(served.accepts_login(&single.current().1).await, "{mode}");
         }
         for secret in [single, turns.clone()] {
             let (version, mut value) = secret.current();

@@ -1,9 +1,9 @@
 //! PostgreSQL-specific tests: role settings, role attributes and client authentication rules.
 
 use rotation::Step;
-use testkit::Software;
+use testkit::DatabaseKind;
 
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 use crate::mock_store::{MASTER_SECRET, Secret};
 
 /// The first version in which a master needs the admin option on a role.
@@ -16,20 +16,20 @@ const TRAITS: &str = "SELECT concat(rolconnlimit, rolvaliduntil, rolreplication,
                       FROM pg_roles WHERE rolname = ";
 
 /// Runs statements as the master user, and returns the first column of the last result.
-async fn ask(served: &Served, statements: &[&str]) -> Vec<String> {
+async fn ask(served: &TestDatabase, statements: &[&str]) -> Vec<String> {
     let mut answer = Vec::new();
     for statement in statements {
-        answer = served.server.ask(statement).await.unwrap();
+        answer = served.server.query(statement).await.unwrap();
     }
     answer
 }
 
-async fn traits(served: &Served, role: &str) -> Vec<String> {
+async fn traits(served: &TestDatabase, role: &str) -> Vec<String> {
     ask(served, &[&format!("{TRAITS} '{role}'")]).await
 }
 
 /// Returns a secret for `app` whose master user is not a superuser.
-async fn managed(served: &Served) -> Secret {
+async fn managed(served: &TestDatabase) -> Secret {
     served.server.create_user("app", "the first").await.unwrap();
     ask(served, &["CREATE ROLE manager LOGIN CREATEROLE PASSWORD 'of the manager'"]).await;
     let mut value = served.server.secret("app", "the first");
@@ -40,7 +40,7 @@ async fn managed(served: &Served) -> Secret {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn alternate_copies_settings_and_attributes() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), managed(&served).await);
     let version = ask(
         &served,
@@ -73,7 +73,7 @@ async fn alternate_copies_settings_and_attributes() {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn superuser_only_setting_is_reported() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), managed(&served).await);
     let own = ask(&served, &["ALTER ROLE app SET log_statement = 'none'", "SHOW server_version_num"]).await;
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
@@ -93,7 +93,7 @@ async fn superuser_only_setting_is_reported() {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn master_never_calls_user_defined_functions() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let secret = served.user("app", true).await;
     let body = "BEGIN RAISE 'called'; END";
     ask(
@@ -104,14 +104,14 @@ async fn master_never_calls_user_defined_functions() {
         ],
     )
     .await;
-    served.server.ask("SELECT unnest('{a}'::text[])").await.unwrap_err();
+    served.server.query("SELECT unnest('{a}'::text[])").await.unwrap_err();
     secret.rotate(&*served.rotator()).await;
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn hba_rejection_is_not_blamed_on_password() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), served.user("app", false).await);
     ask(&served, &["ALTER ROLE app NOLOGIN"]).await;
     let refused = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
@@ -132,7 +132,7 @@ async fn hba_rejection_is_not_blamed_on_password() {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn verifier_uses_server_scram_iterations() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let rotator = served.rotator();
     let setting = "SELECT name FROM pg_settings WHERE name = 'scram_iterations'";
     let wanted = if ask(&served, &[setting]).await.is_empty() {
@@ -149,6 +149,6 @@ async fn verifier_uses_server_scram_iterations() {
             format!("SELECT rolpassword FROM pg_authid WHERE rolname = '{}'", value["username"].as_str().unwrap());
         let kept = ask(&served, &[&kept]).await.remove(0);
         assert!(kept.starts_with(&format!("SCRAM-SHA-256${wanted}:")), "{name}");
-        assert!(served.takes(&value).await);
+        assert!(served.accepts_login(&value).await);
     }
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use rotation::Step;
-use testkit::Software;
+use testkit::DatabaseKind;
 use tokio::sync::watch;
 
-use crate::fixture::Served;
-use crate::mock_store::{Leads, STEPS, Secret};
+use crate::fixture::TestDatabase;
+use crate::mock_store::{Leadership, STEPS, Secret};
 
 /// Default number of rotations per secret.
 const ROTATIONS: usize = 3;
@@ -18,21 +18,21 @@ pub(crate) fn rotations() -> usize {
 }
 
 /// Logs in continuously with the secret's value, and reports the version that it used.
-async fn application(served: Arc<Served>, secret: Secret, seen: watch::Sender<u32>) {
+async fn application(served: Arc<TestDatabase>, secret: Secret, seen: watch::Sender<u32>) {
     while !seen.is_closed() {
         let (mut version, value) = secret.current();
-        if !served.takes(&value).await {
+        if !served.accepts_login(&value).await {
             // The database changes shortly before the staging label moves, so one more fetch returns the next version.
             let value;
             (version, value) = secret.after(version).await;
-            assert!(served.takes(&value).await, "fetching the secret again does not help");
+            assert!(served.accepts_login(&value).await, "fetching the secret again does not help");
         }
         seen.send_replace(version);
     }
 }
 
-async fn rotates_under_an_application(software: Software) {
-    let served = Arc::new(Served::start(software).await);
+async fn rotates_under_load(software: DatabaseKind) {
+    let served = Arc::new(TestDatabase::start(software).await);
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
     let (sender, mut seen) = watch::channel(0);
@@ -41,7 +41,7 @@ async fn rotates_under_an_application(software: Software) {
     for _ in 0..rotations() {
         let version = secret.rotate(&*rotator).await;
         seen.wait_for(|seen| *seen == version).await.unwrap();
-        assert!(!served.takes(&secret.value(version - 1)).await, "an old password is still taken");
+        assert!(!served.accepts_login(&secret.value(version - 1)).await, "an old password is still taken");
     }
     drop(seen);
     application.await.unwrap();
@@ -53,45 +53,45 @@ async fn rotates_under_an_application(software: Software) {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_single_user_rotates_under_load() {
-    rotates_under_an_application(Software::Postgres).await;
+    rotates_under_load(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_single_user_rotates_under_load() {
-    rotates_under_an_application(Software::MariaDb).await;
+    rotates_under_load(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mysql_single_user_rotates_under_load() {
-    rotates_under_an_application(Software::MySql).await;
+    rotates_under_load(DatabaseKind::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_single_user_rotates_under_load() {
-    rotates_under_an_application(Software::MongoDb).await;
+    rotates_under_load(DatabaseKind::MongoDb).await;
 }
 
 /// A secret's earlier value need not be a login.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn unused_previous_value_is_ignored() {
-    let served = Served::start(Software::Postgres).await;
+    let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
     for former in [serde_json::json!("no login"), served.user("another", false).await.current().1] {
         let version = secret.rotate(&*rotator).await;
         secret.put(version - 1, former);
         secret.rotate(&*rotator).await;
-        assert!(served.takes(&secret.current().1).await);
+        assert!(served.accepts_login(&secret.current().1).await);
     }
 }
 
 /// Loses leadership before each statement in turn.
-async fn heals_after_every_statement(software: Software) {
-    let served = Served::start(software).await;
+async fn heals_after_every_statement(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     for alternating in [false, true] {
         for statements in 0.. {
@@ -99,17 +99,17 @@ async fn heals_after_every_statement(software: Software) {
             let secret = served.user(&name, alternating).await;
             served.server.grant(&name).await.unwrap();
             let mut interrupted = secret.rotation(2);
-            interrupted.leads = Leads::Times(Arc::new(AtomicUsize::new(statements)));
+            interrupted.leads = Leadership::Times(Arc::new(AtomicUsize::new(statements)));
             interrupted.step(&*rotator, Step::CreateSecret).await.unwrap();
             let ended = interrupted.step(&*rotator, Step::SetSecret).await;
-            assert!(served.takes(&secret.value(1)).await || ended.is_ok(), "nobody can log in");
+            assert!(served.accepts_login(&secret.value(1)).await || ended.is_ok(), "nobody can log in");
 
             // Another node resumes the step, then repeats it as if its response had been lost.
             let next = secret.rotation(2);
             for step in [Step::SetSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret, Step::FinishSecret] {
                 next.step(&*rotator, step).await.unwrap();
             }
-            assert!(served.takes(&secret.current().1).await);
+            assert!(served.accepts_login(&secret.current().1).await);
             if alternating {
                 assert!(
                     served.server.is_granted(&format!("{name}_clone")).await.unwrap(),
@@ -126,30 +126,30 @@ async fn heals_after_every_statement(software: Software) {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_resumes_interrupted_step() {
-    heals_after_every_statement(Software::Postgres).await;
+    heals_after_every_statement(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_resumes_interrupted_step() {
-    heals_after_every_statement(Software::MariaDb).await;
+    heals_after_every_statement(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mysql_resumes_interrupted_step() {
-    heals_after_every_statement(Software::MySql).await;
+    heals_after_every_statement(DatabaseKind::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_resumes_interrupted_step() {
-    heals_after_every_statement(Software::MongoDb).await;
+    heals_after_every_statement(DatabaseKind::MongoDb).await;
 }
 
 /// Repairs the effect of a former leader's late statement, even after the staging label has moved.
-async fn repairs_what_is_in_force(software: Software) {
-    let served = Served::start(software).await;
+async fn repairs_current_login(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     for (name, alternating) in [("single", false), ("turns", true)] {
         let secret = served.user(name, alternating).await;
@@ -164,24 +164,24 @@ async fn repairs_what_is_in_force(software: Software) {
             let done = rotation.step(&*rotator, step).await;
             assert!(done.is_ok(), "{name}: {done:?}");
         }
-        assert!(served.takes(&secret.current().1).await);
+        assert!(served.accepts_login(&secret.current().1).await);
     }
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_repairs_broken_current_login() {
-    repairs_what_is_in_force(Software::Postgres).await;
+    repairs_current_login(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_repairs_broken_current_login() {
-    repairs_what_is_in_force(Software::MariaDb).await;
+    repairs_current_login(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_repairs_broken_current_login() {
-    repairs_what_is_in_force(Software::MongoDb).await;
+    repairs_current_login(DatabaseKind::MongoDb).await;
 }

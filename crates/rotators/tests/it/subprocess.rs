@@ -3,17 +3,18 @@
 use std::time::Duration;
 
 use rotation::Step;
-use rotators::{Config, Database, Helper, Kind, Reach};
+use rotators::{ChildCommand, Config, Database, Kind, RotatorAllowlist};
 use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::mock_store::Secret;
 
-async fn said_by(script: &str, timeout: Duration) -> String {
-    let reach = Reach { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+async fn failure_from_script(script: &str, timeout: Duration) -> String {
+    let reach =
+        RotatorAllowlist { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..RotatorAllowlist::default() };
     let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
     let config = Config { kind, ca: None, timeout, at_once: 1 };
-    let helper = Helper { program: "/bin/sh".into(), arguments: vec!["-c".into(), script.into()] };
+    let helper = ChildCommand { program: "/bin/sh".into(), arguments: vec!["-c".into(), script.into()] };
     let value = json!({"engine": "postgres", "host": "db", "username": "app", "password": "hunter2"});
     let secret = Secret::new(value.clone(), json!(null));
     let rotator = rotators::rotator(&config, Some(&helper)).unwrap();
@@ -34,7 +35,7 @@ async fn crashed_hung_or_garbled_child_fails_step() {
         ("printf '\\377\\377\\377\\377'; exec sleep 1000", long, "gives no answer: a frame of 4294967295 bytes"),
     ] {
         trials.spawn(async move {
-            let failure = said_by(script, timeout).await;
+            let failure = failure_from_script(script, timeout).await;
             assert!(failure.contains(said), "{script}: {failure}");
         });
     }
@@ -43,10 +44,11 @@ async fn crashed_hung_or_garbled_child_fails_step() {
 
 #[tokio::test]
 async fn missing_binary_fails_step() {
-    let reach = Reach { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+    let reach =
+        RotatorAllowlist { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..RotatorAllowlist::default() };
     let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
     let config = Config { kind, ca: None, timeout: Duration::from_secs(60), at_once: 1 };
-    let helper = Helper { program: "/nowhere".into(), arguments: Vec::new() };
+    let helper = ChildCommand { program: "/nowhere".into(), arguments: Vec::new() };
     let rotator = rotators::rotator(&config, Some(&helper)).unwrap();
     let secret = Secret::new(json!({}), json!(null));
     let failure = secret.rotation(2).step(&*rotator, Step::TestSecret).await.unwrap_err().message;

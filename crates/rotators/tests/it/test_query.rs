@@ -1,13 +1,13 @@
 //! Tests that a secret's test query detects a privilege that the new user lacks.
 
 use rotation::Step;
-use testkit::Software;
+use testkit::DatabaseKind;
 
-use crate::fixture::Served;
+use crate::fixture::TestDatabase;
 
 /// The query needs the privilege that [`testkit::DatabaseServer::grant`] grants.
-async fn a_missing_right_is_found(software: Software, query: &str) {
-    let served = Served::start(software).await;
+async fn detects_missing_privilege(software: DatabaseKind, query: &str) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator();
     let secret = served.user("app", true).await;
     let mut value = secret.value(1);
@@ -37,17 +37,18 @@ async fn a_missing_right_is_found(software: Software, query: &str) {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn postgres_detects_missing_privilege() {
-    a_missing_right_is_found(Software::Postgres, "SELECT name FROM pg_ls_waldir(), generate_series(1, 9999999);").await;
+    detects_missing_privilege(DatabaseKind::Postgres, "SELECT name FROM pg_ls_waldir(), generate_series(1, 9999999);")
+        .await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_detects_missing_privilege() {
-    a_missing_right_is_found(Software::MariaDb, "SELECT User FROM mysql.global_priv").await;
+    detects_missing_privilege(DatabaseKind::MariaDb, "SELECT User FROM mysql.global_priv").await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mongodb_detects_missing_privilege() {
-    a_missing_right_is_found(Software::MongoDb, "app.orders").await;
+    detects_missing_privilege(DatabaseKind::MongoDb, "app.orders").await;
 }

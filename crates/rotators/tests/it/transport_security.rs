@@ -4,18 +4,18 @@ use std::sync::{Arc, Mutex};
 
 use rcgen::{CertificateParams, KeyPair};
 use rotation::{Failure, Step};
-use rotators::{Config, Database, Kind, Reach};
+use rotators::{Config, Database, Kind, RotatorAllowlist};
 use rustls::ServerConfig;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::{Value, json};
-use testkit::Software;
+use testkit::DatabaseKind;
 use testkit::databases::{MASTER_PASSWORD, foreign_ca};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use types::TlsMode;
 
-use crate::fixture::{Served, helper};
+use crate::fixture::{TestDatabase, helper};
 use crate::mock_store::{STEPS, Secret};
 
 const USER: &str = "canary-user";
@@ -27,7 +27,7 @@ const SHOWN: &str = "the server asks for the password as it is";
 struct Wire(Arc<Mutex<Vec<u8>>>);
 
 impl Wire {
-    fn hear(&self, said: &[u8]) {
+    fn record(&self, said: &[u8]) {
         self.0.lock().unwrap().extend_from_slice(said);
     }
 
@@ -98,7 +98,7 @@ impl Mock {
                 socket.write_all(&packet(0, &greeting)).await?;
                 let mut answer = [0; 1_024];
                 let length = socket.read(&mut answer).await?;
-                wire.hear(&answer[..length]);
+                wire.record(&answer[..length]);
                 let asks: &[u8] = if self == Self::MySqlSha2 { b"\x01\x04" } else { b"\xfemysql_clear_password\0" };
                 socket.write_all(&packet(2, asks)).await?;
                 // If the driver requests a public key to encrypt the password, it gets none. Record whatever it sends.
@@ -107,7 +107,7 @@ impl Mock {
             Self::MongoDbBrokenTls => {
                 let mut first = [0; 1];
                 socket.read_exact(&mut first).await?;
-                wire.hear(&first);
+                wire.record(&first);
                 // The TLS alert `internal_error`.
                 socket.write_all(b"\x15\x03\x03\0\x02\x02\x50").await
             }
@@ -118,7 +118,7 @@ impl Mock {
 async fn ask_for_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire: &Wire) -> std::io::Result<()> {
     let mut startup = [0; 1_024];
     let length = socket.read(&mut startup).await?;
-    wire.hear(&startup[..length]);
+    wire.record(&startup[..length]);
     socket.write_all(b"R\0\0\0\x08\0\0\0\x03").await?;
     socket.flush().await?;
     listen(socket, wire).await
@@ -129,7 +129,7 @@ async fn ask_for_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire
 async fn listen(mut socket: impl AsyncRead + Unpin, wire: &Wire) -> std::io::Result<()> {
     let mut said = Vec::new();
     while !wire.has(PASSWORD) && socket.read_buf(&mut said).await? > 0 {
-        wire.hear(&said);
+        wire.record(&said);
         said.clear();
     }
     Ok(())
@@ -146,14 +146,18 @@ fn acceptor() -> TlsAcceptor {
 }
 
 /// Runs testSecret against a mock server.
-async fn try_out(mock: Mock, mode: Option<TlsMode>, members: &Value) -> (Result<(), Failure>, Wire) {
+async fn test_secret_against(mock: Mock, mode: Option<TlsMode>, members: &Value) -> (Result<(), Failure>, Wire) {
     let (port, wire) = mock.start().await;
     let (database, engine) = match mock {
         Mock::Postgres | Mock::PostgresWithTls | Mock::PostgresBrokenTls => (Database::Postgres, "postgres"),
         Mock::MySqlSha2 | Mock::MySqlClear => (Database::MySql, "mysql"),
         Mock::MongoDbBrokenTls => (Database::MongoDb, "mongo"),
     };
-    let reach = Reach { cidrs: vec!["127.0.0.1".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
+    let reach = RotatorAllowlist {
+        cidrs: vec!["127.0.0.1".to_owned()],
+        users: vec!["*".to_owned()],
+        ..RotatorAllowlist::default()
+    };
     let config = Config {
         kind: Kind::BuiltIn { database, reach, tls_mode: mode },
         ca: None,
@@ -178,7 +182,7 @@ async fn no_cleartext_password_without_tls() {
             (None, json!({"sslmode": "prefer"})),
             (Some(TlsMode::Disable), json!({})),
         ] {
-            let (tried, wire) = try_out(mock, mode, &members).await;
+            let (tried, wire) = test_secret_against(mock, mode, &members).await;
             let failure = tried.unwrap_err().message;
             assert!(failure.contains(SHOWN) && failure.contains("--tls-mode"), "{mock:?} {members}: {failure}");
             assert!(wire.has(USER) && !wire.has(PASSWORD), "{mock:?} {members}");
@@ -194,7 +198,7 @@ async fn required_tls_prevents_plaintext_login() {
             (None, json!({"sslmode": "require"})),
             (None, json!({"ssl": true, "sslmode": "disable"})),
         ] {
-            let (tried, wire) = try_out(mock, mode, &members).await;
+            let (tried, wire) = test_secret_against(mock, mode, &members).await;
             assert!(tried.unwrap_err().message.contains("TLS"), "{mock:?} {members}");
             assert!(!wire.has(USER), "{mock:?} {members}");
         }
@@ -204,7 +208,7 @@ async fn required_tls_prevents_plaintext_login() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_plaintext_fallback_after_tls_failure() {
     for mock in [Mock::PostgresBrokenTls, Mock::MongoDbBrokenTls] {
-        let (tried, wire) = try_out(mock, None, &json!({})).await;
+        let (tried, wire) = test_secret_against(mock, None, &json!({})).await;
         tried.unwrap_err();
         // No connection, including a retry, has sent the user name.
         assert!(!wire.has(USER), "{mock:?}");
@@ -213,31 +217,31 @@ async fn no_plaintext_fallback_after_tls_failure() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unverified_server_gets_password_only_by_opt_in() {
-    let (tried, wire) = try_out(Mock::PostgresWithTls, None, &json!({})).await;
+    let (tried, wire) = test_secret_against(Mock::PostgresWithTls, None, &json!({})).await;
     let failure = tried.unwrap_err().message;
     assert!(failure.contains(SHOWN), "{failure}");
     assert!(wire.has(USER) && !wire.has(PASSWORD));
 
     for mode in [TlsMode::VerifyCa, TlsMode::VerifyFull] {
-        let (tried, wire) = try_out(Mock::PostgresWithTls, Some(mode), &json!({})).await;
+        let (tried, wire) = test_secret_against(Mock::PostgresWithTls, Some(mode), &json!({})).await;
         let failure = tried.unwrap_err().message;
         assert!(failure.contains("certificate") && failure.contains("--rotator-ca"), "{failure}");
         assert!(!wire.has(USER));
     }
 
-    let (_, wire) = try_out(Mock::PostgresWithTls, None, &json!({"sslmode": "require"})).await;
+    let (_, wire) = test_secret_against(Mock::PostgresWithTls, None, &json!({"sslmode": "require"})).await;
     assert!(wire.has(PASSWORD));
 }
 
 #[tokio::test]
 async fn invalid_sslmode_is_reported() {
-    let (tried, _) = try_out(Mock::Postgres, None, &json!({"sslmode": "verify_full"})).await;
+    let (tried, _) = test_secret_against(Mock::Postgres, None, &json!({"sslmode": "verify_full"})).await;
     let failure = tried.unwrap_err().message;
     assert!(failure.contains("\"sslmode\"") && failure.contains("verify-full"), "{failure}");
 }
 
 /// Starts a recording proxy that makes a real server appear to lack TLS.
-async fn without_tls(software: Software, port: u16) -> (u16, Wire) {
+async fn without_tls(software: DatabaseKind, port: u16) -> (u16, Wire) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (own, wire) = (listener.local_addr().unwrap().port(), Wire::default());
     let heard = wire.clone();
@@ -250,14 +254,14 @@ async fn without_tls(software: Software, port: u16) -> (u16, Wire) {
     (own, wire)
 }
 
-async fn pass_plain(software: Software, mut client: TcpStream, port: u16, wire: &Wire) -> std::io::Result<()> {
+async fn pass_plain(software: DatabaseKind, mut client: TcpStream, port: u16, wire: &Wire) -> std::io::Result<()> {
     let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
     match software {
-        Software::Postgres => {
+        DatabaseKind::Postgres => {
             client.read_exact(&mut [0; 8]).await?;
             client.write_all(b"N").await?;
         }
-        Software::MariaDb | Software::MySql => {
+        DatabaseKind::MariaDb | DatabaseKind::MySql => {
             let mut greeting = vec![0; 1_024];
             let length = server.read(&mut greeting).await?;
             let version = greeting[4..].iter().position(|byte| *byte == 0).unwrap();
@@ -265,7 +269,7 @@ async fn pass_plain(software: Software, mut client: TcpStream, port: u16, wire: 
             client.write_all(&greeting[..length]).await?;
         }
         // A server without TLS closes the connection.
-        Software::MongoDb => {
+        DatabaseKind::MongoDb => {
             let mut first = [0; 1];
             client.peek(&mut first).await?;
             if first[0] == 0x16 {
@@ -278,7 +282,7 @@ async fn pass_plain(software: Software, mut client: TcpStream, port: u16, wire: 
     let there = async {
         let mut said = Vec::new();
         while from_client.read_buf(&mut said).await? > 0 {
-            wire.hear(&said);
+            wire.record(&said);
             to_server.write_all(&said).await?;
             said.clear();
         }
@@ -291,8 +295,8 @@ async fn pass_plain(software: Software, mut client: TcpStream, port: u16, wire: 
 }
 
 /// A database without TLS still rotates, and an eavesdropper sees no password.
-async fn rotates_without_showing(software: Software) {
-    let served = Served::start(software).await;
+async fn rotates_without_leaks(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let rotator = served.rotator_with(|config| config.ca = None);
     let (port, wire) = without_tls(software, served.server.port()).await;
     for (name, alternating) in [("single", false), ("turns", true)] {
@@ -301,7 +305,7 @@ async fn rotates_without_showing(software: Software) {
         for _ in 0..2 {
             let version = secret.rotate(&*rotator).await;
             let value = secret.value(version);
-            assert!(served.takes(&value).await, "{name}");
+            assert!(served.accepts_login(&value).await, "{name}");
             assert!(wire.has(name) && !wire.has(value["password"].as_str().unwrap()), "{name}: a password was read");
         }
     }
@@ -311,24 +315,24 @@ async fn rotates_without_showing(software: Software) {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_rotates_without_tls_or_leaks() {
-    rotates_without_showing(Software::Postgres).await;
+    rotates_without_leaks(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_rotates_without_tls_or_leaks() {
-    rotates_without_showing(Software::MariaDb).await;
+    rotates_without_leaks(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_rotates_without_tls_or_leaks() {
-    rotates_without_showing(Software::MongoDb).await;
+    rotates_without_leaks(DatabaseKind::MongoDb).await;
 }
 
 /// Tests each mode against a server with a certificate for 127.0.0.1 from a private CA.
-async fn modes_hold(software: Software) {
-    let served = Served::start(software).await;
+async fn enforces_tls_modes(software: DatabaseKind) {
+    let served = TestDatabase::start(software).await;
     let (own, other) = (served.server.ca().to_owned(), foreign_ca().unwrap());
     let secret = served.user("app", false).await;
     for (ca, mode, host, is_let_in) in [
@@ -358,17 +362,17 @@ async fn modes_hold(software: Software) {
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn postgres_enforces_tls_modes() {
-    modes_hold(Software::Postgres).await;
+    enforces_tls_modes(DatabaseKind::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mariadb_enforces_tls_modes() {
-    modes_hold(Software::MariaDb).await;
+    enforces_tls_modes(DatabaseKind::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mongodb_enforces_tls_modes() {
-    modes_hold(Software::MongoDb).await;
+    enforces_tls_modes(DatabaseKind::MongoDb).await;
 }

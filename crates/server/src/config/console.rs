@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde::Deserialize;
-use service::SessionTimes;
+use service::SessionTimeouts;
 
 /// Web console settings. The console is disabled if the section is absent.
 #[derive(Debug, Deserialize)]
@@ -30,8 +30,8 @@ pub(crate) struct Console {
 }
 
 impl Console {
-    pub(crate) fn times(&self) -> SessionTimes {
-        SessionTimes {
+    pub(crate) fn times(&self) -> SessionTimeouts {
+        SessionTimeouts {
             whole: Duration::from_secs(self.session_hours.unwrap_or(8) * 60 * 60),
             idle: Duration::from_secs(self.idle_minutes.unwrap_or(30) * 60),
         }

@@ -13,13 +13,15 @@ const SECTIONS: [&str; 18] = [
 ];
 
 /// Returns the variables that are valid UTF-8. An invalid value is an error if its variable is an override.
-pub(super) fn texts(variables: impl Iterator<Item = (OsString, OsString)>) -> anyhow::Result<Vec<(String, String)>> {
+pub(super) fn utf8_variables(
+    variables: impl Iterator<Item = (OsString, OsString)>,
+) -> anyhow::Result<Vec<(String, String)>> {
     let mut texts = Vec::new();
     for (name, value) in variables {
         let Ok(name) = name.into_string() else { continue };
         match value.into_string() {
             Ok(value) => texts.push((name, value)),
-            Err(_) if place(&name).is_some() => return Err(Usage(format!("{name} is not UTF-8")).into()),
+            Err(_) if override_target(&name).is_some() => return Err(Usage(format!("{name} is not UTF-8")).into()),
             Err(_) => {}
         }
     }
@@ -27,7 +29,7 @@ pub(super) fn texts(variables: impl Iterator<Item = (OsString, OsString)>) -> an
 }
 
 /// Returns the section and key that a variable overrides, or `None` for other variables such as `CONCLAVE_ENDPOINTS`.
-fn place(name: &str) -> Option<(String, String)> {
+fn override_target(name: &str) -> Option<(String, String)> {
     let place = name.strip_prefix(ENV_PREFIX)?.to_ascii_lowercase();
     let (section, key) = place.split_once('_').filter(|(section, _)| SECTIONS.contains(section))?;
     Some((section.to_owned(), key.to_owned()))
@@ -35,7 +37,7 @@ fn place(name: &str) -> Option<(String, String)> {
 
 /// Returns whether the variable is a Kubernetes service link. Kubernetes sets these in every pod for each service, so a
 /// service named `conclave-metrics` would look like an override.
-fn is_of_kubernetes(key: &str, value: &str) -> bool {
+fn is_kubernetes_service_link(key: &str, value: &str) -> bool {
     let is_numbered = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
     key == "service_host"
         || key.starts_with("service_port")
@@ -44,8 +46,10 @@ fn is_of_kubernetes(key: &str, value: &str) -> bool {
 }
 
 /// Applies one environment variable to the table, if it names a section.
-pub(super) fn replace(table: &mut Table, name: &str, value: String) -> anyhow::Result<()> {
-    let Some((section, key)) = place(name).filter(|(_, key)| !is_of_kubernetes(key, &value)) else { return Ok(()) };
+pub(super) fn apply_override(table: &mut Table, name: &str, value: String) -> anyhow::Result<()> {
+    let Some((section, key)) = override_target(name).filter(|(_, key)| !is_kubernetes_service_link(key, &value)) else {
+        return Ok(());
+    };
     let section = table.entry(section).or_insert_with(|| Value::Table(Table::new()));
     let Value::Table(section) = section else { anyhow::bail!("{name}: the section is not a table") };
     let value = match section.get(&key) {

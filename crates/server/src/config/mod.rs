@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use audit::TrailOptions;
-use consensus::{DataDirError, is_half_made};
+use consensus::{DataDirError, is_incomplete_dir};
 use key_service::TermBounds;
 use key_service::pkcs11::Token;
-use rotators::Helper as RotatorHelper;
+use rotators::ChildCommand as RotatorHelper;
 use serde::{Deserialize, Deserializer, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
 use storage::log::LogOptions;
@@ -25,18 +25,18 @@ use types::report::Usage;
 use types::rotation::ROTATOR_HELPER;
 use types::{ClusterId, NodeId, Region, Timestamp};
 
-use self::environment::{replace, texts};
+use self::environment::{apply_override, utf8_variables};
 
 /// The longest allowed election timeout.
-const MAX_ELECTION: Duration = Duration::from_secs(300);
+const MAX_ELECTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// The allowed log segment sizes. Every entry must fit in one segment.
 const SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
 const SEGMENT_UNIT_BYTES: u64 = 1 << 10;
 
 /// Rotation limits: retries per step, retry delay, concurrent rotations and rotations started per second.
 const ROTATION_RETRIES: usize = 10;
-const MOST_RETRY_S: u64 = 24 * 60 * 60;
-const ROTATIONS_AT_ONCE: RangeInclusive<usize> = 1..=1_024;
+const MAX_RETRY_DELAY_S: u64 = 24 * 60 * 60;
+const CONCURRENT_ROTATIONS: RangeInclusive<usize> = 1..=1_024;
 const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
 
 /// The audit log's segment size, and the log size above which older records are compressed.
@@ -265,7 +265,7 @@ impl Tls {
     }
 
     /// Returns a warning if the lifetime is so short that certificates could expire during brief downtime.
-    pub(crate) fn doubt(&self) -> Option<String> {
+    pub(crate) fn short_lifetime_warning(&self) -> Option<String> {
         let seconds = self.certificate_lifetime_s;
         let is_short = self.certificate_lifetime() < SHORT_LIFETIME;
         is_short.then(|| {
@@ -298,7 +298,7 @@ impl Raft {
         let usual = consensus::Timing::default();
         let heartbeat = or(self.heartbeat_ms, usual.heartbeat);
         // More frequent heartbeats are no reason to shorten the election timeout.
-        let default = consensus::Timing::of_heartbeat(heartbeat.max(usual.heartbeat));
+        let default = consensus::Timing::from_heartbeat(heartbeat.max(usual.heartbeat));
         // An explicit maximum was presumably chosen to go with the default minimum, so keep that minimum as long as it
         // exceeds the heartbeat interval.
         let is_beside_usual = self.election_max_ms.is_some() && heartbeat < usual.election_min;
@@ -427,10 +427,10 @@ impl SyslogServer {
             SYSLOG_MESSAGE_BYTES.contains(&self.max_message_bytes),
             "[audit.syslog] max_message_bytes: must be 2048 to 16777216"
         );
-        self.place().map(drop)
+        self.endpoint().map(drop)
     }
 
-    pub(crate) fn place(&self) -> anyhow::Result<(String, u16)> {
+    pub(crate) fn endpoint(&self) -> anyhow::Result<(String, u16)> {
         host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address must be host:port"))
     }
 }
@@ -578,7 +578,7 @@ impl Rotation {
         let destinations = self.destinations()?;
         let retry_after = self.retry_after_s.iter().map(|seconds| Duration::from_secs(*seconds)).collect();
         let Self { at_once, per_second, allow_loopback, .. } = *self;
-        let helper = Some(RotatorHelper::of_this_program(ROTATOR_HELPER));
+        let helper = Some(RotatorHelper::current_exe(ROTATOR_HELPER));
         Ok(RotationSettings { retry_after, at_once, per_second, allow_loopback, helper, destinations, ports })
     }
 
@@ -593,10 +593,10 @@ impl Rotation {
             "[rotation] retry_after_s: at most 10 retries are allowed"
         );
         anyhow::ensure!(
-            self.retry_after_s.iter().all(|seconds| (1..=MOST_RETRY_S).contains(seconds)),
+            self.retry_after_s.iter().all(|seconds| (1..=MAX_RETRY_DELAY_S).contains(seconds)),
             "[rotation] retry_after_s: each delay must be 1 second to 1 day"
         );
-        anyhow::ensure!(ROTATIONS_AT_ONCE.contains(&self.at_once), "[rotation] at_once: must be 1 to 1024");
+        anyhow::ensure!(CONCURRENT_ROTATIONS.contains(&self.at_once), "[rotation] at_once: must be 1 to 1024");
         anyhow::ensure!(ROTATIONS_PER_SECOND.contains(&self.per_second), "[rotation] per_second: must be 1 to 100");
         self.destinations().map(drop)
     }
@@ -655,11 +655,11 @@ impl Config {
     pub fn load(path: &Path) -> anyhow::Result<Self> {
         // An interrupted restore leaves no configuration, so check for one first. A bare file name has an empty parent.
         let dir = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        if is_half_made(dir).unwrap_or(false) {
-            return Err(DataDirError::HalfMade(dir.to_owned()).into());
+        if is_incomplete_dir(dir).unwrap_or(false) {
+            return Err(DataDirError::Incomplete(dir.to_owned()).into());
         }
         let text = files::read_text(path).map_err(|error| Usage(format!("{error:#}")))?;
-        let environment = texts(std::env::vars_os())?;
+        let environment = utf8_variables(std::env::vars_os())?;
         Self::parse(&text, environment.into_iter())
             .map_err(|error| Usage(format!("{}: {error:#}", path.display())).into())
     }
@@ -673,7 +673,7 @@ impl Config {
                 credentials_dir = Some(PathBuf::from(value));
                 continue;
             }
-            replace(&mut table, &name, value)?;
+            apply_override(&mut table, &name, value)?;
         }
         anyhow::ensure!(
             !table.is_empty(),
@@ -693,10 +693,10 @@ impl Config {
             "[raft]: the settings must satisfy heartbeat_ms < election_min_ms < election_max_ms"
         );
         anyhow::ensure!(
-            timing.election_max <= MAX_ELECTION,
+            timing.election_max <= MAX_ELECTION_TIMEOUT,
             "[raft]: the election timeout would be up to {} s, but at most {} s is allowed",
             timing.election_max.as_secs(),
-            MAX_ELECTION.as_secs()
+            MAX_ELECTION_TIMEOUT.as_secs()
         );
         config.tls.check()?;
         config.storage.check()?;

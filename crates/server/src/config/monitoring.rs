@@ -10,7 +10,7 @@ use types::{Decimal, Plaintext};
 use super::{host_and_port, read_certificates};
 
 /// The minimum length of the webhook signing key.
-const SIGNING_KEY_BYTES: usize = 16;
+const MIN_SIGNING_KEY_BYTES: usize = 16;
 
 /// The destinations that topic notifications may be sent to. None are allowed by default.
 #[derive(Debug, Default, Deserialize)]
@@ -54,11 +54,11 @@ impl Notify {
     /// # Errors
     /// Fails if a file is unreadable, or if other users can read a secret file.
     pub(crate) fn settings(&self) -> anyhow::Result<NotifySettings> {
-        let signing_key = self.signing_key_file.as_deref().map(private).transpose()?;
-        let is_long = |key: &Plaintext| key.expose_secret().len() >= SIGNING_KEY_BYTES;
+        let signing_key = self.signing_key_file.as_deref().map(read_private_file).transpose()?;
+        let is_long = |key: &Plaintext| key.expose_secret().len() >= MIN_SIGNING_KEY_BYTES;
         ensure!(
             signing_key.iter().all(is_long),
-            "signing_key_file: the key must be at least {SIGNING_KEY_BYTES} bytes long"
+            "signing_key_file: the key must be at least {MIN_SIGNING_KEY_BYTES} bytes long"
         );
         Ok(NotifySettings {
             webhooks: self.webhooks()?,
@@ -78,7 +78,7 @@ impl Notify {
     pub(super) fn check(&self) -> anyhow::Result<()> {
         self.webhooks()?;
         let Some(smtp) = &self.smtp else { return Ok(()) };
-        smtp.place()?;
+        smtp.endpoint()?;
         ensure!(!smtp.allow_domains.is_empty(), "[notify.smtp] allow_domains: at least one domain is required");
         ensure!(
             smtp.username.is_some() == smtp.password_file.is_some(),
@@ -93,18 +93,18 @@ impl Notify {
 }
 
 impl Smtp {
-    fn place(&self) -> anyhow::Result<(String, u16)> {
+    fn endpoint(&self) -> anyhow::Result<(String, u16)> {
         host_and_port(&self.address).context("[notify.smtp] address must be host:port")
     }
 
     fn server(&self) -> anyhow::Result<MailServer> {
-        let (host, port) = self.place()?;
+        let (host, port) = self.endpoint()?;
         Ok(MailServer {
             host,
             port,
             tls: self.tls,
             authorities: self.ca.as_deref().map(read_certificates).transpose()?,
-            login: self.username.clone().zip(self.password_file.as_deref().map(private).transpose()?),
+            login: self.username.clone().zip(self.password_file.as_deref().map(read_private_file).transpose()?),
             from: self.from.clone(),
             domains: self.allow_domains.clone(),
             ehlo_name: self.ehlo_name.clone(),
@@ -113,8 +113,8 @@ impl Smtp {
 }
 
 /// Reads a file that must be private, and trims surrounding whitespace.
-fn private(path: &Path) -> anyhow::Result<Plaintext> {
-    files::must_be_private(path)?;
+fn read_private_file(path: &Path) -> anyhow::Result<Plaintext> {
+    files::ensure_private(path)?;
     Ok(Plaintext::copy_from(zeroize::Zeroizing::new(files::read_text(path)?).trim().as_bytes()))
 }
 

@@ -60,8 +60,8 @@ fn storage_settings_are_applied() {
 fn short_certificate_lifetime_warns() {
     let lasting = |seconds| parse(EXAMPLE, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", seconds)]).map(|it| it.tls);
     let usual = parse(EXAMPLE, &[]).unwrap().tls;
-    assert_eq!((usual.certificate_lifetime(), usual.doubt()), (Duration::from_hours(90 * 24), None));
-    assert!(lasting("120").unwrap().doubt().unwrap().contains("120"));
+    assert_eq!((usual.certificate_lifetime(), usual.short_lifetime_warning()), (Duration::from_hours(90 * 24), None));
+    assert!(lasting("120").unwrap().short_lifetime_warning().unwrap().contains("120"));
     for wrong in ["0", "9", "99999999999", "-1"] {
         assert!(lasting(wrong).is_err(), "{wrong}");
     }
@@ -207,8 +207,8 @@ fn kubernetes_service_links_are_ignored() {
 fn malformed_override_is_rejected() {
     assert!(parse(EXAMPLE, &[("CONCLAVE_NODE_WORKER_THREADS", "2\nid = 3")]).is_err());
     let odd = |name: &str| [(name.into(), std::os::unix::ffi::OsStringExt::from_vec(vec![0xff]))].into_iter();
-    assert!(texts(odd("CONCLAVE_NODE_DATA_DIR")).unwrap_err().to_string().contains("UTF-8"));
-    assert_eq!(texts(odd("CONCLAVE_ENDPOINTS")).unwrap(), []);
+    assert!(utf8_variables(odd("CONCLAVE_NODE_DATA_DIR")).unwrap_err().to_string().contains("UTF-8"));
+    assert_eq!(utf8_variables(odd("CONCLAVE_ENDPOINTS")).unwrap(), []);
 }
 
 #[test]

@@ -23,27 +23,27 @@ use types::limits;
 
 const PATH: &str = "/grpc.health.v1.Health/{method}";
 /// The size limit of a request, which contains only a service name.
-const REQUEST_BYTES: usize = 1 << 10;
+const MAX_REQUEST_BYTES: usize = 1 << 10;
 /// The timeout for receiving a request, which anyone may send.
-const REQUEST_TIME: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often readiness is polled on behalf of all watchers.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Limits concurrent watch streams, shared fairly by source address. A client opens one per connection.
 const WATCHES: PoolLimits = PoolLimits { capacity: limits::CLIENT_CONNECTIONS, share_percent: 90, waiters: 0 };
 
 /// Reports the node's readiness as the health of every service.
-struct Checked<F> {
+struct HealthService<F> {
     is_ready: Arc<F>,
     /// The last observed status. The sender is dropped when the node stops.
     seen: watch::Receiver<ServingStatus>,
     watches: FairPool<Option<Source>>,
 }
 
-impl<F: Fn() -> bool + Send + Sync + 'static> Checked<F> {
+impl<F: Fn() -> bool + Send + Sync + 'static> HealthService<F> {
     fn new(is_ready: F, stopping: CancellationToken) -> Self {
         let is_ready = Arc::new(is_ready);
         let (sender, seen) = watch::channel(status(is_ready()));
-        tokio::spawn(follow(is_ready.clone(), sender, stopping));
+        tokio::spawn(poll_readiness(is_ready.clone(), sender, stopping));
         Self { is_ready, seen, watches: FairPool::new(WATCHES) }
     }
 }
@@ -54,8 +54,12 @@ const fn status(is_ready: bool) -> ServingStatus {
 
 /// Polls readiness until the node stops. Dropping the sender then ends all streams, so that shutdown does not wait for
 /// them.
-async fn follow(is_ready: Arc<impl Fn() -> bool>, seen: watch::Sender<ServingStatus>, stopping: CancellationToken) {
-    while tokio::time::timeout(LOOK_EVERY, stopping.cancelled()).await.is_err() && !seen.is_closed() {
+async fn poll_readiness(
+    is_ready: Arc<impl Fn() -> bool>,
+    seen: watch::Sender<ServingStatus>,
+    stopping: CancellationToken,
+) {
+    while tokio::time::timeout(POLL_INTERVAL, stopping.cancelled()).await.is_err() && !seen.is_closed() {
         let now = status(is_ready());
         seen.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
@@ -63,14 +67,14 @@ async fn follow(is_ready: Arc<impl Fn() -> bool>, seen: watch::Sender<ServingSta
 }
 
 /// A watch stream, which yields the current status and then each change.
-struct Watched {
+struct HealthWatch {
     seen: watch::Receiver<ServingStatus>,
     has_told: bool,
     is_known: bool,
     _place: Permit<Option<Source>>,
 }
 
-impl Watched {
+impl HealthWatch {
     async fn next(mut self) -> Option<(Result<HealthCheckResponse, Status>, Self)> {
         if self.has_told {
             self.seen.changed().await.ok()?;
@@ -87,7 +91,7 @@ fn is_known(service: &str) -> bool {
 }
 
 #[tonic::async_trait]
-impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
+impl<F: Fn() -> bool + Send + Sync + 'static> Health for HealthService<F> {
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
     async fn check(
@@ -109,25 +113,26 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
         // On `UNIMPLEMENTED`, the protocol tells clients to continue without health checking.
         let place = place.map_err(|_| Status::unimplemented("too many clients are watching this node's health"))?;
         let is_known = is_known(&request.get_ref().service);
-        let watched = Watched { seen: self.seen.clone(), has_told: false, is_known, _place: place };
-        let stream: Self::WatchStream = Box::pin(stream::unfold(watched, Watched::next));
+        let watched = HealthWatch { seen: self.seen.clone(), has_told: false, is_known, _place: place };
+        let stream: Self::WatchStream = Box::pin(stream::unfold(watched, HealthWatch::next));
         let mut response = tonic::Response::new(stream);
-        response.extensions_mut().insert(net::Endless);
+        response.extensions_mut().insert(net::UnboundedResponse);
         Ok(response)
     }
 }
 
 /// Returns the routes of the health service, which runs until the node stops.
 pub(crate) fn routes(is_ready: impl Fn() -> bool + Send + Sync + 'static, stopping: &CancellationToken) -> Router {
-    let server = HealthServer::new(Checked::new(is_ready, stopping.clone())).max_decoding_message_size(REQUEST_BYTES);
-    Router::new().route(PATH, post(move |request: Request| answer(server.clone(), request)))
+    let server =
+        HealthServer::new(HealthService::new(is_ready, stopping.clone())).max_decoding_message_size(MAX_REQUEST_BYTES);
+    Router::new().route(PATH, post(move |request: Request| handle_request(server.clone(), request)))
 }
 
-async fn answer<F: Fn() -> bool + Send + Sync + 'static>(
-    server: HealthServer<Checked<F>>,
+async fn handle_request<F: Fn() -> bool + Send + Sync + 'static>(
+    server: HealthServer<HealthService<F>>,
     request: Request,
 ) -> Response {
-    match tokio::time::timeout(REQUEST_TIME, server.oneshot(request)).await {
+    match tokio::time::timeout(REQUEST_TIMEOUT, server.oneshot(request)).await {
         Ok(Ok(answer)) => answer.into_response(),
         Ok(Err(never)) => match never {},
         Err(_) => Status::deadline_exceeded("timed out waiting for the request").into_http::<Body>(),
@@ -158,12 +163,12 @@ mod tests {
             assert_eq!(check(service).await, Ok(ServingStatus::Serving), "{service}");
         }
         assert_eq!(check("conclave.secrets.v1.Other").await, Err(Code::NotFound));
-        assert!(check(&"x".repeat(REQUEST_BYTES)).await.is_err());
+        assert!(check(&"x".repeat(MAX_REQUEST_BYTES)).await.is_err());
     }
 
     #[tokio::test]
     async fn one_source_cannot_take_all_streams() {
-        let health = Checked::new(|| true, CancellationToken::new());
+        let health = HealthService::new(|| true, CancellationToken::new());
         let greedy = Some(std::net::IpAddr::from([192, 0, 2, 1]).into());
         let _flood: Vec<_> = std::iter::from_fn(|| health.watches.try_acquire(greedy, 1).ok()).collect();
         assert!(health.watch(tonic::Request::new(HealthCheckRequest::default())).await.is_ok());

@@ -68,7 +68,7 @@ impl Readiness {
         let replica = self.service.replica();
         let reason = if self.stopping.is_cancelled() {
             "stopping"
-        } else if replica.expelled().is_some() {
+        } else if replica.eviction_reason().is_some() {
             "not a member"
         } else if !replica.has_quorum() {
             "no quorum"

@@ -14,25 +14,25 @@ use axum::middleware::Next;
 use axum::response::Response;
 use net::ConnectionInfo;
 
-/// The interval between responses to an address that has used up its [`AT_ONCE`] allowance.
+/// The interval between responses to an address that has used up its [`BURST`] allowance.
 const INTERVAL: Duration = Duration::from_millis(10);
 /// The number of probes that an address can send without delay.
-const AT_ONCE: u32 = 100;
+const BURST: u32 = 100;
 /// The maximum delay, short enough not to time out a health check.
-const LONGEST_WAIT: Duration = Duration::from_millis(250);
+const MAX_DELAY: Duration = Duration::from_millis(250);
 /// The maximum number of tracked addresses. Any others share one bucket.
-const ADDRESSES: usize = 4_096;
-const OTHERS: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
+const MAX_TRACKED_ADDRESSES: usize = 4_096;
+const OVERFLOW_BUCKET: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 /// A per-address rate limiter for probes.
 #[derive(Debug, Default)]
-pub(crate) struct Pace {
+pub(crate) struct ProbeLimiter {
     /// For each address, when its probes so far would all have been served at the steady rate.
     until: Mutex<HashMap<IpAddr, Instant>>,
 }
 
 /// Middleware that delays a probe if its source address is over the rate.
-pub(crate) async fn in_turn(State(pace): State<Arc<Pace>>, request: Request, next: Next) -> Response {
+pub(crate) async fn throttle(State(pace): State<Arc<ProbeLimiter>>, request: Request, next: Next) -> Response {
     let connection = request.extensions().get::<ConnectionInfo>();
     let wait = connection.map(|connection| pace.wait(connection.peer_addr.ip(), Instant::now()));
     if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
@@ -41,19 +41,19 @@ pub(crate) async fn in_turn(State(pace): State<Arc<Pace>>, request: Request, nex
     next.run(request).await
 }
 
-impl Pace {
+impl ProbeLimiter {
     fn wait(&self, address: IpAddr, now: Instant) -> Duration {
         let mut until = self.until.lock().unwrap_or_else(PoisonError::into_inner);
         let mut asker = network(address);
-        if until.len() >= ADDRESSES && !until.contains_key(&asker) {
+        if until.len() >= MAX_TRACKED_ADDRESSES && !until.contains_key(&asker) {
             until.retain(|_, until| *until > now);
-            if until.len() >= ADDRESSES {
-                asker = OTHERS;
+            if until.len() >= MAX_TRACKED_ADDRESSES {
+                asker = OVERFLOW_BUCKET;
             }
         }
         let until = until.entry(asker).or_insert(now);
-        let free = now + AT_ONCE * INTERVAL;
-        *until = ((*until).max(now) + INTERVAL).min(free + LONGEST_WAIT);
+        let free = now + BURST * INTERVAL;
+        *until = ((*until).max(now) + INTERVAL).min(free + MAX_DELAY);
         until.saturating_duration_since(free)
     }
 }
@@ -76,32 +76,32 @@ mod tests {
 
     #[test]
     fn only_the_flooding_address_is_delayed() {
-        let (pace, now) = (Pace::default(), Instant::now());
-        for _ in 0..AT_ONCE {
+        let (pace, now) = (ProbeLimiter::default(), Instant::now());
+        for _ in 0..BURST {
             assert_eq!(pace.wait(v4(1), now), Duration::ZERO);
         }
         assert_eq!(pace.wait(v4(1), now), INTERVAL);
         for _ in 0..1_000 {
-            assert!(pace.wait(v4(1), now) <= LONGEST_WAIT);
+            assert!(pace.wait(v4(1), now) <= MAX_DELAY);
         }
-        assert_eq!(pace.wait(v4(1), now), LONGEST_WAIT);
+        assert_eq!(pace.wait(v4(1), now), MAX_DELAY);
         assert_eq!(pace.wait(v4(2), now), Duration::ZERO);
         // Earlier delays do not accumulate.
-        assert_eq!(pace.wait(v4(1), now + LONGEST_WAIT + 2 * INTERVAL), Duration::ZERO);
+        assert_eq!(pace.wait(v4(1), now + MAX_DELAY + 2 * INTERVAL), Duration::ZERO);
     }
 
     #[test]
     fn buckets_are_per_prefix_and_bounded() {
-        let (pace, now) = (Pace::default(), Instant::now());
-        for number in 0..u128::from(AT_ONCE) {
+        let (pace, now) = (ProbeLimiter::default(), Instant::now());
+        for number in 0..u128::from(BURST) {
             pace.wait(Ipv6Addr::from_bits((0x2001_0db8 << 96) | number).into(), now);
         }
         assert_eq!(pace.wait("2001:db8::ffff".parse().unwrap(), now), INTERVAL);
         for number in 0..10_000 {
             pace.wait(v4(number), now);
         }
-        assert!(pace.until.lock().unwrap().len() <= ADDRESSES + 1);
-        assert_eq!(pace.wait(v4(20_000), now), LONGEST_WAIT, "others share one");
+        assert!(pace.until.lock().unwrap().len() <= MAX_TRACKED_ADDRESSES + 1);
+        assert_eq!(pace.wait(v4(20_000), now), MAX_DELAY, "others share one");
         assert_eq!(pace.wait(v4(20_000), now + Duration::from_secs(60)), Duration::ZERO);
     }
 }

@@ -15,8 +15,8 @@ use tokio_util::sync::CancellationToken;
 use types::{ApiError, ErrorCode};
 
 use super::non_member::{self, Unjoined};
-use super::unavailable::refused;
-use crate::health::rate_limit::{self, Pace};
+use super::unavailable::error_response;
+use crate::health::rate_limit::{self, ProbeLimiter};
 use crate::health::{self, Readiness, grpc_service};
 use crate::metrics::{self, Metrics};
 
@@ -31,35 +31,35 @@ pub(crate) fn app(
     metrics: &Arc<Metrics>,
     unjoined: &Arc<Unjoined>,
 ) -> Handler {
-    let not_in_a_cluster = from_fn_with_state(unjoined.clone(), non_member::is_not_ready);
+    let not_in_a_cluster = from_fn_with_state(unjoined.clone(), non_member::reject_until_joined);
     let is_ready = {
         let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
         move || unjoined.advice().is_none() && readiness.failure().is_none()
     };
-    let fronts = fronts(service, unjoined.clone());
+    let fronts = api_handler(service, unjoined.clone());
     let router = Router::new()
         .route("/healthz", get(health::live).with_state(service.replica().clone()))
-        .route("/metrics", get(metrics::of_node).with_state(metrics.clone()))
+        .route("/metrics", get(metrics::serve_on_client_port).with_state(metrics.clone()))
         .route("/readyz", get(health::ready).with_state(readiness).layer(not_in_a_cluster))
         .merge(grpc_service::routes(is_ready, stopping))
-        .layer(from_fn_with_state(Arc::<Pace>::default(), rate_limit::in_turn))
+        .layer(from_fn_with_state(Arc::<ProbeLimiter>::default(), rate_limit::throttle))
         .fallback_service(fronts.clone());
     let router = Handler::from(router);
-    Handler::new(move |request| if is_operation(&request) { fronts.answer(request) } else { router.answer(request) })
+    Handler::new(move |request| if is_operation(&request) { fronts.handle(request) } else { router.handle(request) })
 }
 
 /// Dispatches to the gRPC or AWS API. Rejects requests if the node is not a cluster member.
-fn fronts(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
-    let grpc = aws::take_signatures(grpc::handler(service.clone()), service.clone());
+fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
+    let grpc = aws::accept_signatures(grpc::handler(service.clone()), service.clone());
     let (aws, replica) = (aws::handler(service.clone()), service.replica().clone());
     Handler::new(move |request| {
         let is_grpc = is_grpc(&request);
         // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
-        match replica.expelled().map(|why| why.to_string()).or(advice) {
-            Some(why) => Box::pin(ready(refused(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc))),
-            None if is_grpc => grpc.answer(request),
-            None => aws.answer(request),
+        match replica.eviction_reason().map(|why| why.to_string()).or(advice) {
+            Some(why) => Box::pin(ready(error_response(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc))),
+            None if is_grpc => grpc.handle(request),
+            None => aws.handle(request),
         }
     })
 }

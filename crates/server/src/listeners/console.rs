@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use console::{Console, Settings};
 use net::ListenerLimits;
-use service::{ConsolePlace, Service};
+use service::{ConsoleEndpoint, Service};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -19,12 +19,12 @@ const SOURCE_SHARE_PERCENT: u8 = 50;
 
 pub(crate) struct ConsolePort {
     console: Arc<Console>,
-    place: ConsolePlace,
+    place: ConsoleEndpoint,
 }
 
 impl ConsolePort {
     /// Binds the port and starts serving, if a console is configured.
-    pub(crate) fn begin(config: &Config, tls: &Tls) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn start(config: &Config, tls: &Tls) -> anyhow::Result<Option<Self>> {
         let Some(section) = &config.console else { return Ok(None) };
         let listener = super::bind(section.listen).and_then(super::listen).context(NAME)?;
         let is_https = !section.plain_http;
@@ -56,13 +56,13 @@ impl ConsolePort {
             tasks::spawn(net::serve_plaintext(listener, app.into(), limits));
         }
         let certificate = Box::new(move || browsers.certificate().filter(|_| is_https));
-        Ok(Some(Self { console, place: ConsolePlace { url, certificate } }))
+        Ok(Some(Self { console, place: ConsoleEndpoint { url, certificate } }))
     }
 
     /// Connects the console to the service, which enables its pages.
     pub(crate) fn open(self, service: &Service) {
         tracing::info!(url = self.place.url, "console is listening");
-        service.show_console(self.place);
+        service.set_console_endpoint(self.place);
         self.console.open(service.clone());
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use axum::Router;
-use net::peer_handshake::ServingExchange;
+use net::peer_handshake::ServerExchange;
 use net::tls::ServerTls;
 use net::{ListenerLimits, ServeHandle};
 use tokio::net::{TcpListener, TcpSocket};
@@ -84,7 +84,7 @@ pub(crate) fn serve_peers_on(
     listener: TcpListener,
     tls: Arc<ServerTls>,
     app: Router,
-    exchange: impl ServingExchange + 'static,
+    exchange: impl ServerExchange + 'static,
     stop: &CancellationToken,
 ) -> ServeHandle {
     net::serve_peers(listener, tls, app, Arc::new(exchange), ListenerLimits::peer(), stop.clone())

@@ -36,7 +36,7 @@ impl Unjoined {
     pub(crate) fn advice(&self) -> Option<String> {
         if !self.has_joined.load(Ordering::Relaxed) && self.replica.members().is_empty() {
             // Peers may have evicted the node because it has lost its data.
-            let expelled = self.replica.expelled().map(|why| why.to_string());
+            let expelled = self.replica.eviction_reason().map(|why| why.to_string());
             return Some(expelled.unwrap_or_else(|| self.advice.clone()));
         }
         self.has_joined.store(true, Ordering::Relaxed);
@@ -45,7 +45,11 @@ impl Unjoined {
 }
 
 /// Middleware that fails readiness probes with the advice until the node has joined a cluster.
-pub(crate) async fn is_not_ready(State(unjoined): State<Arc<Unjoined>>, request: Request, next: Next) -> Response {
+pub(crate) async fn reject_until_joined(
+    State(unjoined): State<Arc<Unjoined>>,
+    request: Request,
+    next: Next,
+) -> Response {
     match unjoined.advice() {
         Some(advice) => (StatusCode::SERVICE_UNAVAILABLE, format!("{advice}\n")).into_response(),
         None => next.run(request).await,

@@ -14,18 +14,18 @@ use uuid::Uuid;
 
 const AWS_JSON: &str = "application/x-amz-json-1.1";
 /// How often to check whether the node is still a cluster member.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Notifies the client port when the node is expelled, which is permanent.
 pub(crate) async fn retire(replica: Replica, retired: CancellationToken) {
-    while replica.expelled().is_none() {
-        tokio::time::sleep(LOOK_EVERY).await;
+    while replica.eviction_reason().is_none() {
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     retired.cancel();
 }
 
 /// Builds the error response for a request that reached neither API, in the request's protocol.
-pub(crate) fn refused(error: &ApiError, is_grpc: bool) -> Response {
+pub(crate) fn error_response(error: &ApiError, is_grpc: bool) -> Response {
     let request_id = Uuid::new_v4().to_string();
     if is_grpc {
         return proto::to_wire_error(error, &request_id).into_http::<Body>();
@@ -37,22 +37,22 @@ pub(crate) fn refused(error: &ApiError, is_grpc: bool) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use consensus::Expelled;
+    use consensus::EvictionReason;
     use types::ErrorCode;
 
     use super::*;
 
-    fn refuse(why: Expelled, is_grpc: bool) -> Response {
-        refused(&ApiError::new(ErrorCode::ServiceUnavailable, why.to_string()), is_grpc)
+    fn refuse(why: EvictionReason, is_grpc: bool) -> Response {
+        error_response(&ApiError::new(ErrorCode::ServiceUnavailable, why.to_string()), is_grpc)
     }
 
     #[test]
     fn both_apis_report_service_unavailable() {
-        let grpc = refuse(Expelled::Removed, true);
+        let grpc = refuse(EvictionReason::Removed, true);
         let status = tonic::Status::from_header_map(grpc.headers()).unwrap();
         assert_eq!(proto::from_wire_error(&status).unwrap().code, Some(ErrorCode::ServiceUnavailable));
         assert!(status.message().contains("was removed from the cluster"));
-        let aws = refuse(Expelled::OtherData, false);
+        let aws = refuse(EvictionReason::OtherData, false);
         assert_eq!(aws.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(aws.headers()[CONTENT_TYPE], AWS_JSON);
     }

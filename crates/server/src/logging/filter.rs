@@ -3,7 +3,7 @@
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
-use types::edit_distance::slips;
+use types::edit_distance::edit_distance;
 use types::report::Usage;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
@@ -62,7 +62,7 @@ fn check_word(word: &str) -> Result<(), String> {
         return Err(format!("unknown level {word}: use {level}"));
     }
     // Any other word is taken as a module name.
-    if LEVELS.iter().any(|level| slips(&small, level) == 1) || small.parse::<u64>().is_ok() {
+    if LEVELS.iter().any(|level| edit_distance(&small, level) == 1) || small.parse::<u64>().is_ok() {
         return Err(format!(
             "unknown level {word}: use one of {}; for a module of that name, write `{word}=debug`",
             LEVELS.join(", ")

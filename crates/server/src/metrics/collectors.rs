@@ -3,25 +3,25 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use audit::{NodeTrail, Trail, TrailFigures};
+use audit::{NodeTrail, Trail, TrailMetrics};
 use consensus::{Clock, Replica, Role};
 use key_service::Barrier;
 use key_service::memory::{self, MemoryStatus};
 use net::ListenerStats;
-use service::{BackupStatus, Counts, RotationCounts, Service, TermKeeper, TermsHealth};
+use service::{BackupStatus, KeyringEditor, RequestMetrics, RotationCounts, Service, TermsHealth};
 use types::Timestamp;
 
-use super::Sheet;
+use super::MetricSet;
 use crate::audit::sinks::Progress;
 use crate::clock::SystemClock;
 use crate::tls::expiry::Certificates;
 
 /// The components of an unsealed node that provide metrics.
-pub(crate) struct Sources {
+pub(crate) struct MetricSources {
     pub(crate) service: Service,
-    pub(crate) counts: Arc<Counts>,
+    pub(crate) counts: Arc<RequestMetrics>,
     pub(crate) barrier: Arc<Barrier>,
-    pub(crate) keeper: Arc<dyn TermKeeper>,
+    pub(crate) keeper: Arc<dyn KeyringEditor>,
     pub(crate) terms_health: Arc<TermsHealth>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) trail: Arc<NodeTrail>,
@@ -31,10 +31,10 @@ pub(crate) struct Sources {
     pub(crate) clients: OnceLock<Arc<ListenerStats>>,
 }
 
-impl Sources {
+impl MetricSources {
     /// Collects all metrics. Blocks.
-    pub(super) fn sheet(&self) -> Sheet {
-        let (sheet, now, replica) = (basics(false), SystemClock.now(), self.service.replica());
+    pub(super) fn collect_metrics(&self) -> MetricSet {
+        let (sheet, now, replica) = (basic_metrics(false), SystemClock.now(), self.service.replica());
         let state = &replica.local_state().state;
         sheet.gauge(
             "secrets",
@@ -42,8 +42,8 @@ impl Sources {
             state.secret_count() as f64,
         );
         sheet.gauge("level", "The cluster version (level) of the data.", state.level().0.into());
-        self.counts.figures().into_iter().for_each(|figures| sheet.register(Ok(figures)));
-        self.certificates.show_in(&sheet);
+        self.counts.collectors().into_iter().for_each(|figures| sheet.register(Ok(figures)));
+        self.certificates.export_metrics(&sheet);
         raft(&sheet, replica);
         peers(&sheet, replica);
         disk(&sheet, &self.data_dir);
@@ -51,7 +51,7 @@ impl Sources {
         let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
         terms(&sheet, &self.barrier, created, now, self.terms_health.is_overdue());
         let lag = |sink: &Arc<Progress>| (sink.sink, sink.lag(&self.trail) as f64);
-        audit_trail(&sheet, self.trail.figures(), self.trail.ready().is_ok(), self.sinks.iter().map(lag));
+        audit_trail(&sheet, self.trail.metrics(), self.trail.ready().is_ok(), self.sinks.iter().map(lag));
         sink_losses(&sheet, &self.sinks);
         if let Some(stats) = self.clients.get() {
             clients(&sheet, stats);
@@ -64,8 +64,8 @@ impl Sources {
 }
 
 /// Returns the metrics that are also available on a sealed node.
-pub(super) fn basics(is_sealed: bool) -> Sheet {
-    let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (Sheet::new(), memory::status());
+pub(super) fn basic_metrics(is_sealed: bool) -> MetricSet {
+    let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (MetricSet::new(), memory::status());
     sheet.gauges("build_info", "Always 1; the label holds the release version.", "version", [(version::VERSION, 1.0)]);
     sheet.flag("sealed", "Whether the node is sealed.", is_sealed);
     sheet.gauge(
@@ -78,7 +78,7 @@ pub(super) fn basics(is_sealed: bool) -> Sheet {
     sheet
 }
 
-fn raft(sheet: &Sheet, replica: &Replica) {
+fn raft(sheet: &MetricSet, replica: &Replica) {
     let status = replica.status();
     sheet.flag("raft_leader", "Whether this node is the leader.", status.role == Role::Leader);
     sheet.flag("raft_quorum", "Whether this node sees a leader that has a quorum.", status.quorum);
@@ -96,7 +96,7 @@ fn raft(sheet: &Sheet, replica: &Replica) {
     sheet.gauge("raft_differing_members", help, replica.differing_members().len() as f64);
 }
 
-fn peers(sheet: &Sheet, replica: &Replica) {
+fn peers(sheet: &MetricSet, replica: &Replica) {
     let links = replica.links();
     let up = links.iter().map(|(id, link)| (id, u8::from(link.is_some()).into()));
     sheet.gauges("peer_up", "Whether another voter is responding to this node.", "peer", up);
@@ -112,14 +112,14 @@ fn peers(sheet: &Sheet, replica: &Replica) {
     );
 }
 
-fn disk(sheet: &Sheet, data_dir: &Path) {
+fn disk(sheet: &MetricSet, data_dir: &Path) {
     let Ok(space) = rustix::fs::statvfs(data_dir) else { return };
     let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize) as f64;
     sheet.gauge("disk_free_bytes", "Free space on the file system of the data directory.", bytes(space.f_bavail));
     sheet.gauge("disk_size_bytes", "Size of the file system of the data directory.", bytes(space.f_blocks));
 }
 
-fn clients(sheet: &Sheet, stats: &ListenerStats) {
+fn clients(sheet: &MetricSet, stats: &ListenerStats) {
     sheet.gauge("client_connections", "Number of open client connections.", stats.connections() as f64);
     let help = "Client connections rejected because of the connection limit.";
     sheet.counter("client_connections_refused_total", help, stats.refused());
@@ -128,7 +128,7 @@ fn clients(sheet: &Sheet, stats: &ListenerStats) {
 }
 
 /// Adds the scheduled backup metrics, which are available on every node.
-fn backups(sheet: &Sheet, status: &BackupStatus, now: Timestamp) {
+fn backups(sheet: &MetricSet, status: &BackupStatus, now: Timestamp) {
     if let Some(last) = &status.last {
         sheet.gauge("backup_age_seconds", "Age of the last scheduled backup.", now.since(last.at).as_secs() as f64);
         sheet.gauge("backup_bytes", "Size of the last scheduled backup.", last.bytes as f64);
@@ -138,7 +138,7 @@ fn backups(sheet: &Sheet, status: &BackupStatus, now: Timestamp) {
     sheet.flag("backup_overdue", "Whether two scheduled backups have been missed.", status.overdue);
 }
 
-fn terms(sheet: &Sheet, barrier: &Barrier, created: Option<Timestamp>, now: Timestamp, is_overdue: bool) {
+fn terms(sheet: &MetricSet, barrier: &Barrier, created: Option<Timestamp>, now: Timestamp, is_overdue: bool) {
     sheet.gauge("barrier_term", "The barrier key term that encrypts new records.", barrier.active_term().into());
     sheet.gauge("barrier_terms", "Number of barrier key terms available for decryption.", barrier.terms().len() as f64);
     if let Some(created) = created {
@@ -155,7 +155,7 @@ fn terms(sheet: &Sheet, barrier: &Barrier, created: Option<Timestamp>, now: Time
 }
 
 /// Adds metrics for the rotations that this node has run as leader since it started.
-fn rotations(sheet: &Sheet, counts: RotationCounts) {
+fn rotations(sheet: &MetricSet, counts: RotationCounts) {
     let RotationCounts { succeeded, failed, abandoned, under_way } = counts;
     sheet.gauge("rotations_under_way", "Number of secret rotations in progress on this node.", under_way as f64);
     let ended = [("succeeded", succeeded), ("failed", failed), ("abandoned", abandoned)];
@@ -168,8 +168,13 @@ fn rotations(sheet: &Sheet, counts: RotationCounts) {
 }
 
 /// Adds the audit trail metrics, including each sink's lag.
-fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl Iterator<Item = (&'static str, f64)>) {
-    let TrailFigures { written, waiting, disk_bytes, evicted } = figures;
+fn audit_trail(
+    sheet: &MetricSet,
+    figures: TrailMetrics,
+    is_ready: bool,
+    lags: impl Iterator<Item = (&'static str, f64)>,
+) {
+    let TrailMetrics { written, waiting, disk_bytes, evicted } = figures;
     sheet.flag("audit_ready", "Whether the audit trail is accepting records.", is_ready);
     sheet.counter("audit_records_total", "Audit records written since this node started.", written);
     sheet.gauge("audit_waiting", "Audit records waiting to be written to disk.", waiting as f64);
@@ -180,7 +185,7 @@ fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl 
 }
 
 /// Adds metrics for the records that sinks skipped or shortened.
-fn sink_losses(sheet: &Sheet, sinks: &[Arc<Progress>]) {
+fn sink_losses(sheet: &MetricSet, sinks: &[Arc<Progress>]) {
     let each = |count: fn(&Progress) -> u64| sinks.iter().map(|sink| (sink.sink, count(sink))).collect::<Vec<_>>();
     let help = "Audit records that the receiver rejected permanently, or that left the trail before they were sent.";
     sheet.counters("audit_sink_skipped_records_total", help, "sink", &each(Progress::skipped));
@@ -195,8 +200,8 @@ mod tests {
     use super::*;
 
     /// Renders some metrics and asserts that the text contains `lines`.
-    fn shown(show: impl FnOnce(&Sheet), beginning: &str, lines: &[&str]) -> String {
-        let sheet = Sheet::new();
+    fn shown(show: impl FnOnce(&MetricSet), beginning: &str, lines: &[&str]) -> String {
+        let sheet = MetricSet::new();
         show(&sheet);
         let text = sheet.text();
         for line in lines {
@@ -207,8 +212,8 @@ mod tests {
 
     #[test]
     fn sealed_state_is_exported() {
-        assert!(basics(true).text().contains("\nconclave_sealed 1\n"));
-        assert!(basics(false).text().contains("\nconclave_sealed 0\n"));
+        assert!(basic_metrics(true).text().contains("\nconclave_sealed 1\n"));
+        assert!(basic_metrics(false).text().contains("\nconclave_sealed 0\n"));
     }
 
     #[test]
@@ -220,7 +225,7 @@ mod tests {
 
     #[test]
     fn audit_backlog_is_exported() {
-        let figures = TrailFigures { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
+        let figures = TrailMetrics { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
         let lines = [
             "ready 0",
             "records_total 9",
@@ -242,7 +247,7 @@ mod tests {
     #[test]
     fn missing_backups_are_exported() {
         let missing = BackupStatus { last: None, failure: Some("no".into()), overdue: true, kept: 3 };
-        let show = |sheet: &Sheet| backups(sheet, &missing, Timestamp::from_millis(9));
+        let show = |sheet: &MetricSet| backups(sheet, &missing, Timestamp::from_millis(9));
         let text = shown(show, "backup_", &["kept 3", "failed 1", "overdue 1"]);
         assert!(!text.contains("age") && !text.contains("bytes"));
     }
@@ -250,7 +255,7 @@ mod tests {
     #[test]
     fn overdue_barrier_key_rotation_is_exported() {
         let barrier = Barrier::ephemeral(ClusterId([7; 16]));
-        barrier.count_from(1, 9);
+        barrier.add_sealed_count(1, 9);
         let at = Timestamp::from_millis;
         let lines = ["term 1", "terms 1", "term_age_seconds 7", "term_records 9", "term_overdue 1"];
         shown(|sheet| terms(sheet, &barrier, Some(at(1_000)), at(8_500), true), "barrier_", &lines);

@@ -6,9 +6,9 @@ use prometheus::core::Collector;
 use prometheus::{Gauge, GaugeVec, IntCounter, IntCounterVec, Opts, Registry, TextEncoder};
 
 /// The metrics of one scrape. Adds the `conclave_` prefix to every name.
-pub(crate) struct Sheet(Registry);
+pub(crate) struct MetricSet(Registry);
 
-impl Sheet {
+impl MetricSet {
     pub(crate) fn new() -> Self {
         // Only an empty prefix is rejected.
         Self(Registry::new_custom(Some("conclave".to_owned()), None).unwrap_or_default())

@@ -7,15 +7,15 @@ use service::{LoadSample, Totals, UseCases};
 
 use super::Metrics;
 
-const EVERY: Duration = Duration::from_secs(10);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Records a load sample every 10 seconds. Never returns.
-pub(crate) async fn note(metrics: Arc<Metrics>) {
+pub(crate) async fn sample_periodically(metrics: Arc<Metrics>) {
     let (service, counts) = (&metrics.sources.service, &metrics.sources.counts);
     let read = || (Instant::now(), counts.totals(), service.replica().local_state().applied_index);
     let mut before: (Instant, Totals, u64) = read();
     loop {
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
         let now = read();
         let ((then, old, old_index), (at, new, index)) = (before, now);
         let per_second = |count: u64| count as f64 / (at - then).as_secs_f64();
@@ -24,7 +24,7 @@ pub(crate) async fn note(metrics: Arc<Metrics>) {
         };
         let data_dir = metrics.sources.data_dir.clone();
         let space = tokio::task::spawn_blocking(move || rustix::fs::statvfs(data_dir).ok()).await.ok().flatten();
-        service.note_load(LoadSample {
+        service.record_load(LoadSample {
             time: service.now(),
             requests: per_second(new.requests.0.saturating_sub(old.requests.0)),
             refusals: per_second(new.refusals.saturating_sub(old.refusals)),

@@ -24,55 +24,55 @@ use net::tls::ServerTls;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use self::collectors::basics;
+use self::collectors::basic_metrics;
 
-pub(crate) use self::collectors::Sources;
-pub(crate) use self::exposition::Sheet;
+pub(crate) use self::collectors::MetricSources;
+pub(crate) use self::exposition::MetricSet;
 
 /// How long rendered metrics are cached.
-const FRESH: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// The connection limit of the dedicated metrics port.
 const CONNECTIONS: usize = 64;
-const ELSEWHERE: &str = "This node serves metrics on a dedicated port.\n";
+const DEDICATED_PORT_MESSAGE: &str = "This node serves metrics on a dedicated port.\n";
 
 /// Whether metrics are on a dedicated port instead of the client port. Global, because it applies in both the sealed
 /// and the unsealed state.
-static HAVE_OWN_PORT: AtomicBool = AtomicBool::new(false);
+static HAS_DEDICATED_PORT: AtomicBool = AtomicBool::new(false);
 
 /// Serves the basic metrics, which need no unsealed node, on the client port.
 pub(crate) fn text(is_sealed: bool) -> Response {
-    on_client_port(&HAVE_OWN_PORT, || basics(is_sealed).text())
+    on_client_port(&HAS_DEDICATED_PORT, || basic_metrics(is_sealed).text())
 }
 
 /// Serves all metrics of an unsealed node on the client port.
-pub(crate) async fn of_node(State(metrics): State<Arc<Metrics>>) -> Response {
+pub(crate) async fn serve_on_client_port(State(metrics): State<Arc<Metrics>>) -> Response {
     let text = metrics.text().await;
-    on_client_port(&HAVE_OWN_PORT, || text)
+    on_client_port(&HAS_DEDICATED_PORT, || text)
 }
 
 fn on_client_port(have_own_port: &AtomicBool, text: impl FnOnce() -> String) -> Response {
     if have_own_port.load(Ordering::Relaxed) {
-        return (StatusCode::NOT_FOUND, ELSEWHERE).into_response();
+        return (StatusCode::NOT_FOUND, DEDICATED_PORT_MESSAGE).into_response();
     }
     text().into_response()
 }
 
 /// The dedicated metrics port. It serves for the lifetime of the process, even while the node is sealed.
 #[derive(Debug, Default)]
-pub(crate) struct OwnPort {
+pub(crate) struct MetricsPort {
     /// Unset until the node is unsealed and its log is open.
     metrics: Arc<OnceLock<Arc<Metrics>>>,
 }
 
-impl OwnPort {
+impl MetricsPort {
     /// Binds `address`, if set, and starts serving.
-    pub(crate) fn begin(address: Option<SocketAddr>, tls: &Arc<ServerTls>) -> anyhow::Result<Self> {
+    pub(crate) fn start(address: Option<SocketAddr>, tls: &Arc<ServerTls>) -> anyhow::Result<Self> {
         let port = Self::default();
         if let Some(address) = address {
             let listener =
                 crate::listeners::bind(address).and_then(|socket| Ok(socket.listen(crate::listeners::LISTEN_BACKLOG)?));
             let listener = listener.context("the metrics port")?;
-            HAVE_OWN_PORT.store(true, Ordering::Relaxed);
+            HAS_DEDICATED_PORT.store(true, Ordering::Relaxed);
             let limits = ListenerLimits { connections: CONNECTIONS, ..ListenerLimits::client() };
             let _until_the_end = net::serve(listener, tls.clone(), port.app(), limits, CancellationToken::new());
         }
@@ -80,25 +80,25 @@ impl OwnPort {
     }
 
     /// Switches from the basic metrics to the full set.
-    pub(crate) fn show(&self, metrics: &Arc<Metrics>) {
+    pub(crate) fn set_metrics(&self, metrics: &Arc<Metrics>) {
         _ = self.metrics.set(metrics.clone());
     }
 
     fn app(&self) -> Router {
-        Router::new().route("/metrics", get(everything).with_state(self.metrics.clone()))
+        Router::new().route("/metrics", get(serve_on_dedicated_port).with_state(self.metrics.clone()))
     }
 }
 
-async fn everything(State(metrics): State<Arc<OnceLock<Arc<Metrics>>>>) -> String {
+async fn serve_on_dedicated_port(State(metrics): State<Arc<OnceLock<Arc<Metrics>>>>) -> String {
     match metrics.get() {
         Some(metrics) => metrics.text().await,
-        None => basics(true).text(),
+        None => basic_metrics(true).text(),
     }
 }
 
 /// The metrics of an unsealed node.
 pub(crate) struct Metrics {
-    pub(crate) sources: Sources,
+    pub(crate) sources: MetricSources,
     /// The cached text and when it was rendered.
     told: Mutex<Option<(Instant, String)>>,
 }
@@ -110,19 +110,20 @@ impl std::fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(sources: Sources) -> Arc<Self> {
+    pub(crate) fn new(sources: MetricSources) -> Arc<Self> {
         Arc::new(Self { sources, told: Mutex::default() })
     }
 
     async fn text(self: &Arc<Self>) -> String {
         // Holding the lock makes concurrent scrapes share one rendering.
         let mut told = self.told.lock().await;
-        if let Some((_, text)) = told.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
+        if let Some((_, text)) = told.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
             return text.clone();
         }
         let metrics = self.clone();
         // Collecting metrics does blocking file I/O.
-        let text = tokio::task::spawn_blocking(move || metrics.sources.sheet().text()).await.unwrap_or_default();
+        let text =
+            tokio::task::spawn_blocking(move || metrics.sources.collect_metrics().text()).await.unwrap_or_default();
         *told = Some((Instant::now(), text.clone()));
         text
     }

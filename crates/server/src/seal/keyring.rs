@@ -18,26 +18,26 @@ use key_service::{
 };
 use serde::{Deserialize, Serialize};
 use service::{
-    ChangedTerms, Given, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
-    ProviderReport, SealStatus, TermKeeper, Terms,
+    ChangedTerms, Given, KeyCustody, KeyringChange, KeyringEditor, NewProvider, PreparedKeyring, ProviderFacts,
+    ProviderId, ProviderReport, SealStatus, Terms,
 };
 use tokio_util::sync::CancellationToken;
 use types::report::with_causes;
 use types::{ClusterId, NodeId, Timestamp, limits};
 use zeroize::Zeroizing;
 
-use super::providers::{self, AtHand};
+use super::providers::{self, AvailableProviders};
 use super::term_usage::TermCount;
-use super::transfer_log::Transfers;
+use super::transfer_log::TransferLog;
 use crate::config::{Config, Keys};
 
 /// The file that keeps the node sealed until an operator unseals it.
 const MARKER: &str = "sealed";
 /// Keyring capacity reserved for new providers, which new barrier key terms may not use.
-const ROOM_FOR_PROVIDERS: usize = 16 << 10;
+const PROVIDER_RESERVE_BYTES: usize = 16 << 10;
 
 /// The size limit of the revision file next to the keyring.
-const MAX_NOTE_BYTES: u64 = 4 << 10;
+const MAX_REVISION_FILE_BYTES: u64 = 4 << 10;
 
 /// Returns the path of the seal marker.
 pub(crate) fn marker(data_dir: &Path) -> PathBuf {
@@ -50,7 +50,7 @@ pub(crate) fn mark(data_dir: &Path) -> io::Result<()> {
 }
 
 /// A callback that records the ID and address of a member that receives the barrier key terms.
-type TermsWitness = Box<dyn Fn(NodeId, SocketAddr) + Send + Sync>;
+type TransferObserver = Box<dyn Fn(NodeId, SocketAddr) + Send + Sync>;
 
 pub(crate) struct Custody {
     cluster: ClusterId,
@@ -58,14 +58,14 @@ pub(crate) struct Custody {
     data_dir: PathBuf,
     barrier: Arc<Barrier>,
     term_count: Arc<TermCount>,
-    transfers: Transfers,
+    transfers: TransferLog,
     /// Held while comparing and replacing the keyring file.
     file: Mutex<()>,
     sealing: CancellationToken,
     /// The audit trail, once it is open. Its files are also encrypted under barrier key terms.
     trail: OnceLock<Arc<NodeTrail>>,
     /// Records transfers in the audit trail. Unset until the service has started.
-    terms_witness: OnceLock<TermsWitness>,
+    terms_witness: OnceLock<TransferObserver>,
 }
 
 impl Custody {
@@ -76,7 +76,7 @@ impl Custody {
             data_dir: config.node.data_dir.clone(),
             barrier,
             term_count,
-            transfers: Transfers::new(&config.node.data_dir),
+            transfers: TransferLog::new(&config.node.data_dir),
             file: Mutex::default(),
             sealing: CancellationToken::new(),
             trail: OnceLock::new(),
@@ -85,13 +85,13 @@ impl Custody {
     }
 
     /// Registers the audit trail, so that it moves to new barrier key terms.
-    pub(crate) fn look_after(&self, trail: Arc<NodeTrail>) {
+    pub(crate) fn set_trail(&self, trail: Arc<NodeTrail>) {
         // A node has only one trail.
         let _first = self.trail.set(trail);
     }
 
     /// Registers the callback for transfers of the barrier key terms to a peer.
-    pub(crate) fn tell_transfers(&self, witness: impl Fn(NodeId, SocketAddr) + Send + Sync + 'static) {
+    pub(crate) fn set_transfer_observer(&self, witness: impl Fn(NodeId, SocketAddr) + Send + Sync + 'static) {
         // A node has only one service.
         let _first = self.terms_witness.set(Box::new(witness));
     }
@@ -117,9 +117,9 @@ impl Custody {
         given: &[Given],
         chain: &mut Vec<u8>,
     ) -> Result<Changed, String> {
-        let mut at_hand = AtHand::with(&self.keys, keyring, given)?;
+        let mut at_hand = AvailableProviders::with_credentials(&self.keys, keyring, given)?;
         let refused = |error: ChangeError| match &error {
-            ChangeError::NotAtHand(missing) => and_options(with_causes(&error), missing, " and "),
+            ChangeError::NotAvailable(missing) => with_option_hint(with_causes(&error), missing, " and "),
             _ if error.lacks_key() => {
                 format!("{}. Pass `--create-key` to generate it on the token", with_causes(&error))
             }
@@ -127,7 +127,7 @@ impl Custody {
         };
         let unsealed = keyring.unseal(&at_hand.refs()).map_err(|error| {
             let why = match &error {
-                UnsealError::NoProvider { wrapped_by, .. } => and_options(with_causes(&error), wrapped_by, " or "),
+                UnsealError::NoProvider { wrapped_by, .. } => with_option_hint(with_causes(&error), wrapped_by, " or "),
                 _ => with_causes(&error),
             };
             at_hand.failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
@@ -137,7 +137,7 @@ impl Custody {
             KeyringChange::RotateBarrier => {
                 let newer = keyring.add_term(&unsealed.root, now()).map_err(refused)?;
                 *chain = unsealed.barrier.extend_chain(chain, &newer);
-                must_have_room(keyring, chain)?;
+                ensure_capacity(keyring, chain)?;
             }
             KeyringChange::RotateRoot => {
                 keyring.rotate_root(&unsealed.root, &at_hand.refs()).map_err(refused)?;
@@ -168,11 +168,11 @@ impl Custody {
             NewProvider::Passphrase { passphrase, memory_mib } => {
                 let bytes = Zeroizing::new(passphrase.expose_secret().to_vec());
                 let cost = passphrase_cost(*memory_mib)?;
-                let made = Passphrase::new(Passphrase::draw_id(), bytes, cost);
+                let made = Passphrase::new(Passphrase::generate_id(), bytes, cost);
                 Box::new(made.map_err(|error| with_causes(&error))?)
             }
             NewProvider::Shares { shares: count, threshold } => {
-                let (shamir, dealt) = Shamir::deal(*threshold, *count).map_err(|error| with_causes(&error))?;
+                let (shamir, dealt) = Shamir::generate(*threshold, *count).map_err(|error| with_causes(&error))?;
                 *shares = dealt.iter().map(key_service::Share::to_text).collect();
                 Box::new(shamir)
             }
@@ -189,13 +189,13 @@ impl Custody {
 }
 
 /// Appends to an error message the options that supply the missing providers.
-fn and_options<'a>(why: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
+fn with_option_hint<'a>(why: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
     let options = providers::options_for(missing);
     if options.is_empty() { why } else { format!("{why}. Pass {}", options.join(joint)) }
 }
 
 struct Changed {
-    at_hand: AtHand,
+    at_hand: AvailableProviders,
     shares: Vec<Zeroizing<String>>,
 }
 
@@ -233,7 +233,7 @@ impl KeyCustody for Custody {
         for report in read.verify(&at_hand.refs()) {
             match report.outcome {
                 Ok(()) => opens = true,
-                Err(VerifyError::NotAtHand) => {}
+                Err(VerifyError::NotAvailable) => {}
                 // This wrapped key is unchanged, so an unavailable token or a passphrase meant for another provider
                 // does not block the change.
                 Err(error) if known.contains(&report.name) && !matches!(change, KeyringChange::RotateRoot) => {
@@ -247,7 +247,7 @@ impl KeyCustody for Custody {
         if !opens {
             let why = "none of the remaining providers was verified to unwrap the root key";
             return Err(match failed.is_empty() {
-                true => and_options(why.to_owned(), read.providers(), " or "),
+                true => with_option_hint(why.to_owned(), read.providers(), " or "),
                 false => format!("{why}: {}", failed.join("; ")),
             });
         }
@@ -264,11 +264,11 @@ impl KeyCustody for Custody {
 
     fn verify(&self, given: &[Given]) -> Result<Vec<ProviderReport>, String> {
         let keyring = self.keyring(None)?;
-        let at_hand = AtHand::with(&self.keys, &keyring, given)?;
+        let at_hand = AvailableProviders::with_credentials(&self.keys, &keyring, given)?;
         let report = |report: key_service::ProviderReport| {
             let failed = |error: VerifyError| match error {
-                VerifyError::NotAtHand => {
-                    let why = and_options(error.to_string(), [&report.name], " or ");
+                VerifyError::NotAvailable => {
+                    let why = with_option_hint(error.to_string(), [&report.name], " or ");
                     at_hand.failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
                 }
                 error => with_causes(&error),
@@ -279,7 +279,7 @@ impl KeyCustody for Custody {
     }
 }
 
-impl TermKeeper for Custody {
+impl KeyringEditor for Custody {
     fn terms(&self, current: Option<&state::Keyring>) -> Result<Terms, String> {
         let keyring = self.keyring(current)?;
         let (oldest, newest) = (keyring.oldest_term(), keyring.newest_term());
@@ -295,15 +295,15 @@ impl TermKeeper for Custody {
         let mut keyring = self.keyring(current)?;
         keyring.retire_terms_before(oldest);
         let chain = current.map_or(&[][..], |current| &current.terms);
-        let terms = Barrier::cut_chain(chain, oldest).map_err(|error| with_causes(&error))?;
+        let terms = Barrier::trim_chain(chain, oldest).map_err(|error| with_causes(&error))?;
         Ok(ChangedTerms { sealed: keyring.encode(), terms })
     }
 }
 
 /// Rejects a keyring whose barrier key terms leave too little space for a new provider.
-fn must_have_room(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
+fn ensure_capacity(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
     let bytes = keyring.encode().len() + chain.len();
-    if bytes <= limits::KEYRING_BYTES - ROOM_FOR_PROVIDERS {
+    if bytes <= limits::KEYRING_BYTES - PROVIDER_RESERVE_BYTES {
         return Ok(());
     }
     Err(format!(
@@ -316,13 +316,13 @@ fn must_have_room(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
 }
 
 impl consensus::Custody for Custody {
-    fn keep(&self, keyring: &state::Keyring) -> io::Result<()> {
+    fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()> {
         let _one = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let held = keep(self.cluster, &self.keys.keyring, keyring)?;
         if let Err(error) = self.barrier.admit_chain(&keyring.terms) {
             // The terms that precede the chain have been retired on all other nodes. A provider that unwraps the root
             // key can still unseal the new keyring's terms directly.
-            let at_hand = AtHand::unattended(&self.keys);
+            let at_hand = AvailableProviders::unattended(&self.keys);
             let unsealed = held.unseal(&at_hand.refs()).map_err(|_| io::Error::other(error))?;
             self.barrier.adopt(&unsealed.barrier);
         }
@@ -330,16 +330,16 @@ impl consensus::Custody for Custody {
         Ok(())
     }
 
-    fn first_keyring(&self) -> io::Result<Keyring> {
+    fn read_keyring_file(&self) -> io::Result<Keyring> {
         Keyring::load(&self.keys.keyring).map_err(io::Error::other)
     }
 
-    fn seals_checkpoint(&self) -> io::Result<()> {
-        self.term_count.seals_checkpoint().map_err(io::Error::other)
+    fn record_checkpoint_term(&self) -> io::Result<()> {
+        self.term_count.before_checkpoint().map_err(io::Error::other)
     }
 
-    fn renew_other_files(&self) -> io::Result<Option<u32>> {
-        self.trail.get().ok_or_else(|| io::Error::other("the audit trail is not open yet"))?.renew_terms().map(Some)
+    fn reencrypt_other_files(&self) -> io::Result<Option<u32>> {
+        self.trail.get().ok_or_else(|| io::Error::other("the audit trail is not open yet"))?.rewrap_keys().map(Some)
     }
 
     fn seal(&self) -> io::Result<()> {
@@ -349,7 +349,7 @@ impl consensus::Custody for Custody {
         Ok(())
     }
 
-    fn gives_terms(&self) -> bool {
+    fn allows_peer_unseal(&self) -> bool {
         self.keys.peer_unseal && !self.sealing.is_cancelled()
     }
 
@@ -368,7 +368,7 @@ impl consensus::Custody for Custody {
 /// # Errors
 /// Fails if the keyring cannot be written, or if it lacks the active term because the peer was about to replace its
 /// keyring.
-pub(crate) fn keep_given(
+pub(crate) fn persist_peer_keyring(
     cluster: ClusterId,
     path: &Path,
     keyring: Option<&state::Keyring>,
@@ -398,7 +398,7 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
     }
     let old = Keyring::load(path).ok();
     if old.as_ref() == Some(&new) {
-        Revision::settle(path, &new, keyring.revision);
+        Revision::finalize(path, &new, keyring.revision);
         return Ok(new);
     }
     let is_older = |old: &Keyring| {
@@ -408,9 +408,9 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
         return Ok(old);
     }
     // Record the revision first, so that it is known as soon as the file exists.
-    Revision::note(path, old.as_ref(), &new, keyring.revision)?;
+    Revision::record(path, old.as_ref(), &new, keyring.revision)?;
     new.store(path).map_err(io::Error::other)?;
-    Revision::settle(path, &new, keyring.revision);
+    Revision::finalize(path, &new, keyring.revision);
     tracing::info!(revision = keyring.revision, barrier_term = new.newest_term(), "keyring replaced");
     Ok(new)
 }
@@ -422,7 +422,7 @@ pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
         return None;
     }
     match Keyring::load(&keys.keyring) {
-        Ok(keyring) if is_put_back(&keys.keyring, &keyring) => {
+        Ok(keyring) if is_stale_copy(&keys.keyring, &keyring) => {
             Some(format!("keyring {} is not the one that this node last wrote", keys.keyring.display()))
         }
         Ok(_) => None,
@@ -431,7 +431,7 @@ pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
 }
 
 /// Returns whether a keyring differs from the one that the node last wrote, as a restored older copy would.
-pub(crate) fn is_put_back(path: &Path, keyring: &Keyring) -> bool {
+pub(crate) fn is_stale_copy(path: &Path, keyring: &Keyring) -> bool {
     let noted = Revision::all(path);
     !noted.is_empty() && noted.iter().all(|noted| noted.digest != digest(keyring))
 }
@@ -451,7 +451,7 @@ impl Revision {
 
     fn all(path: &Path) -> Vec<Self> {
         let path = Self::path(path);
-        let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_NOTE_BYTES);
+        let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_REVISION_FILE_BYTES);
         let text = if is_small { std::fs::read_to_string(&path).unwrap_or_default() } else { String::new() };
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
@@ -463,7 +463,7 @@ impl Revision {
     }
 
     /// Records the revision of a keyring that is about to replace `old`.
-    fn note(path: &Path, old: Option<&Keyring>, new: &Keyring, revision: u64) -> io::Result<()> {
+    fn record(path: &Path, old: Option<&Keyring>, new: &Keyring, revision: u64) -> io::Result<()> {
         let old = old.and_then(|old| Some(Self { revision: Self::of(path, old)?, digest: digest(old) }));
         let mut text = String::new();
         for noted in old.into_iter().chain([Self { revision, digest: digest(new) }]) {
@@ -475,11 +475,11 @@ impl Revision {
 
     /// Records only the current keyring's revision, so that the previous keyring counts as a stale copy. If the write
     /// fails, for example on a full disk, such a copy goes undetected.
-    fn settle(path: &Path, keyring: &Keyring, revision: u64) {
+    fn finalize(path: &Path, keyring: &Keyring, revision: u64) {
         if matches!(&Self::all(path)[..], [only] if only.digest == digest(keyring)) {
             return;
         }
-        if let Err(error) = Self::note(path, None, keyring, revision) {
+        if let Err(error) = Self::record(path, None, keyring, revision) {
             tracing::warn!(%error, "cannot record the keyring revision");
         }
     }
@@ -498,7 +498,7 @@ fn all_facts(keyring: &Keyring) -> Vec<ProviderFacts> {
 pub(crate) fn facts(keyring: &Keyring, name: &ProviderName) -> ProviderFacts {
     ProviderFacts {
         id: ProviderId { kind: name.kind, id: name.id.clone() },
-        shares: keyring.share_numbers(name),
+        shares: keyring.threshold_and_count(name),
         added: keyring.provider_added(name),
     }
 }
@@ -566,7 +566,7 @@ mod tests {
         for keyring in &numbered[..3] {
             keep(CLUSTER, &path, keyring).unwrap();
         }
-        Revision::note(&path, Some(&keyrings[2]), &keyrings[3], 4).unwrap();
+        Revision::record(&path, Some(&keyrings[2]), &keyrings[3], 4).unwrap();
         let file = || std::fs::read(&path).unwrap();
         for older in &numbered[..2] {
             keep(CLUSTER, &path, older).unwrap();
@@ -575,8 +575,8 @@ mod tests {
         keep(CLUSTER, &path, &numbered[3]).unwrap();
         keep(CLUSTER, &path, &numbered[2]).unwrap();
         assert_eq!(file(), *numbered[3].sealed);
-        assert!(!is_put_back(&path, &keyrings[3]));
-        assert!(keyrings[..3].iter().all(|older| is_put_back(&path, older)));
+        assert!(!is_stale_copy(&path, &keyrings[3]));
+        assert!(keyrings[..3].iter().all(|older| is_stale_copy(&path, older)));
     }
 
     #[test]
@@ -604,11 +604,11 @@ mod tests {
         let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
         let mut second = first.clone();
         let newer = second.add_term(&unsealed.root, now()).unwrap();
-        assert!(keep_given(CLUSTER, &path, None, &unsealed.barrier).is_err(), "there is no file");
-        let refused = keep_given(CLUSTER, &path, Some(&revision(1, &first)), &newer).unwrap_err();
+        assert!(persist_peer_keyring(CLUSTER, &path, None, &unsealed.barrier).is_err(), "there is no file");
+        let refused = persist_peer_keyring(CLUSTER, &path, Some(&revision(1, &first)), &newer).unwrap_err();
         assert!(refused.contains("ends with term 1"), "{refused}");
-        keep_given(CLUSTER, &path, None, &unsealed.barrier).unwrap();
-        keep_given(CLUSTER, &path, Some(&revision(2, &second)), &newer).unwrap();
+        persist_peer_keyring(CLUSTER, &path, None, &unsealed.barrier).unwrap();
+        persist_peer_keyring(CLUSTER, &path, Some(&revision(2, &second)), &newer).unwrap();
     }
 
     #[test]
@@ -621,7 +621,7 @@ mod tests {
             let newer = keyring.add_term(&unsealed.root, now()).unwrap();
             chain = barrier.extend_chain(&chain, &newer);
             barrier = newer;
-            if let Err(refused) = must_have_room(&keyring, &chain) {
+            if let Err(refused) = ensure_capacity(&keyring, &chain) {
                 break refused;
             }
         };
@@ -629,6 +629,6 @@ mod tests {
         assert!(keyring.encode().len() + chain.len() <= limits::KEYRING_BYTES);
         let newest = keyring.newest_term();
         keyring.retire_terms_before(newest);
-        must_have_room(&keyring, &Barrier::cut_chain(&chain, newest).unwrap()).unwrap();
+        ensure_capacity(&keyring, &Barrier::trim_chain(&chain, newest).unwrap()).unwrap();
     }
 }

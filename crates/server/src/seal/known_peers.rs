@@ -18,12 +18,12 @@ use serde::{Deserialize, Serialize};
 use types::NodeId;
 
 /// How often to check for changes to the members and the key terms.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 /// The size limit of the file. A larger file is ignored.
 const MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Content {
+struct PeersFile {
     members: BTreeMap<u64, String>,
     /// The members' client addresses. Missing from older files.
     #[serde(default)]
@@ -36,7 +36,7 @@ struct Content {
     pins: BTreeMap<u64, Vec<String>>,
 }
 
-impl Content {
+impl PeersFile {
     fn parse(text: &str) -> serde_json::Result<Self> {
         // The original format contained only the addresses.
         let addresses = || serde_json::from_str(text).map(|members| Self { members, ..Self::default() });
@@ -44,7 +44,7 @@ impl Content {
     }
 }
 
-impl From<&KnownPeers> for Content {
+impl From<&KnownPeers> for PeersFile {
     fn from(known: &KnownPeers) -> Self {
         let by_number = |addresses: &BTreeMap<NodeId, String>| {
             addresses.iter().map(|(id, address)| (id.0, address.clone())).collect()
@@ -59,8 +59,8 @@ impl From<&KnownPeers> for Content {
     }
 }
 
-impl From<Content> for KnownPeers {
-    fn from(Content { members, clients, terms, node_ca, pins }: Content) -> Self {
+impl From<PeersFile> for KnownPeers {
+    fn from(PeersFile { members, clients, terms, node_ca, pins }: PeersFile) -> Self {
         let by_id = |addresses: BTreeMap<u64, String>| {
             addresses.into_iter().map(|(id, address)| (NodeId(id), address)).collect()
         };
@@ -84,7 +84,7 @@ pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPee
     let path = path(data_dir);
     let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);
     let text = if is_small { std::fs::read_to_string(&path).unwrap_or_default() } else { String::new() };
-    let mut known = KnownPeers::from(Content::parse(&text).unwrap_or_default());
+    let mut known = KnownPeers::from(PeersFile::parse(&text).unwrap_or_default());
     for (id, address) in dial {
         known.members.entry(*id).and_modify(|known| known.clone_from(address));
     }
@@ -92,21 +92,21 @@ pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPee
 }
 
 /// Keeps the file in sync with the membership, the keyring and the certificates. Never returns.
-pub(crate) async fn keep(replica: Replica, data_dir: PathBuf) {
+pub(crate) async fn sync_periodically(replica: Replica, data_dir: PathBuf) {
     let mut written = KnownPeers::default();
     loop {
-        written = note(&replica, &data_dir, written);
-        tokio::time::sleep(LOOK_EVERY).await;
+        written = write_if_changed(&replica, &data_dir, written);
+        tokio::time::sleep(SYNC_INTERVAL).await;
     }
 }
 
 /// Writes the file if the peers differ from `written`. Returns what the file now contains.
-pub(crate) fn note(replica: &Replica, data_dir: &Path, written: KnownPeers) -> KnownPeers {
+pub(crate) fn write_if_changed(replica: &Replica, data_dir: &Path, written: KnownPeers) -> KnownPeers {
     let known = replica.known_peers(&written);
     if known.members.is_empty() || known == written {
         return written;
     }
-    match serde_json::to_vec(&Content::from(&known))
+    match serde_json::to_vec(&PeersFile::from(&known))
         .map_err(Into::into)
         .and_then(|bytes| files::replace(&path(data_dir), Access::Private, &bytes))
     {
@@ -119,7 +119,7 @@ pub(crate) fn note(replica: &Replica, data_dir: &Path, written: KnownPeers) -> K
 }
 
 /// Removes the file when a new node replaces the previous one.
-pub(crate) fn forget(data_dir: &Path) -> anyhow::Result<()> {
+pub(crate) fn remove(data_dir: &Path) -> anyhow::Result<()> {
     let path = path(data_dir);
     if path.exists() { files::remove(&path) } else { Ok(()) }
 }
@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(read(&format!(r#"{{{rest},"clients":{{"1":"a:2"}}}}"#)), expected);
         let pins = BTreeMap::from([(NodeId(2), vec![[0xab; 32], [7; 32]])]);
         expected.trust = PeerTrust { authorities: "PEM".to_owned(), pins };
-        assert_eq!(read(&serde_json::to_string(&Content::from(&expected)).unwrap()), expected);
+        assert_eq!(read(&serde_json::to_string(&PeersFile::from(&expected)).unwrap()), expected);
         assert_eq!(read("{\"1\":"), KnownPeers::default());
     }
 }

@@ -20,36 +20,36 @@ const WAITS_FOR_SHARES: &str = "waiting for shares: run `conclave operator unsea
 const WAITS_FOR_EITHER: &str =
     "waiting for a passphrase or shares: run `conclave operator unseal --with-passphrase` or `--with-shares`";
 /// The message for a configured provider that is not in the keyring, such as the wrong keyfile.
-const REFUSED: &str = "in this node's configuration was rejected: the keyring has no such provider";
+const UNKNOWN_PROVIDER: &str = "in this node's configuration was rejected: the keyring has no such provider";
 
 /// The providers that are available, and why the others are not.
 #[derive(Default)]
-pub struct AtHand {
+pub struct AvailableProviders {
     pub providers: Vec<Box<dyn RootKeyProvider>>,
     /// The errors of configured providers that could not be loaded.
     pub(crate) failures: Vec<String>,
 }
 
-impl fmt::Debug for AtHand {
+impl fmt::Debug for AvailableProviders {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AtHand").finish_non_exhaustive()
+        f.debug_struct("AvailableProviders").finish_non_exhaustive()
     }
 }
 
-impl AtHand {
+impl AvailableProviders {
     /// Loads the configured providers that need no operator input.
     pub(crate) fn unattended(keys: &Keys) -> Self {
         let mut at_hand = Self::default();
         if let Some(keyfile) = keyfile(keys) {
-            at_hand.take(keyfile.map_err(|error| format!("{error:#}")));
+            at_hand.push_result(keyfile.map_err(|error| format!("{error:#}")));
         }
         if let Some(token) = &keys.pkcs11 {
-            at_hand.take(token.provider().map_err(|error| with_causes(&error)));
+            at_hand.push_result(token.provider().map_err(|error| with_causes(&error)));
         }
         at_hand
     }
 
-    fn take<P: RootKeyProvider + 'static>(&mut self, provider: Result<P, String>) {
+    fn push_result<P: RootKeyProvider + 'static>(&mut self, provider: Result<P, String>) {
         match provider {
             Ok(provider) => self.providers.push(Box::new(provider)),
             Err(failure) => self.failures.push(failure),
@@ -61,7 +61,7 @@ impl AtHand {
     ///
     /// # Errors
     /// Describes the invalid credential.
-    pub(crate) fn with(keys: &Keys, keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
+    pub(crate) fn with_credentials(keys: &Keys, keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
         let mut at_hand = Self::unattended(keys);
         at_hand.add(keyring, given)?;
         Ok(at_hand)
@@ -71,7 +71,7 @@ impl AtHand {
     ///
     /// # Errors
     /// Describes the invalid credential.
-    pub fn given(keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
+    pub fn from_credentials(keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
         let mut at_hand = Self::default();
         at_hand.add(keyring, given)?;
         Ok(at_hand)
@@ -129,7 +129,7 @@ impl AtHand {
 /// so that foreign shares are reported as such.
 pub(crate) fn expected_set(keyring: &Keyring, found: ShareSet) -> Option<ShareSet> {
     let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
-    let sets: Vec<ShareSet> = sets.filter_map(|name| ShareSet::of_provider_id(&name.id)).collect();
+    let sets: Vec<ShareSet> = sets.filter_map(|name| ShareSet::from_provider_id(&name.id)).collect();
     if sets.contains(&found) { Some(found) } else { sets.first().copied() }
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn options_for<'a>(providers: impl IntoIterator<Item = &'a ProviderNa
 }
 
 /// Explains why no available provider can unseal a keyring, including the command to run if an operator is needed.
-pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[String]) -> String {
+pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, failures: &[String]) -> String {
     let has = |kind| keyring.providers().any(|name| name.kind == kind);
     let waits_for = match (has(ProviderKind::Passphrase), has(ProviderKind::Shamir)) {
         (true, true) => Some(WAITS_FOR_EITHER),
@@ -152,7 +152,7 @@ pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[Str
     };
     let why = match (error, waits_for) {
         (UnsealError::NoProvider { configured, .. }, Some(waits_for)) => {
-            let refused = configured.iter().map(|name| format!("; the {name} {REFUSED}"));
+            let refused = configured.iter().map(|name| format!("; the {name} {UNKNOWN_PROVIDER}"));
             std::iter::once(waits_for.to_owned()).chain(refused).collect()
         }
         (UnsealError::Providers(_), Some(waits_for)) => format!("{waits_for}; {}", with_causes(error)),
@@ -170,7 +170,7 @@ pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[Str
 pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
     let Config { keys, audit, storage, .. } = Config::load(config)?;
     let keyring = Keyring::load(&keys.keyring)?;
-    let at_hand = AtHand::unattended(&keys);
+    let at_hand = AvailableProviders::unattended(&keys);
     let unsealed = keyring.unseal(&at_hand.refs());
     let failed = || format!("cannot unseal {}: {}", keys.keyring.display(), at_hand.failures.join("; "));
     Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
@@ -188,8 +188,8 @@ pub(crate) fn keyfile(keys: &Keys) -> Option<anyhow::Result<Keyfile>> {
 }
 
 fn open_keyfile(path: &Path) -> anyhow::Result<Keyfile> {
-    files::must_be_private(path)?;
-    Keyfile::open(path).map_err(|error| match ownership::stranger(path) {
+    files::ensure_private(path)?;
+    Keyfile::open(path).map_err(|error| match ownership::foreign_owner_advice(path) {
         Some(advice) => anyhow::Error::new(error).context(advice),
         None => error.into(),
     })
@@ -200,7 +200,7 @@ fn open_keyfile(path: &Path) -> anyhow::Result<Keyfile> {
 pub(crate) fn must_be_private(keys: &Keys) -> anyhow::Result<()> {
     let pin_file = keys.pkcs11.as_ref().map(|token| &token.pin_file);
     let files = [keys.keyfile.as_ref(), pin_file].into_iter().flatten();
-    files.filter(|file| file.exists()).try_for_each(|file| files::must_be_private(file))
+    files.filter(|file| file.exists()).try_for_each(|file| files::ensure_private(file))
 }
 
 #[cfg(test)]
@@ -212,14 +212,15 @@ mod tests {
     #[test]
     fn unknown_keyfile_is_reported_with_unseal_advice() {
         let dir = tempfile::tempdir().unwrap();
-        let (shamir, _) = Shamir::deal(2, 3).unwrap();
+        let (shamir, _) = Shamir::generate(2, 3).unwrap();
         let keyring = Keyring::create(ClusterId([1; 16]), &[&shamir], types::Timestamp::default()).unwrap().0;
         let keyfile = Keyfile::create(dir.path().join("root.keyfile")).unwrap();
-        let closed =
-            |providers: &[&dyn RootKeyProvider]| why_closed(&keyring, &keyring.unseal(providers).err().unwrap(), &[]);
+        let closed = |providers: &[&dyn RootKeyProvider]| {
+            explain_unseal_failure(&keyring, &keyring.unseal(providers).err().unwrap(), &[])
+        };
         assert_eq!(closed(&[]), WAITS_FOR_SHARES);
         let why = closed(&[&keyfile]);
-        assert!(why.starts_with(WAITS_FOR_SHARES) && why.ends_with(REFUSED), "{why}");
+        assert!(why.starts_with(WAITS_FOR_SHARES) && why.ends_with(UNKNOWN_PROVIDER), "{why}");
         assert!(why.contains(&format!("the keyfile provider {} in", keyfile.id())), "{why}");
     }
 }

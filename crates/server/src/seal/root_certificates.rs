@@ -20,17 +20,17 @@ use state::{Binding, CertificateName, Holder, State};
 use types::ClusterId;
 
 /// The minimum interval between scans of the bindings, which can be numerous.
-const PAUSE: Duration = Duration::from_millis(100);
+const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(100);
 /// How often to recheck even if no binding has changed. A keyring change sends no notification, and a full disk may
 /// have space again.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The size limit of the file.
 const MAX_BYTES: u64 = 1 << 20;
 const SALT_BYTES: usize = 16;
 
 /// The contents of the file.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Noted {
+struct RootCertificateFile {
     cluster: String,
     /// The log index of the state that the list came from.
     index: u64,
@@ -41,7 +41,7 @@ struct Noted {
     certificates: Vec<String>,
 }
 
-impl Noted {
+impl RootCertificateFile {
     fn new(cluster: ClusterId, index: u64, keyring: u64, uris: &[impl AsRef<str>]) -> Self {
         let salt = hex::encode(key_service::random::<SALT_BYTES>());
         let mut certificates: Vec<String> = uris.iter().map(|uri| digest(&salt, uri.as_ref())).collect();
@@ -61,12 +61,12 @@ impl Noted {
         serde_json::from_str(&text).map(Some).with_context(|| format!("{} is corrupt", path.display()))
     }
 
-    fn names(&self, uri: &str) -> bool {
+    fn contains_uri(&self, uri: &str) -> bool {
         self.certificates.contains(&digest(&self.salt, uri))
     }
 
-    fn names_exactly(&self, uris: &[impl AsRef<str>]) -> bool {
-        self.certificates.len() == uris.len() && uris.iter().all(|uri| self.names(uri.as_ref()))
+    fn matches_exactly(&self, uris: &[impl AsRef<str>]) -> bool {
+        self.certificates.len() == uris.len() && uris.iter().all(|uri| self.contains_uri(uri.as_ref()))
     }
 }
 
@@ -84,9 +84,9 @@ fn path(keyring: &Path) -> PathBuf {
 /// Older versions did not write the file, and a node has none until it joins. Without the file, root is the certificate
 /// that `operator init` issued.
 pub(crate) fn is_root(keyring: &Path, cluster: ClusterId, client: &ClientIdentity) -> anyhow::Result<bool> {
-    let noted = Noted::read(&path(keyring))?;
+    let noted = RootCertificateFile::read(&path(keyring))?;
     Ok(match noted {
-        Some(noted) => noted.cluster == cluster.to_string() && noted.names(client.uri()),
+        Some(noted) => noted.cluster == cluster.to_string() && noted.contains_uri(client.uri()),
         None => client.root_account(cluster).is_some(),
     })
 }
@@ -104,7 +104,7 @@ fn uris(state: &State) -> Vec<Arc<str>> {
 }
 
 /// Durably rewrites the file if it is out of date.
-pub(crate) fn note(keyring: &Path, cluster: ClusterId, published: &Published) -> anyhow::Result<()> {
+pub(crate) fn write_if_changed(keyring: &Path, cluster: ClusterId, published: &Published) -> anyhow::Result<()> {
     let (state, index) = (&published.state, published.applied_index);
     let uris = uris(state);
     if uris.is_empty() {
@@ -113,31 +113,32 @@ pub(crate) fn note(keyring: &Path, cluster: ClusterId, published: &Published) ->
     let path = path(keyring);
     let revision = state.keyring().map_or(0, |keyring| keyring.revision);
     // An unreadable file is replaced.
-    let noted = Noted::read(&path).unwrap_or_default().filter(|noted| noted.cluster == cluster.to_string());
+    let noted =
+        RootCertificateFile::read(&path).unwrap_or_default().filter(|noted| noted.cluster == cluster.to_string());
     // Log replay at startup passes through older states, which must not overwrite the file.
-    let is_newer = |noted: &Noted| noted.index > index;
-    let is_same = |noted: &Noted| noted.keyring == revision && noted.names_exactly(&uris);
+    let is_newer = |noted: &RootCertificateFile| noted.index > index;
+    let is_same = |noted: &RootCertificateFile| noted.keyring == revision && noted.matches_exactly(&uris);
     if noted.is_some_and(|noted| is_newer(&noted) || is_same(&noted)) {
         return Ok(());
     }
-    let bytes = serde_json::to_vec(&Noted::new(cluster, index, revision, &uris))?;
+    let bytes = serde_json::to_vec(&RootCertificateFile::new(cluster, index, revision, &uris))?;
     files::replace(&path, Access::Private, &bytes)?;
     tracing::info!(certificates = uris.len(), index, "saved the list of root certificates");
     Ok(())
 }
 
 /// Keeps the file in sync with the state until the replica stops.
-pub(crate) async fn keep(mut changes: AccessChanges, keyring: PathBuf, cluster: ClusterId) {
+pub(crate) async fn sync_with_state(mut changes: AccessChanges, keyring: PathBuf, cluster: ClusterId) {
     loop {
         let (published, keyring) = (changes.current(), keyring.clone());
-        let noted = tokio::task::spawn_blocking(move || note(&keyring, cluster, &published)).await;
+        let noted = tokio::task::spawn_blocking(move || write_if_changed(&keyring, cluster, &published)).await;
         if let Ok(Err(error)) = noted {
             tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(MIN_SCAN_INTERVAL).await;
         tokio::select! {
             changed = changes.next() => if changed.is_none() { return },
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(RECHECK_INTERVAL) => {}
         }
     }
 }
@@ -159,12 +160,13 @@ mod tests {
         let (first, second) = (ClientIdentity::root(CLUSTER, "123456789012".parse().unwrap()), client("spiffe://a/b"));
         let are_root = || [&first, &second].map(|client| is_root(&keyring, CLUSTER, client).unwrap());
         assert_eq!(are_root(), [true, false]);
-        let write = |noted: &Noted| std::fs::write(path(&keyring), serde_json::to_vec(noted).unwrap()).unwrap();
-        write(&Noted::new(CLUSTER, 9, 0, &["spiffe://a/b"]));
+        let write =
+            |noted: &RootCertificateFile| std::fs::write(path(&keyring), serde_json::to_vec(noted).unwrap()).unwrap();
+        write(&RootCertificateFile::new(CLUSTER, 9, 0, &["spiffe://a/b"]));
         assert_eq!(are_root(), [false, true]);
         let text = std::fs::read_to_string(path(&keyring)).unwrap();
         assert!(!text.contains("spiffe"), "{text}");
-        write(&Noted::new(ClusterId([8; 16]), 9, 0, &["spiffe://a/b"]));
+        write(&RootCertificateFile::new(ClusterId([8; 16]), 9, 0, &["spiffe://a/b"]));
         assert_eq!(are_root(), [false, false]);
         std::fs::write(path(&keyring), "{").unwrap();
         assert!(is_root(&keyring, CLUSTER, &first).is_err());
@@ -172,8 +174,8 @@ mod tests {
 
     #[test]
     fn digests_are_salted_per_write() {
-        let [one, other] = [(); 2].map(|()| Noted::new(CLUSTER, 1, 1, &["spiffe://a/b", "spiffe://a/c"]));
-        assert!(one.names_exactly(&["spiffe://a/c", "spiffe://a/b"]) && !one.names_exactly(&["spiffe://a/c"]));
+        let [one, other] = [(); 2].map(|()| RootCertificateFile::new(CLUSTER, 1, 1, &["spiffe://a/b", "spiffe://a/c"]));
+        assert!(one.matches_exactly(&["spiffe://a/c", "spiffe://a/b"]) && !one.matches_exactly(&["spiffe://a/c"]));
         assert!(one.certificates.iter().all(|digest| !other.certificates.contains(digest)));
     }
 }

@@ -2,8 +2,8 @@
 //! data.
 //!
 //! The encryption barrier counts in memory. A higher count is persisted before the barrier reaches it, and a restart
-//! resumes from that count. A node therefore never undercounts, and a restart overcounts by at most [`AHEAD`]. A term
-//! without a persisted count became active within [`LOOK_EVERY`] before the process last exited.
+//! resumes from that count. A node therefore never undercounts, and a restart overcounts by at most [`RESERVATION_SIZE`]. A term
+//! without a persisted count became active within [`CHECK_INTERVAL`] before the process last exited.
 //!
 //! The file also stores the newest term under which the last checkpoint is encrypted. Startup compares the keyring with
 //! it before decrypting or modifying anything, so that an outdated keyring is reported as such and not mistaken for
@@ -25,15 +25,15 @@ use serde::{Deserialize, Serialize};
 use crate::startup::diagnosis;
 
 /// Number of encryptions that are reserved in advance.
-const AHEAD: u64 = 1 << 22;
-/// Interval between checks of the count. Far fewer than [`AHEAD`] records are encrypted in that time.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const RESERVATION_SIZE: u64 = 1 << 22;
+/// Interval between checks of the count. Far fewer than [`RESERVATION_SIZE`] records are encrypted in that time.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A larger file is ignored.
 const MAX_BYTES: u64 = 4 << 10;
 
 /// The contents of `term-count.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Reserved {
+struct Reservation {
     term: u32,
     records: u64,
     /// The newest term under which the last checkpoint is encrypted. A keyring that ends with this term obtains the
@@ -47,14 +47,14 @@ pub(crate) struct TermCount {
     path: PathBuf,
     barrier: Arc<Barrier>,
     /// Locked while the file is replaced.
-    counted: Mutex<Counted>,
+    counted: Mutex<PersistedCounts>,
 }
 
 /// In-memory copy of the persisted counts.
-struct Counted {
-    reserved: Reserved,
+struct PersistedCounts {
+    reserved: Reservation,
     /// The persisted count of a term that the keyring lacks and that the Raft log is about to supply.
-    newer: Option<Reserved>,
+    newer: Option<Reservation>,
 }
 
 fn path(data_dir: &Path) -> PathBuf {
@@ -65,14 +65,14 @@ fn path(data_dir: &Path) -> PathBuf {
 ///
 /// # Errors
 /// Fails if the keyring is outdated. The error names the file to copy.
-pub(crate) fn must_have_terms(data_dir: &Path, keyring: &Path, newest_term: u32) -> anyhow::Result<()> {
+pub(crate) fn ensure_required_terms(data_dir: &Path, keyring: &Path, newest_term: u32) -> anyhow::Result<()> {
     let needed = read(&path(data_dir)).map_or(0, |reserved| reserved.needed.unwrap_or(reserved.term));
     anyhow::ensure!(needed <= newest_term, diagnosis::older_keyring(keyring, needed));
     Ok(())
 }
 
 /// Removes the count file, which belonged to a different node.
-pub(crate) fn forget(data_dir: &Path) -> anyhow::Result<()> {
+pub(crate) fn remove_count_file(data_dir: &Path) -> anyhow::Result<()> {
     let path = path(data_dir);
     if path.exists() { files::remove(&path) } else { Ok(()) }
 }
@@ -88,10 +88,10 @@ impl TermCount {
         let path = path(data_dir);
         let (term, before) = (barrier.active_term(), read(&path));
         let counted = before.filter(|reserved| reserved.term == term);
-        barrier.count_from(term, counted.map_or(AHEAD, |reserved| reserved.records));
+        barrier.add_sealed_count(term, counted.map_or(RESERVATION_SIZE, |reserved| reserved.records));
         let needed = before.map(|reserved| reserved.needed.unwrap_or(reserved.term));
         let newer = before.filter(|reserved| reserved.term > term);
-        let counted = Counted { reserved: Reserved { term, records: 0, needed }, newer };
+        let counted = PersistedCounts { reserved: Reservation { term, records: 0, needed }, newer };
         let count = Self { path, barrier, counted: Mutex::new(counted) };
         if newer.is_some() {
             return Ok(count);
@@ -108,16 +108,18 @@ impl TermCount {
         Ok(count)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Counted> {
+    fn lock(&self) -> MutexGuard<'_, PersistedCounts> {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs forever, keeping the file ahead of the count and up to date with checkpoints.
-    pub(crate) async fn keep(self: Arc<Self>, replica: Replica) {
+    pub(crate) async fn run(self: Arc<Self>, replica: Replica) {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             let (count, replica) = (self.clone(), replica.clone());
-            let Ok(written) = tokio::task::spawn_blocking(move || count.look(&replica)).await else { return };
+            let Ok(written) = tokio::task::spawn_blocking(move || count.persist_if_needed(&replica)).await else {
+                return;
+            };
             if let Err(error) = written {
                 tracing::warn!(
                     error = format!("{error:#}"),
@@ -127,43 +129,43 @@ impl TermCount {
         }
     }
 
-    fn look(&self, replica: &Replica) -> anyhow::Result<()> {
+    fn persist_if_needed(&self, replica: &Replica) -> anyhow::Result<()> {
         let mut counted = self.lock();
-        if !self.has_taken_newer(&mut counted) {
+        if !self.try_resume_newer_term(&mut counted) {
             return Ok(());
         }
-        let needed = self.needed(&counted, replica);
-        if !self.is_short(&counted) && needed == counted.reserved.needed {
+        let needed = self.required_term(&counted, replica);
+        if !self.needs_reservation(&counted) && needed == counted.reserved.needed {
             return Ok(());
         }
         self.reserve(&mut counted, needed)
     }
 
     /// Persists that a checkpoint may require the active term, unless that is already recorded.
-    pub(crate) fn seals_checkpoint(&self) -> anyhow::Result<()> {
+    pub(crate) fn before_checkpoint(&self) -> anyhow::Result<()> {
         let mut counted = self.lock();
         let active = Some(self.barrier.active_term());
-        if !self.has_taken_newer(&mut counted) || counted.reserved.needed >= active {
+        if !self.try_resume_newer_term(&mut counted) || counted.reserved.needed >= active {
             return Ok(());
         }
         self.reserve(&mut counted, active)
     }
 
     /// Resumes the persisted count of a newer term once that term is active. Returns false while it is not yet active.
-    fn has_taken_newer(&self, counted: &mut Counted) -> bool {
+    fn try_resume_newer_term(&self, counted: &mut PersistedCounts) -> bool {
         let active = self.barrier.active_term();
         if counted.newer.is_some_and(|newer| newer.term > active) {
             return false;
         }
         if let Some(newer) = counted.newer.take() {
-            self.barrier.count_from(newer.term, newer.records);
+            self.barrier.add_sealed_count(newer.term, newer.records);
         }
         true
     }
 
     /// Returns the term that the last checkpoint requires: the newest term of the replicated keyring, once the
     /// checkpoint includes that keyring.
-    fn needed(&self, counted: &Counted, replica: &Replica) -> Option<u32> {
+    fn required_term(&self, counted: &PersistedCounts, replica: &Replica) -> Option<u32> {
         let noted = counted.reserved.needed;
         if noted == Some(self.barrier.active_term()) {
             return noted;
@@ -177,15 +179,15 @@ impl TermCount {
     }
 
     /// Returns true if the active term has changed or half of the reservation is used up.
-    fn is_short(&self, counted: &Counted) -> bool {
-        let Reserved { term, records, .. } = counted.reserved;
-        term != self.barrier.active_term() || self.barrier.sealed_by_active_term() + AHEAD / 2 > records
+    fn needs_reservation(&self, counted: &PersistedCounts) -> bool {
+        let Reservation { term, records, .. } = counted.reserved;
+        term != self.barrier.active_term() || self.barrier.sealed_by_active_term() + RESERVATION_SIZE / 2 > records
     }
 
-    fn reserve(&self, counted: &mut Counted, needed: Option<u32>) -> anyhow::Result<()> {
+    fn reserve(&self, counted: &mut PersistedCounts, needed: Option<u32>) -> anyhow::Result<()> {
         let term = self.barrier.active_term();
-        let records = self.barrier.sealed_by_active_term().saturating_add(AHEAD);
-        let reserved = Reserved { term, records, needed };
+        let records = self.barrier.sealed_by_active_term().saturating_add(RESERVATION_SIZE);
+        let reserved = Reservation { term, records, needed };
         let bytes = serde_json::to_vec(&reserved)?;
         match files::replace(&self.path, Access::Private, &bytes) {
             // Replacing the file needs free space, but the existing file already has a block allocated.
@@ -208,7 +210,7 @@ fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     File::sync_all(&file)
 }
 
-fn read(path: &Path) -> Option<Reserved> {
+fn read(path: &Path) -> Option<Reservation> {
     let is_small = std::fs::metadata(path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);
     is_small.then(|| serde_json::from_slice(&std::fs::read(path).ok()?).ok()).flatten()
 }
@@ -233,14 +235,14 @@ mod tests {
             let barrier = barrier();
             let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
             assert!(barrier.sealed_by_active_term() >= highest + sealed, "less than was sealed");
-            assert!(!count.is_short(&count.lock()));
+            assert!(!count.needs_reservation(&count.lock()));
             for _ in 0..10 {
                 barrier.seal(SealedKind::LogPayload, b"", b"");
             }
             sealed += 10;
             highest = barrier.sealed_by_active_term();
         }
-        assert!(highest <= 5 * AHEAD, "{highest}");
+        assert!(highest <= 5 * RESERVATION_SIZE, "{highest}");
     }
 
     #[test]
@@ -249,8 +251,8 @@ mod tests {
         let newer = "{\"term\":2,\"records\":5}";
         std::fs::write(path(dir.path()), newer).unwrap();
         let count = TermCount::resume(dir.path(), barrier()).unwrap();
-        assert!(!count.has_taken_newer(&mut count.lock()));
-        count.seals_checkpoint().unwrap();
+        assert!(!count.try_resume_newer_term(&mut count.lock()));
+        count.before_checkpoint().unwrap();
         assert_eq!(std::fs::read_to_string(&count.path).unwrap(), newer);
     }
 
@@ -261,7 +263,7 @@ mod tests {
             std::fs::write(dir.path().join("term-count.json"), text).unwrap();
             let barrier = barrier();
             TermCount::resume(dir.path(), barrier.clone()).unwrap();
-            assert_eq!(barrier.sealed_by_active_term(), AHEAD, "{text}");
+            assert_eq!(barrier.sealed_by_active_term(), RESERVATION_SIZE, "{text}");
         }
     }
 
@@ -270,18 +272,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let barrier = barrier();
         let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
-        barrier.count_from(1, AHEAD / 2 + 1);
-        assert!(count.is_short(&count.lock()));
+        barrier.add_sealed_count(1, RESERVATION_SIZE / 2 + 1);
+        assert!(count.needs_reservation(&count.lock()));
         count.reserve(&mut count.lock(), None).unwrap();
-        assert!(!count.is_short(&count.lock()));
+        assert!(!count.needs_reservation(&count.lock()));
         let reserved = read(&count.path).unwrap();
-        assert_eq!(reserved.records, barrier.sealed_by_active_term() + AHEAD);
+        assert_eq!(reserved.records, barrier.sealed_by_active_term() + RESERVATION_SIZE);
     }
 
     #[test]
     fn keyring_without_required_term_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        let look = |newest_term| must_have_terms(dir.path(), Path::new("/d/keyring"), newest_term);
+        let look = |newest_term| ensure_required_terms(dir.path(), Path::new("/d/keyring"), newest_term);
         look(1).unwrap();
         let write = |text: &str| std::fs::write(path(dir.path()), text).unwrap();
         write("{\"term\":3,\"records\":5}");
@@ -304,13 +306,13 @@ mod tests {
         let (mut keyring, first) = Keyring::create(ClusterId([7; 16]), &[&keyfile], now).unwrap();
         let barrier = Arc::new(first.barrier);
         let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
-        let look = |newest_term| must_have_terms(dir.path(), Path::new("/d/keyring"), newest_term);
-        count.seals_checkpoint().unwrap();
+        let look = |newest_term| ensure_required_terms(dir.path(), Path::new("/d/keyring"), newest_term);
+        count.before_checkpoint().unwrap();
         look(1).unwrap();
         barrier.adopt(&keyring.add_term(&first.root, now).unwrap());
         // The Raft log supplies the new term until a checkpoint replaces the log.
         look(1).unwrap();
-        count.seals_checkpoint().unwrap();
+        count.before_checkpoint().unwrap();
         assert!(look(1).is_err());
         look(2).unwrap();
     }
@@ -321,7 +323,7 @@ mod tests {
         let path = path(dir.path());
         std::fs::write(&path, "{\"term\":3,\"records\":500000,\"needed\":2}").unwrap();
         for records in [5, u64::MAX] {
-            let reserved = Reserved { term: 3, records, needed: None };
+            let reserved = Reservation { term: 3, records, needed: None };
             overwrite(&path, &serde_json::to_vec(&reserved).unwrap()).unwrap();
             assert_eq!(read(&path), Some(reserved));
         }

@@ -16,26 +16,26 @@ use serde::{Deserialize, Serialize};
 use types::NodeId;
 
 /// Maximum number of transfers to one node within [`WINDOW`].
-const TRANSFERS: usize = 4;
+const MAX_TRANSFERS: usize = 4;
 const WINDOW: SignedDuration = SignedDuration::from_hours(1);
 /// How much of the end of the file is read. It covers more than one window of transfers to all nodes of a cluster.
 const TAIL_BYTES: u64 = 64 << 10;
 
 #[derive(Serialize, Deserialize)]
-struct Line {
+struct TransferRecord {
     /// RFC 3339 timestamp.
     at: String,
     node: u64,
     address: String,
 }
 
-pub(crate) struct Transfers {
+pub(crate) struct TransferLog {
     path: PathBuf,
     /// Makes checking the rate limit and appending atomic.
     one: Mutex<()>,
 }
 
-impl Transfers {
+impl TransferLog {
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self { path: data_dir.join("terms-given.jsonl"), one: Mutex::default() }
     }
@@ -45,15 +45,16 @@ impl Transfers {
     pub(crate) fn record(&self, node: NodeId, address: SocketAddr, now: Timestamp) -> io::Result<bool> {
         let _one = self.one.lock().unwrap_or_else(PoisonError::into_inner);
         let mut file = OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&self.path)?;
-        let lately = |line: &Line| {
+        let lately = |line: &TransferRecord| {
             line.node == node.0 && line.at.parse::<Timestamp>().is_ok_and(|at| now.duration_since(at) < WINDOW)
         };
-        if tail(&mut file)?.iter().filter(|line| lately(line)).count() >= TRANSFERS {
+        if tail(&mut file)?.iter().filter(|line| lately(line)).count() >= MAX_TRANSFERS {
             return Ok(false);
         }
-        let line = serde_json::to_string(&Line { at: now.to_string(), node: node.0, address: address.to_string() })?;
+        let line =
+            serde_json::to_string(&TransferRecord { at: now.to_string(), node: node.0, address: address.to_string() })?;
         // A crash may have truncated the previous line. Terminate it so that the new line is parsed separately.
-        let end = if ends_in_the_middle(&mut file)? { "\n" } else { "" };
+        let end = if ends_mid_line(&mut file)? { "\n" } else { "" };
         file.write_all(format!("{end}{line}\n").as_bytes())?;
         file.sync_all()?;
         File::open(self.path.parent().unwrap_or(Path::new(".")))?.sync_all()?;
@@ -62,7 +63,7 @@ impl Transfers {
 }
 
 /// Reads the last lines. A line truncated by a crash is skipped: it was never synced, so no transfer took place.
-fn tail(file: &mut File) -> io::Result<Vec<Line>> {
+fn tail(file: &mut File) -> io::Result<Vec<TransferRecord>> {
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
     let mut bytes = Vec::new();
@@ -71,7 +72,7 @@ fn tail(file: &mut File) -> io::Result<Vec<Line>> {
     Ok(lines.filter_map(|line| serde_json::from_slice(line).ok()).collect())
 }
 
-fn ends_in_the_middle(file: &mut File) -> io::Result<bool> {
+fn ends_mid_line(file: &mut File) -> io::Result<bool> {
     let length = file.metadata()?.len();
     let Some(last) = length.checked_sub(1) else { return Ok(false) };
     let mut byte = [0];
@@ -90,7 +91,7 @@ mod tests {
         let address = "127.0.0.1:1".parse().unwrap();
         let start: Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
         let at = |minutes| start + SignedDuration::from_mins(minutes);
-        let record = |node, minutes| Transfers::new(dir.path()).record(NodeId(node), address, at(minutes)).unwrap();
+        let record = |node, minutes| TransferLog::new(dir.path()).record(NodeId(node), address, at(minutes)).unwrap();
         assert_eq!([0, 1, 2, 3, 4].map(|minute| record(2, minute)), [true, true, true, true, false]);
         assert!(record(3, 5), "another node");
         assert!(!record(2, 59));
@@ -108,7 +109,7 @@ mod tests {
         let now = Timestamp::now();
         for cut in ["{\"at\":\"2026-\n", "{\"at\":\"2026-"] {
             std::fs::write(dir.path().join("terms-given.jsonl"), cut).unwrap();
-            let record = || Transfers::new(dir.path()).record(NodeId(2), address, now).unwrap();
+            let record = || TransferLog::new(dir.path()).record(NodeId(2), address, now).unwrap();
             assert_eq!([record(), record(), record(), record(), record()], [true, true, true, true, false], "{cut:?}");
         }
     }

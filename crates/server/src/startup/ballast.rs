@@ -9,14 +9,14 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The ballast size: comfortably more than startup writes, excluding the log.
-const BYTES: usize = 4 << 20;
+const BALLAST_BYTES: usize = 4 << 20;
 
 fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("room")
 }
 
 /// Deletes the ballast file to free its space.
-pub(crate) fn give_up(data_dir: &Path) {
+pub(crate) fn release(data_dir: &Path) {
     match fs::remove_file(path(data_dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             tracing::warn!(%error, "cannot delete the disk ballast file");
@@ -27,16 +27,16 @@ pub(crate) fn give_up(data_dir: &Path) {
 
 /// Recreates the ballast file. If it does not fit, the partial file is removed so that the remaining space is available
 /// to the next start.
-pub(crate) fn keep(data_dir: &Path) {
+pub(crate) fn reserve(data_dir: &Path) {
     let path = path(data_dir);
     let write = || -> io::Result<()> {
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
-        file.write_all(&vec![0; BYTES])?;
+        file.write_all(&vec![0; BALLAST_BYTES])?;
         file.sync_all()
     };
     if let Err(error) = write() {
         tracing::warn!(%error, "cannot reserve disk space for starting on a full disk");
-        give_up(data_dir);
+        release(data_dir);
     }
 }
 
@@ -47,10 +47,10 @@ mod tests {
     #[test]
     fn ballast_is_reserved_and_released() {
         let dir = tempfile::tempdir().unwrap();
-        keep(dir.path());
-        assert_eq!(fs::metadata(path(dir.path())).unwrap().len(), BYTES as u64);
-        give_up(dir.path());
-        give_up(dir.path());
+        reserve(dir.path());
+        assert_eq!(fs::metadata(path(dir.path())).unwrap().len(), BALLAST_BYTES as u64);
+        release(dir.path());
+        release(dir.path());
         assert!(!path(dir.path()).exists());
     }
 }

@@ -22,9 +22,9 @@ use storage::codec::decode_proposal;
 use types::bootstrap::{AUTHORITIES_FILE, AUTHORITIES_NAME};
 
 /// The timeout for one proposal. Attempts are repeated until there is a quorum.
-const ATTEMPT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between attempts, which can fail immediately.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Bootstraps the cluster if the bootstrap file exists, and installs its initial CAs.
 pub(crate) async fn run(
@@ -37,9 +37,9 @@ pub(crate) async fn run(
     if file.exists() {
         start(replica, barrier, file, member).await?;
     }
-    let authorities = beside(file);
+    let authorities = authorities_path(file);
     if authorities.exists()
-        && let Err(error) = give_authorities(replica, barrier, &authorities).await
+        && let Err(error) = install_authorities(replica, barrier, &authorities).await
     {
         let error = format!("{error:#}");
         tracing::error!(
@@ -51,7 +51,7 @@ pub(crate) async fn run(
 }
 
 /// Returns the path of the CA file that accompanies a bootstrap file.
-fn beside(file: &Path) -> PathBuf {
+fn authorities_path(file: &Path) -> PathBuf {
     file.with_file_name(AUTHORITIES_FILE)
 }
 
@@ -62,25 +62,25 @@ async fn start(replica: &Replica, barrier: &Barrier, file: &Path, member: Member
     }
     replica.initialize(member).await?;
     while !propose(replica, &proposal).await? {
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
     files::remove(file)?;
     tracing::info!("cluster bootstrapped");
     Ok(())
 }
 
-async fn give_authorities(replica: &Replica, barrier: &Barrier, file: &Path) -> anyhow::Result<()> {
+async fn install_authorities(replica: &Replica, barrier: &Barrier, file: &Path) -> anyhow::Result<()> {
     let command = open(barrier, AUTHORITIES_NAME, file)?.command;
     loop {
         let state = replica.local_state().state.clone();
         if state.authority(AuthorityRole::Node).is_some() {
             break;
         }
-        if state.cluster().is_some() && state.must_allow(&command).is_ok() {
+        if state.cluster().is_some() && state.check_level(&command).is_ok() {
             // The next iteration checks the state for the outcome.
-            let _seen_there = replica.propose_own(command.clone(), ATTEMPT).await;
+            let _seen_there = replica.propose_as_system(command.clone(), ATTEMPT_TIMEOUT).await;
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
     files::remove(file)?;
     tracing::info!("installed the CAs for automatic certificate renewal");
@@ -90,7 +90,7 @@ async fn give_authorities(replica: &Replica, barrier: &Barrier, file: &Path) -> 
 /// Checks that the bootstrap files, if present, can be read and decrypted.
 pub(crate) fn check(barrier: &Barrier, file: Option<&Path>) -> anyhow::Result<()> {
     let Some(file) = file else { return Ok(()) };
-    let authorities = beside(file);
+    let authorities = authorities_path(file);
     for (name, file) in [(&b""[..], file), (AUTHORITIES_NAME, authorities.as_path())] {
         if file.exists() {
             open(barrier, name, file)?;
@@ -107,7 +107,7 @@ fn open(barrier: &Barrier, name: &[u8], file: &Path) -> anyhow::Result<Proposal>
 
 /// Submits the proposal once. Returns `false` if it must be retried.
 async fn propose(replica: &Replica, proposal: &Proposal) -> anyhow::Result<bool> {
-    match replica.propose(proposal.clone(), Instant::now() + ATTEMPT).await {
+    match replica.propose(proposal.clone(), Instant::now() + ATTEMPT_TIMEOUT).await {
         Ok(receipt) => match receipt.outcome {
             Ok(_) => Ok(true),
             // The proposal was applied before this node restarted, and its result is no longer cached.

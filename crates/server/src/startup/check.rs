@@ -38,7 +38,7 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
         Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
         Err(why) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {why}"),
     }
-    warnings.extend(keeper.certificates().doubts(SystemTime::now()));
+    warnings.extend(keeper.certificates().expiry_warnings(SystemTime::now()));
     let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
     let metrics = config.metrics.listen.map(|address| (METRICS_PORT, address));
     let console = config.console.as_ref().map(|console| (console::NAME, console.listen));

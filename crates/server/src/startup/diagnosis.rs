@@ -7,12 +7,12 @@ use storage::StateStoreError;
 use storage::log::LogError;
 use types::report::with_causes;
 
-const WAY_OUT: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete anything in \
+const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete anything in \
      it: issue a node with a new ID for this machine and start it with `conclave server --rejoin`, which moves the \
      old data aside; see \"Replace a node\" in the manual";
 
 /// OS errors that do not indicate corruption. The storage engine has no error kinds, so they are matched by message.
-const REFUSALS: [(&str, &str); 3] = [
+const OS_ERROR_ADVICE: [(&str, &str); 3] = [
     ("Permission denied", "this process's user cannot access all files in it; run `chown -R USER: DIRECTORY`"),
     ("No space left on device", "its disk is full. Free some space and start the node again"),
     ("Read-only file system", "its disk is read-only"),
@@ -28,10 +28,10 @@ pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
 }
 
 /// Adds the likely cause and the recovery steps to a startup error.
-pub(crate) fn not_started(error: StartError, data_dir: &Path, keyring: &Path) -> anyhow::Error {
+pub(crate) fn explain_start_error(error: StartError, data_dir: &Path, keyring: &Path) -> anyhow::Error {
     let text = with_causes(&error);
     // The stores report anything that they cannot decrypt as corruption, so check for a missing term first.
-    if let Some(term) = lacking_term(&text) {
+    if let Some(term) = missing_term(&text) {
         return anyhow::anyhow!("the node cannot start: {}", older_keyring(keyring, term));
     }
     let why = reason(&error, &text, data_dir);
@@ -39,17 +39,17 @@ pub(crate) fn not_started(error: StartError, data_dir: &Path, keyring: &Path) ->
 }
 
 fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
-    if let Some((_, why)) = REFUSALS.iter().find(|(refusal, _)| text.contains(refusal)) {
+    if let Some((_, why)) = OS_ERROR_ADVICE.iter().find(|(refusal, _)| text.contains(refusal)) {
         return format!(" with {}: {why}. Cause", data_dir.display());
     }
     match damaged(error, data_dir) {
-        Some(store) => format!(": {} is damaged. {WAY_OUT}. Cause", store.display()),
+        Some(store) => format!(": {} is damaged. {RECOVERY_ADVICE}. Cause", store.display()),
         None => String::new(),
     }
 }
 
 /// Extracts the term from a [`key_service::OpenError::UnknownTerm`], which Raft passes on as text.
-fn lacking_term(text: &str) -> Option<u32> {
+fn missing_term(text: &str) -> Option<u32> {
     let (term, _) = text.split_once("names barrier term ")?.1.split_once(", which the keyring does not hold")?;
     term.parse().ok()
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     fn said(error: StartError) -> String {
-        format!("{:#}", not_started(error, Path::new("/d"), Path::new("/k/keyring")))
+        format!("{:#}", explain_start_error(error, Path::new("/d"), Path::new("/k/keyring")))
     }
 
     #[test]

@@ -7,14 +7,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use files::ownership::{self, own_id, user};
+use files::ownership::{self, effective_uid, user};
 use rustix::fs::Access;
 use types::report::Usage;
 use types::shell::{path_text, quoted};
 
 use crate::config::Config;
 use crate::options::Options;
-use crate::tls::key_pair::RENEWED;
+use crate::tls::key_pair::RENEWED_FILES;
 
 /// The files in the data directory that startup opens or replaces. Other files there do not belong to the node.
 const FILES: [&str; 11] = [
@@ -27,8 +27,8 @@ const FILES: [&str; 11] = [
     "sealed",
     "refused-pin",
     "room",
-    RENEWED[0],
-    RENEWED[1],
+    RENEWED_FILES[0],
+    RENEWED_FILES[1],
 ];
 const DIRECTORIES: [&str; 3] = ["log", "state", "incoming"];
 const DIRECTORY_ACCESS: Access = Access::READ_OK.union(Access::WRITE_OK).union(Access::EXEC_OK);
@@ -36,17 +36,17 @@ const DIRECTORY_ACCESS: Access = Access::READ_OK.union(Access::WRITE_OK).union(A
 const KEYFILE: &str = "[keys] keyfile";
 const BOOTSTRAP_FILE: &str = "[cluster] bootstrap_file";
 /// The maximum number of directory entries to check.
-const MOST_FILES: usize = 20_000;
+const MAX_CHECKED_FILES: usize = 20_000;
 
 /// Checks ports, paths and ownership. Returns warnings about settings that work but may be unintended.
 ///
 /// # Errors
 /// Returns the first problem that would prevent startup, with a command that fixes it.
-pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String>> {
+pub(crate) fn check(config: &Config, args: &Options) -> anyhow::Result<Vec<String>> {
     let metrics = config.metrics.listen.map(|address| ("[metrics] listen", address));
     let ports = [("[client] listen", config.client.listen), ("[peer] listen", config.peer.listen)];
     let console = config.console.as_ref().map(|console| ("[console] listen", console.listen));
-    ports_must_differ(&ports.into_iter().chain(metrics).chain(console).collect::<Vec<_>>())?;
+    ensure_distinct_ports(&ports.into_iter().chain(metrics).chain(console).collect::<Vec<_>>())?;
     // A node can start without a keyfile or a bootstrap file.
     let mut required = paths(config).into_iter().filter(|(name, _)| ![KEYFILE, BOOTSTRAP_FILE].contains(name));
     if let Some((name, _)) = required.find(|(_, path)| path.is_some_and(|path| path.as_os_str().is_empty())) {
@@ -61,7 +61,7 @@ pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String
         metadata => metadata.with_context(|| format!("[node] data_dir {} cannot be used", data_dir.display()))?,
     };
     ensure!(metadata.is_dir(), "[node] data_dir {} is not a directory", data_dir.display());
-    let own = own_id();
+    let own = effective_uid();
     // Root can access every file, but the node's own user could not access the files that root writes.
     if own == 0 && metadata.uid() != 0 {
         let (shown, owner, file) = (data_dir.display(), user(metadata.uid()), quoted(&path_text(&args.config)));
@@ -76,16 +76,16 @@ pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String
              {shown}`"
         );
     }
-    must_be_usable(data_dir, own)?;
+    check_data_dir_access(data_dir, own)?;
     // An unreadable keyfile is not fatal: the node reports why it is sealed, and another provider may unseal it.
     let named = paths(config).into_iter().filter(|(name, _)| *name != KEYFILE).filter_map(|(_, path)| path);
-    if let Some(refusal) = ownership::refusal(named.map(PathBuf::as_path), Access::READ_OK) {
+    if let Some(refusal) = ownership::explain_denied_access(named.map(PathBuf::as_path), Access::READ_OK) {
         bail!("cannot read files listed in the configuration: {refusal}");
     }
-    Ok(relative_paths(config).into_iter().chain(config.tls.doubt()).collect())
+    Ok(relative_paths(config).into_iter().chain(config.tls.short_lifetime_warning()).collect())
 }
 
-fn ports_must_differ(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
+fn ensure_distinct_ports(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
     for (place, (name, address)) in ports.iter().enumerate() {
         let overlaps = |other: &SocketAddr| {
             let any = address.ip().is_unspecified() || other.ip().is_unspecified();
@@ -99,25 +99,25 @@ fn ports_must_differ(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
 }
 
 /// Rejects a data directory with files that this user cannot access.
-fn must_be_usable(data_dir: &Path, own: u32) -> anyhow::Result<()> {
-    may_use(data_dir, data_dir, DIRECTORY_ACCESS, own)?;
-    FILES.iter().try_for_each(|name| may_use(data_dir, &data_dir.join(name), Access::READ_OK, own))?;
-    trees_must_be_usable(data_dir, &DIRECTORIES, own)
+fn check_data_dir_access(data_dir: &Path, own: u32) -> anyhow::Result<()> {
+    check_access(data_dir, data_dir, DIRECTORY_ACCESS, own)?;
+    FILES.iter().try_for_each(|name| check_access(data_dir, &data_dir.join(name), Access::READ_OK, own))?;
+    check_tree_access(data_dir, &DIRECTORIES, own)
 }
 
 /// Checks that this user can write the audit trail. A node that cannot still starts, but serves no secrets.
 ///
 /// # Errors
 /// Names the first inaccessible file and the command that fixes it.
-pub(crate) fn trail_must_be_usable(data_dir: &Path) -> anyhow::Result<()> {
-    trees_must_be_usable(data_dir, &[crate::audit::trail::FOLDER], own_id())
+pub(crate) fn check_trail_access(data_dir: &Path) -> anyhow::Result<()> {
+    check_tree_access(data_dir, &[crate::audit::trail::AUDIT_DIR], effective_uid())
 }
 
-fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Result<()> {
+fn check_tree_access(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Result<()> {
     let mut directories: Vec<PathBuf> = names.iter().map(|name| data_dir.join(name)).collect();
-    let mut left = MOST_FILES;
+    let mut left = MAX_CHECKED_FILES;
     while let Some(path) = directories.pop() {
-        may_use(data_dir, &path, DIRECTORY_ACCESS, own)?;
+        check_access(data_dir, &path, DIRECTORY_ACCESS, own)?;
         // Ignore errors: files appear and disappear while a node is running.
         for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
             let Some(fewer) = left.checked_sub(1) else { return Ok(()) };
@@ -125,7 +125,7 @@ fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Re
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 directories.push(entry.path());
             } else {
-                may_use(data_dir, &entry.path(), Access::READ_OK | Access::WRITE_OK, own)?;
+                check_access(data_dir, &entry.path(), Access::READ_OK | Access::WRITE_OK, own)?;
             }
         }
     }
@@ -133,7 +133,7 @@ fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Re
 }
 
 /// Rejects an existing path to which this user lacks the required access.
-fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Result<()> {
+fn check_access(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Result<()> {
     let Err(error) = rustix::fs::access(path, access) else { return Ok(()) };
     let metadata = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -200,18 +200,18 @@ mod tests {
     const FILE: &str = "/etc/conclave.toml";
 
     fn args() -> Options {
-        Options { config: FILE.into(), check: false, rejoin: false, levels: state::Levels::KNOWN }
+        Options { config: FILE.into(), check: false, rejoin: false, levels: state::Levels::SUPPORTED }
     }
 
     fn refused(config: &Config, args: &Options) -> String {
-        format!("{:#}", look(config, args).unwrap_err())
+        format!("{:#}", check(config, args).unwrap_err())
     }
 
     #[test]
     fn port_conflict_and_missing_directory_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = example_in(dir.path());
-        assert_eq!(look(&config, &args()).unwrap(), Vec::<String>::new());
+        assert_eq!(check(&config, &args()).unwrap(), Vec::<String>::new());
         for (client, peer, differ) in [
             ("127.0.0.1:7400", "127.0.0.1:7400", false),
             ("0.0.0.0:7400", "127.0.0.1:7400", false),
@@ -219,10 +219,10 @@ mod tests {
             ("127.0.0.1:0", "127.0.0.1:0", true),
         ] {
             (config.client.listen, config.peer.listen) = (client.parse().unwrap(), peer.parse().unwrap());
-            assert_eq!(look(&config, &args()).is_ok(), differ, "{client} {peer}");
+            assert_eq!(check(&config, &args()).is_ok(), differ, "{client} {peer}");
         }
         config.keys.keyfile = Some("root.keyfile".into());
-        let told = look(&config, &args()).unwrap();
+        let told = check(&config, &args()).unwrap();
         assert!(told.len() == 1 && told[0].starts_with("[keys] keyfile = \"root.keyfile\" is relative"), "{told:?}");
         config.node.data_dir = dir.path().join("none");
         assert!(refused(&config, &args()).contains("is not there"));
@@ -237,7 +237,7 @@ mod tests {
         fs::create_dir(dir.path().join("log")).unwrap();
         let segment = dir.path().join("log/1.log");
         fs::write(&segment, "").unwrap();
-        if own_id() == 0 {
+        if effective_uid() == 0 {
             std::os::unix::fs::chown(dir.path(), Some(1), None).unwrap();
             for (check, rejoin, command) in [
                 (false, false, "conclave server --config /etc/conclave.toml`"),
@@ -255,6 +255,6 @@ mod tests {
             assert!(refused.contains("Permission denied") && refused.contains("chmod -R u+rwX"), "{refused}");
             fs::set_permissions(&segment, PermissionsExt::from_mode(0o400)).unwrap();
         }
-        look(&config, &args()).unwrap();
+        check(&config, &args()).unwrap();
     }
 }

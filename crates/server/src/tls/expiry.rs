@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use files::validity::{date, not_at, seconds};
+use files::validity::{date, invalidity_message, seconds};
 use net::ListenerStats;
 
-use crate::metrics::Sheet;
+use crate::metrics::MetricSet;
 
 /// How long before expiry to warn about a certificate that an operator must replace.
-const NOTICE: Duration = Duration::from_hours(30 * 24);
+const EXPIRY_WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
 /// An automatically renewed certificate causes a warning in the last quarter of its lifetime, when renewal is overdue.
-const LAST_PART: u32 = 4;
+const WARNING_LIFETIME_DIVISOR: u32 = 4;
 const DAY: Duration = Duration::from_hours(24);
 
 /// A certificate that the node uses or trusts.
@@ -27,39 +27,41 @@ pub(crate) struct Certificate {
     pub(crate) name: &'static str,
     pub(crate) path: PathBuf,
     pub(crate) valid: RangeInclusive<SystemTime>,
-    pub(crate) care: Care,
+    pub(crate) care: RenewalMethod,
 }
 
 /// How a certificate is replaced before it expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Care {
+pub(crate) enum RenewalMethod {
     /// The node renews it.
-    Own,
+    Automatic,
     /// An operator replaces its file.
     Replace,
     /// An operator introduces a successor CA, as the advice describes.
-    Follow(&'static str),
+    RotateCa(&'static str),
 }
 
-impl Care {
+impl RenewalMethod {
     const fn advice(self) -> &'static str {
         match self {
-            Self::Own => "automatic renewal has not succeeded yet; see the node's log for the reason",
+            Self::Automatic => "automatic renewal has not succeeded yet; see the node's log for the reason",
             Self::Replace => {
                 "replace the file. If `conclave operator issue-node` issued the certificate, run it again with \
                  `--reissue` and copy only `tls/` to the node"
             }
-            Self::Follow(advice) => advice,
+            Self::RotateCa(advice) => advice,
         }
     }
 }
 
 impl Certificate {
     /// Returns how long before expiry the warnings start.
-    fn notice(&self) -> Duration {
+    fn warning_period(&self) -> Duration {
         match self.care {
-            Care::Own => self.valid.end().duration_since(*self.valid.start()).unwrap_or_default() / LAST_PART,
-            Care::Replace | Care::Follow(_) => NOTICE,
+            RenewalMethod::Automatic => {
+                self.valid.end().duration_since(*self.valid.start()).unwrap_or_default() / WARNING_LIFETIME_DIVISOR
+            }
+            RenewalMethod::Replace | RenewalMethod::RotateCa(_) => EXPIRY_WARNING_PERIOD,
         }
     }
 }
@@ -76,7 +78,7 @@ pub(crate) struct Certificates {
 
 impl Certificates {
     /// Replaces the set of monitored certificates.
-    pub(crate) fn show(&self, all: Vec<Certificate>, reload_failed: bool) {
+    pub(crate) fn update(&self, all: Vec<Certificate>, reload_failed: bool) {
         *self.all.lock().unwrap_or_else(PoisonError::into_inner) = all.into();
         self.reload_failed.store(reload_failed, Ordering::Relaxed);
     }
@@ -85,26 +87,28 @@ impl Certificates {
         self.all.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Registers the listener whose clients [`Self::ending_clients`] reports.
+    /// Registers the listener whose clients [`Self::expiring_clients`] reports.
     pub(crate) fn count_clients(&self, stats: &Arc<ListenerStats>) {
         _ = self.clients.set(stats.clone());
     }
 
     /// Returns the URIs and expiry times of recently seen clients whose certificates expire soon.
-    pub(crate) fn ending_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
-        self.clients.get().map(|clients| clients.ending_clients(now)).unwrap_or_default()
+    pub(crate) fn expiring_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
+        self.clients.get().map(|clients| clients.expiring_clients(now)).unwrap_or_default()
     }
 
     /// Checks that every certificate that is not renewed automatically is valid at `now`.
-    pub(crate) fn must_be_valid(&self, now: SystemTime) -> anyhow::Result<()> {
+    pub(crate) fn ensure_valid(&self, now: SystemTime) -> anyhow::Result<()> {
         let wrong = |Certificate { path, valid, care, .. }: &Certificate| {
-            not_at(now, path, valid).filter(|_| *care != Care::Own).map(|why| format!("{why}: {}", care.advice()))
+            invalidity_message(now, path, valid)
+                .filter(|_| *care != RenewalMethod::Automatic)
+                .map(|why| format!("{why}: {}", care.advice()))
         };
         self.all().iter().find_map(wrong).map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))
     }
 
     /// Returns warnings about expired and expiring certificates.
-    pub(crate) fn doubts(&self, now: SystemTime) -> Vec<String> {
+    pub(crate) fn expiry_warnings(&self, now: SystemTime) -> Vec<String> {
         let told = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
             let (path, end, advice) = (path.display(), date(*valid.end()), care.advice());
             match days {
@@ -112,17 +116,17 @@ impl Certificates {
                 None => format!("certificate {path} expired on {end}: {advice}"),
             }
         };
-        ending(&self.all(), now).map(told).collect()
+        expiring(&self.all(), now).map(told).collect()
     }
 
     /// Logs certificates that are not yet valid, then logs expiring ones once a day. Never returns.
     pub(crate) async fn watch(self: Arc<Self>) {
-        for Certificate { path, valid, .. } in beginning(&self.all(), SystemTime::now()) {
+        for Certificate { path, valid, .. } in not_yet_valid(&self.all(), SystemTime::now()) {
             let (certificate, begin) = (path.display(), date(*valid.start()));
             tracing::error!(%certificate, begin, "a certificate is not yet valid, or this machine's clock is behind");
         }
         loop {
-            for (Certificate { path, valid, care, .. }, days) in ending(&self.all(), SystemTime::now()) {
+            for (Certificate { path, valid, care, .. }, days) in expiring(&self.all(), SystemTime::now()) {
                 let (certificate, end, advice) = (path.display(), date(*valid.end()), care.advice());
                 match days {
                     Some(days) => tracing::warn!(%certificate, end, days, "a certificate expires soon: {advice}"),
@@ -134,7 +138,7 @@ impl Certificates {
     }
 
     /// Adds the certificate expiry and reload metrics to `sheet`.
-    pub(crate) fn show_in(&self, sheet: &Sheet) {
+    pub(crate) fn export_metrics(&self, sheet: &MetricSet) {
         let (all, help) = (self.all(), "Expiry time of a certificate on this node.");
         let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
         sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", ends);
@@ -143,14 +147,14 @@ impl Certificates {
     }
 }
 
-fn beginning(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = &Certificate> {
+fn not_yet_valid(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = &Certificate> {
     all.iter().filter(move |certificate| *certificate.valid.start() > now)
 }
 
 /// Returns the expiring certificates with their remaining days, or with `None` if already expired.
-fn ending(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = (&Certificate, Option<u64>)> {
+fn expiring(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = (&Certificate, Option<u64>)> {
     all.iter().filter_map(move |certificate| match certificate.valid.end().duration_since(now) {
-        Ok(left) if left > certificate.notice() => None,
+        Ok(left) if left > certificate.warning_period() => None,
         Ok(left) => Some((certificate, Some(left.as_secs() / DAY.as_secs()))),
         Err(_) => Some((certificate, None)),
     })
@@ -162,7 +166,7 @@ mod tests {
 
     use super::*;
 
-    const REPLACE: Care = Care::Replace;
+    const REPLACE: RenewalMethod = RenewalMethod::Replace;
 
     #[test]
     fn expiry_warning_depends_on_renewal_method() {
@@ -172,22 +176,23 @@ mod tests {
             Certificate { name, path, valid: begun..=begun + days * DAY, care }
         };
         let certificates = Certificates::default();
-        certificates.show(vec![one("server", 365, REPLACE), one("node", 90, Care::Own)], false);
+        certificates.update(vec![one("server", 365, REPLACE), one("node", 90, RenewalMethod::Automatic)], false);
         let all = certificates.all();
-        let told = |day: u32| ending(&all, begun + day * DAY).map(|(told, days)| (told.name, days)).collect::<Vec<_>>();
+        let told =
+            |day: u32| expiring(&all, begun + day * DAY).map(|(told, days)| (told.name, days)).collect::<Vec<_>>();
         assert_eq!(told(67), []);
         assert_eq!(told(70), [("node", Some(20))]);
         assert_eq!(told(345), [("server", Some(20)), ("node", None)]);
         assert_eq!(told(366), [("server", None), ("node", None)]);
-        let doubts = certificates.doubts(begun + 345 * DAY);
+        let doubts = certificates.expiry_warnings(begun + 345 * DAY);
         assert!(doubts[0].starts_with("certificate server.pem ends in 20 days, on 2027-09-21T"), "{doubts:?}");
         assert!(doubts[1].starts_with("certificate node.pem has ended on 2026-12-20T"), "{doubts:?}");
 
-        assert_eq!(beginning(&all, begun).count(), 0);
-        assert_eq!(beginning(&all, begun - DAY).count(), 2);
-        certificates.must_be_valid(begun + 365 * DAY).unwrap();
+        assert_eq!(not_yet_valid(&all, begun).count(), 0);
+        assert_eq!(not_yet_valid(&all, begun - DAY).count(), 2);
+        certificates.ensure_valid(begun + 365 * DAY).unwrap();
         for wrong in [begun + 366 * DAY, begun - DAY] {
-            let refused = certificates.must_be_valid(wrong).unwrap_err().to_string();
+            let refused = certificates.ensure_valid(wrong).unwrap_err().to_string();
             assert!(refused.contains("server.pem") && refused.contains("to 2027-09-21T"), "{refused}");
         }
     }
@@ -198,9 +203,9 @@ mod tests {
         let valid = UNIX_EPOCH..=UNIX_EPOCH + Duration::from_secs(77);
         let node = Certificate { name: "node", path: PathBuf::new(), valid, care: REPLACE };
         for (failed, line) in [(false, "failed 0\n"), (true, "failed 1\n")] {
-            certificates.show(vec![node.clone()], failed);
-            let sheet = Sheet::new();
-            certificates.show_in(&sheet);
+            certificates.update(vec![node.clone()], failed);
+            let sheet = MetricSet::new();
+            certificates.export_metrics(&sheet);
             let text = sheet.text();
             assert!(text.contains("{certificate=\"node\"} 77\n") && text.ends_with(line), "{text}");
         }

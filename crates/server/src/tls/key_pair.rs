@@ -9,19 +9,19 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use anyhow::Context;
-use files::validity::not_at;
+use files::validity::invalidity_message;
 use files::{Access, read_text};
 use key_service::{open_successor, seal_successor};
-use net::pki::{self, Issued, PrivateKeyPem};
+use net::pki::{self, CertificateAndKey, PrivateKeyPem};
 use net::tls::check_key_pair;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use super::warn_of_skipped;
+use super::warn_if_skipped;
 use crate::config::Config;
 
 /// The files in the data directory that hold renewed key pairs.
-pub(crate) const RENEWED: [&str; 2] = ["tls-server.pem", "tls-node.pem"];
+pub(crate) const RENEWED_FILES: [&str; 2] = ["tls-server.pem", "tls-node.pem"];
 
 #[derive(Debug)]
 pub(crate) struct KeyPair {
@@ -53,7 +53,7 @@ struct KeyFiles {
 
 impl KeyFiles {
     fn configured(&self) -> anyhow::Result<KeyPair> {
-        files::must_be_private(&self.key)?;
+        files::ensure_private(&self.key)?;
         let mut key = Zeroizing::new(read_text(&self.key)?);
         let key = PrivateKeyPem::new(std::mem::take(&mut *key));
         Ok(KeyPair { certificate: read_text(&self.certificate)?, key, path: self.certificate.clone() })
@@ -64,7 +64,7 @@ impl KeyFiles {
     fn check(&self, pair: &KeyPair) -> anyhow::Result<()> {
         let (certificate, key) = (self.certificate.display(), self.key.display());
         check_key_pair(&pair.certificate, &pair.key).with_context(|| format!("cannot use {certificate} with {key}"))?;
-        warn_of_skipped(&self.certificate, types::pem::skipped_certificates(pair.certificate.as_bytes()));
+        warn_if_skipped(&self.certificate, types::pem::skipped_certificates(pair.certificate.as_bytes()));
         Ok(())
     }
 
@@ -81,31 +81,31 @@ impl KeyFiles {
 
 /// The key pair that a port is using.
 #[derive(Debug)]
-pub(crate) struct UsedPair {
+pub(crate) struct ActiveKeyPair {
     files: KeyFiles,
     /// The last valid configured pair.
     configured: KeyPair,
     renewed: Option<KeyPair>,
 }
 
-impl UsedPair {
+impl ActiveKeyPair {
     /// Loads the client port's pair.
     ///
     /// # Errors
     /// Fails if a file is unreadable or invalid, or if other users can read the key.
-    pub(crate) fn of_clients(config: &Config) -> anyhow::Result<Self> {
+    pub(crate) fn for_client_port(config: &Config) -> anyhow::Result<Self> {
         let (certificate, key) = (config.client.certificate.clone(), config.client.key.clone());
-        Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[0]) })
+        Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED_FILES[0]) })
     }
 
-    /// Loads the peer port's pair. Fails like [`Self::of_clients`].
-    pub(crate) fn of_peers(config: &Config) -> anyhow::Result<Self> {
+    /// Loads the peer port's pair. Fails like [`Self::for_client_port`].
+    pub(crate) fn for_peer_port(config: &Config) -> anyhow::Result<Self> {
         let (certificate, key) = (config.peer.certificate.clone(), config.peer.key.clone());
-        Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[1]) })
+        Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED_FILES[1]) })
     }
 
-    /// Loads the console's pair, if it has its own. The node never renews it. Fails like [`Self::of_clients`].
-    pub(crate) fn of_console(config: &Config) -> anyhow::Result<Option<Self>> {
+    /// Loads the console's pair, if it has its own. The node never renews it. Fails like [`Self::for_client_port`].
+    pub(crate) fn for_console(config: &Config) -> anyhow::Result<Option<Self>> {
         let paths = config.console.as_ref().and_then(|console| console.certificate.clone().zip(console.key.clone()));
         paths.map(|(certificate, key)| Self::read(KeyFiles { certificate, key, renewed: PathBuf::new() })).transpose()
     }
@@ -137,19 +137,19 @@ impl UsedPair {
         }
         self.files.check(&pair)?;
         let valid = pki::validities(&pair.certificate).with_context(|| pair.path.display().to_string())?.swap_remove(0);
-        not_at(now, &pair.path, &valid).map_or(Ok(Some(pair)), |why| Err(anyhow::anyhow!(why)))
+        invalidity_message(now, &pair.path, &valid).map_or(Ok(Some(pair)), |why| Err(anyhow::anyhow!(why)))
     }
 
     /// Switches to a validated configured pair and discards the renewed one.
-    pub(crate) fn take(&mut self, pair: KeyPair) {
+    pub(crate) fn use_configured(&mut self, pair: KeyPair) {
         (self.configured, self.renewed) = (pair, None);
         // A leftover file is ignored.
         let _none = std::fs::remove_file(&self.files.renewed);
     }
 
     /// Persists a renewed pair and uses it instead of the configured one. On error, the previous pair stays in use.
-    pub(crate) fn keep(&mut self, issued: Issued) -> anyhow::Result<()> {
-        let Issued { certificate, key } = issued;
+    pub(crate) fn use_renewed(&mut self, issued: CertificateAndKey) -> anyhow::Result<()> {
+        let CertificateAndKey { certificate, key } = issued;
         let under = self.configured.key.expose_secret().as_bytes();
         let sealed = hex::encode(seal_successor(key.expose_secret().as_bytes(), under));
         let text = format!("{}\n{}\n{sealed}\n", self.configured.digest(), certificate.trim_end());
@@ -175,22 +175,22 @@ mod tests {
         (config.client.certificate, config.client.key) = (dir.path().join("s.pem"), dir.path().join("s.key"));
         let authority = CertificateAuthority::create("servers", now).unwrap();
         let issue = || authority.issue_server(&["localhost".to_owned()], now).unwrap();
-        let put = |issued: &Issued| {
+        let put = |issued: &CertificateAndKey| {
             fs::write(&config.client.certificate, &issued.certificate).unwrap();
             files::replace(&config.client.key, Access::Private, issued.key.expose_secret().as_bytes()).unwrap();
         };
-        let read = || UsedPair::of_clients(&config).unwrap();
+        let read = || ActiveKeyPair::for_client_port(&config).unwrap();
         put(&issue());
         let (mut used, next) = (read(), issue());
         assert!(!used.is_renewed() && used.changed(now).unwrap().is_none());
         let (certificate, key) = (next.certificate.clone(), next.key.expose_secret().to_owned());
-        used.keep(next).unwrap();
+        used.use_renewed(next).unwrap();
         for used in [&used, &read()] {
             assert!(used.is_renewed() && used.changed(now).unwrap().is_none());
             assert_eq!(used.pair().certificate.trim_end(), certificate.trim_end());
             assert_eq!(used.pair().key.expose_secret(), key);
         }
-        let kept = fs::read_to_string(dir.path().join(RENEWED[0])).unwrap();
+        let kept = fs::read_to_string(dir.path().join(RENEWED_FILES[0])).unwrap();
         assert!(!kept.contains("PRIVATE KEY"), "{kept}");
 
         let own = issue();
@@ -199,9 +199,9 @@ mod tests {
         let year = std::time::Duration::from_hours(366 * 24);
         assert!(used.changed(now + year).unwrap_err().to_string().contains("s.pem is valid from"));
         let pair = used.changed(now).unwrap().unwrap();
-        used.take(pair);
+        used.use_configured(pair);
         assert_eq!(used.pair().certificate, own.certificate);
-        assert!(!dir.path().join(RENEWED[0]).exists());
+        assert!(!dir.path().join(RENEWED_FILES[0]).exists());
         fs::write(&config.client.key, "").unwrap();
         let error = format!("{:#}", used.changed(now).unwrap_err());
         assert!(error.ends_with("s.key: the private key cannot be read: it is empty"), "{error}");

@@ -15,12 +15,12 @@ use std::time::SystemTime;
 
 use anyhow::Context;
 use files::read_text;
-use net::pki::{self, Issued};
+use net::pki::{self, CertificateAndKey};
 use net::tls::{PeerDialer, ServerTls, TlsError, client_port_server_config};
 use state::AuthorityRole;
 use types::pem::{self, PemError};
 
-use self::key_pair::{KeyPair, UsedPair};
+use self::key_pair::{ActiveKeyPair, KeyPair};
 use crate::config::Config;
 use crate::seal::known_peers;
 
@@ -43,18 +43,18 @@ pub(crate) struct Tls {
 #[derive(Debug)]
 pub(crate) struct TlsFiles {
     tls: Tls,
-    client: UsedPair,
-    peer: UsedPair,
-    console: Option<UsedPair>,
-    node_ca: AuthorityFile,
-    client_ca: AuthorityFile,
+    client: ActiveKeyPair,
+    peer: ActiveKeyPair,
+    console: Option<ActiveKeyPair>,
+    node_ca: CaFile,
+    client_ca: CaFile,
     /// The client CAs that are currently trusted.
     of_clients: Authorities,
 }
 
 /// A CA bundle on disk.
 #[derive(Debug)]
-struct AuthorityFile {
+struct CaFile {
     path: PathBuf,
     /// The last valid contents.
     authorities: Authorities,
@@ -62,7 +62,7 @@ struct AuthorityFile {
     skipped: Option<PemError>,
 }
 
-impl AuthorityFile {
+impl CaFile {
     fn read(path: &Path) -> anyhow::Result<Self> {
         let text = read_text(path)?;
         let authorities = pki::certificates(&text).with_context(|| path.display().to_string())?;
@@ -76,11 +76,11 @@ impl AuthorityFile {
     /// Rereads the file and returns it if it has changed.
     fn changed(&self) -> anyhow::Result<Option<Self>> {
         let new = Self::read(&self.path)?;
-        Ok((new.authorities != self.authorities || new.skipped != self.skipped).then(|| new.logged()))
+        Ok((new.authorities != self.authorities || new.skipped != self.skipped).then(|| new.log_skipped()))
     }
 
-    fn logged(self) -> Self {
-        warn_of_skipped(&self.path, self.skipped);
+    fn log_skipped(self) -> Self {
+        warn_if_skipped(&self.path, self.skipped);
         self
     }
 }
@@ -91,13 +91,13 @@ impl TlsFiles {
     /// # Errors
     /// Fails if a file is unusable or the peer certificate belongs to another node.
     pub(crate) fn read(config: &Config) -> anyhow::Result<Self> {
-        let (client, peer) = (UsedPair::of_clients(config)?, UsedPair::of_peers(config)?);
-        let node_ca = AuthorityFile::read(&config.peer.node_ca)?.logged();
-        let client_ca = AuthorityFile::read(&config.client.client_ca)?.logged();
+        let (client, peer) = (ActiveKeyPair::for_client_port(config)?, ActiveKeyPair::for_peer_port(config)?);
+        let node_ca = CaFile::read(&config.peer.node_ca)?.log_skipped();
+        let client_ca = CaFile::read(&config.client.client_ca)?.log_skipped();
         let of_clients = client_ca.authorities.clone();
         let client_tls = Arc::new(client_port(&of_clients, client.pair()).context("[client]")?);
         let KeyPair { certificate, key, .. } = peer.pair();
-        let dialer = PeerDialer::new(&text(&node_ca.authorities), certificate, key, config.cluster.id);
+        let dialer = PeerDialer::new(&pem_bundle(&node_ca.authorities), certificate, key, config.cluster.id);
         let dialer = dialer.context("[peer]")?;
         anyhow::ensure!(
             dialer.node() == config.node.id,
@@ -106,10 +106,10 @@ impl TlsFiles {
             config.node.id
         );
         // The replicated state has the same CAs, but is unreadable until the node is unsealed.
-        if let Err(error) = known_peers::read(&config.node.data_dir, &config.peer.dial).trust.give(&dialer) {
+        if let Err(error) = known_peers::read(&config.node.data_dir, &config.peer.dial).trust.apply_trust(&dialer) {
             tracing::warn!(%error, "cannot use the saved node CAs");
         }
-        let console = UsedPair::of_console(config)?;
+        let console = ActiveKeyPair::for_console(config)?;
         let own = console.as_ref().map(|own| client_port(&of_clients, own.pair())).transpose().context("[console]")?;
         let tls = Tls {
             console: own.map_or_else(|| client_tls.clone(), Arc::new),
@@ -126,7 +126,7 @@ impl TlsFiles {
     }
 
     /// Returns the key pair in use on the peer port or the client port.
-    pub(crate) fn used(&self, role: AuthorityRole) -> &UsedPair {
+    pub(crate) fn key_pair_in_use(&self, role: AuthorityRole) -> &ActiveKeyPair {
         match role {
             AuthorityRole::Node => &self.peer,
             AuthorityRole::Server => &self.client,
@@ -157,17 +157,17 @@ impl TlsFiles {
 
     fn reload_node_ca(&mut self) -> anyhow::Result<()> {
         if let Some(new) = self.node_ca.changed()? {
-            self.tls.dialer.configure(&text(&new.authorities)).with_context(|| new.path.display().to_string())?;
-            took(&new.path);
+            self.tls.dialer.configure(&pem_bundle(&new.authorities)).with_context(|| new.path.display().to_string())?;
+            log_reloaded(&new.path);
             self.node_ca = new;
         }
         Ok(())
     }
 
-    /// Reloads the client CAs. They take effect once they are passed to [`Self::trust_clients_of`].
+    /// Reloads the client CAs. They take effect once they are passed to [`Self::set_client_cas`].
     fn reload_client_ca(&mut self) -> anyhow::Result<()> {
         if let Some(new) = self.client_ca.changed()? {
-            took(&new.path);
+            log_reloaded(&new.path);
             self.client_ca = new;
         }
         Ok(())
@@ -183,8 +183,8 @@ impl TlsFiles {
             );
             let used = self.tls.dialer.renew(&pair.certificate, &pair.key);
             used.with_context(|| pair.path.display().to_string())?;
-            took(&pair.path);
-            self.peer.take(pair);
+            log_reloaded(&pair.path);
+            self.peer.use_configured(pair);
         }
         Ok(())
     }
@@ -193,8 +193,8 @@ impl TlsFiles {
         if let Some(pair) = self.client.changed(now)? {
             let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
             self.tls.client.renew(&port);
-            took(&pair.path);
-            self.client.take(pair);
+            log_reloaded(&pair.path);
+            self.client.use_configured(pair);
         }
         Ok(())
     }
@@ -205,8 +205,8 @@ impl TlsFiles {
         {
             let port = client_port(&self.of_clients, &pair).with_context(|| pair.path.display().to_string())?;
             self.tls.console.renew(&port);
-            took(&pair.path);
-            used.take(pair);
+            log_reloaded(&pair.path);
+            used.use_configured(pair);
         }
         Ok(())
     }
@@ -215,7 +215,7 @@ impl TlsFiles {
     ///
     /// # Errors
     /// Fails without changing anything if the set is empty or a CA is unusable.
-    pub(crate) fn trust_clients_of(&mut self, authorities: Authorities) -> anyhow::Result<()> {
+    pub(crate) fn set_client_cas(&mut self, authorities: Authorities) -> anyhow::Result<()> {
         if authorities != self.of_clients {
             let port = client_port(&authorities, self.client.pair()).context("cannot use the client CAs")?;
             self.tls.client.renew(&port);
@@ -228,15 +228,15 @@ impl TlsFiles {
     ///
     /// # Errors
     /// Fails if the certificate cannot be persisted. The old one then stays in use.
-    pub(crate) fn renew(&mut self, role: AuthorityRole, issued: Issued) -> anyhow::Result<()> {
+    pub(crate) fn renew(&mut self, role: AuthorityRole, issued: CertificateAndKey) -> anyhow::Result<()> {
         match role {
             AuthorityRole::Node => {
-                self.peer.keep(issued)?;
+                self.peer.use_renewed(issued)?;
                 let KeyPair { certificate, key, .. } = self.peer.pair();
                 self.tls.dialer.renew(certificate, key)?;
             }
             AuthorityRole::Server => {
-                self.client.keep(issued)?;
+                self.client.use_renewed(issued)?;
                 self.tls.client.renew(&client_port(&self.of_clients, self.client.pair())?);
             }
         }
@@ -245,21 +245,21 @@ impl TlsFiles {
 }
 
 fn client_port(authorities: &Authorities, pair: &KeyPair) -> Result<ServerTls, TlsError> {
-    client_port_server_config(&text(authorities), &pair.certificate, &pair.key)
+    client_port_server_config(&pem_bundle(authorities), &pair.certificate, &pair.key)
 }
 
 /// Concatenates the certificates into a PEM bundle.
-pub(crate) fn text(authorities: &Authorities) -> String {
+pub(crate) fn pem_bundle(authorities: &Authorities) -> String {
     authorities.iter().map(|authority| &**authority).collect()
 }
 
-pub(crate) fn warn_of_skipped(path: &Path, skipped: Option<PemError>) {
+pub(crate) fn warn_if_skipped(path: &Path, skipped: Option<PemError>) {
     if let Some(cause) = skipped {
         tracing::warn!(file = %path.display(), %cause, "ignoring part of the PEM file");
     }
 }
 
-fn took(path: &Path) {
+fn log_reloaded(path: &Path) {
     tracing::info!(file = %path.display(), "reloaded a changed TLS file; new connections will use it");
 }
 
@@ -276,6 +276,6 @@ mod tests {
         let servers = CertificateAuthority::create_for_servers("servers", now).unwrap();
         let file = dir.path().join("client-ca.pem");
         std::fs::write(&file, [&servers, &clients].map(|it| it.to_pem().0).concat()).unwrap();
-        assert_eq!(text(&AuthorityFile::read(&file).unwrap().authorities), clients.to_pem().0);
+        assert_eq!(pem_bundle(&CaFile::read(&file).unwrap().authorities), clients.to_pem().0);
     }
 }

@@ -15,32 +15,32 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use consensus::{AccessChanges, Replica, trusted_authorities};
 use files::validity::{date, seconds};
-use net::pki::{self, Issued};
+use net::pki::{self, CertificateAndKey};
 use state::{AuthorityRole, CertificateNote, Command, EndingClient, NodeCertificates, NoteCertificates, State};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 use types::{Timestamp, limits};
 
-use super::expiry::{Care, Certificate, Certificates};
-use super::renewal_schedule::{Outlook, validity};
-use super::{Authorities, Tls, TlsFiles, text};
+use super::expiry::{Certificate, Certificates, RenewalMethod};
+use super::renewal_schedule::{RenewalSchedule, validity};
+use super::{Authorities, Tls, TlsFiles, pem_bundle};
 use crate::config::Config;
 
 /// The maximum interval between checks.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The minimum number of checks per certificate lifetime, which matters for short-lived certificates.
-const LOOKS: u32 = 36;
+const CHECKS_PER_LIFETIME: u32 = 36;
 /// The timeout for applying a report. The next check retries it.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a starting node checks whether it can send its first report.
 const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
 
-const ROTATE: &str = "rotate it with `conclave cluster authority rotate`";
-const ADD: &str = "add its successor with `conclave cluster client-ca add`";
+const ROTATE_CA_ADVICE: &str = "rotate it with `conclave cluster authority rotate`";
+const ADD_CLIENT_CA_ADVICE: &str = "add its successor with `conclave cluster client-ca add`";
 
 /// Reloads, renews and reports a node's certificates.
-pub(crate) struct Keeper {
+pub(crate) struct CertificateRenewer {
     config: Arc<Config>,
     files: TlsFiles,
     /// `None` while the node is sealed.
@@ -50,12 +50,12 @@ pub(crate) struct Keeper {
     failures: Vec<String>,
 }
 
-impl Keeper {
+impl CertificateRenewer {
     /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
         let keeper = Self { config, files, replica: None, certificates: Arc::default(), failures: Vec::new() };
-        keeper.show(false)?;
+        keeper.publish(false)?;
         Ok(keeper)
     }
 
@@ -68,9 +68,9 @@ impl Keeper {
     }
 
     /// Spawns a task that checks the certificates periodically and on SIGHUP.
-    pub(crate) fn work(self) -> anyhow::Result<Arc<Mutex<Self>>> {
+    pub(crate) fn spawn(self) -> anyhow::Result<Arc<Mutex<Self>>> {
         let mut hangup = signal(SignalKind::hangup())?;
-        let pause = (self.config.tls.certificate_lifetime() / LOOKS).min(LOOK_EVERY);
+        let pause = (self.config.tls.certificate_lifetime() / CHECKS_PER_LIFETIME).min(MAX_CHECK_INTERVAL);
         let keeper = Arc::new(Mutex::new(self));
         let working = keeper.clone();
         tokio::spawn(async move {
@@ -79,7 +79,7 @@ impl Keeper {
                     () = tokio::time::sleep(pause) => {}
                     Some(()) = hangup.recv() => tracing::info!("received SIGHUP; reloading certificate files"),
                 }
-                working.lock().await.look(SystemTime::now()).await;
+                working.lock().await.check(SystemTime::now()).await;
             }
         });
         Ok(keeper)
@@ -89,24 +89,24 @@ impl Keeper {
     /// and trusts the correct client CAs.
     pub(crate) fn unseal(&mut self, replica: &Replica, now: SystemTime) -> Arc<Certificates> {
         self.replica = Some(replica.clone());
-        let failures = self.look_here(now);
-        self.tell(failures);
+        let failures = self.check_locally(now);
+        self.log_new_failures(failures);
         self.certificates.clone()
     }
 
-    async fn look(&mut self, now: SystemTime) {
-        let mut failures = self.look_here(now);
+    async fn check(&mut self, now: SystemTime) {
+        let mut failures = self.check_locally(now);
         if let Some(replica) = self.replica.clone().filter(is_in_cluster) {
             let renewed = self.renew_for_peers(&replica, now).await;
             failures.extend(failure("cannot renew the peer port certificate", renewed));
             let reported = self.report(&replica, now).await;
             failures.extend(failure("cannot report this node's certificates to the cluster", reported));
         }
-        self.tell(failures);
+        self.log_new_failures(failures);
     }
 
     /// Runs the steps that need no other node, and returns their failures.
-    fn look_here(&mut self, now: SystemTime) -> Vec<String> {
+    fn check_locally(&mut self, now: SystemTime) -> Vec<String> {
         let mut unusable = self.files.reload(now);
         unusable.extend(self.trust_clients().err());
         let reload_failed = !unusable.is_empty();
@@ -116,7 +116,7 @@ impl Keeper {
             .collect();
         let renewed = self.renew_for_clients(now);
         failures.extend(failure("cannot renew the client port certificate", renewed));
-        failures.extend(failure("cannot update the certificate metrics", self.show(reload_failed)));
+        failures.extend(failure("cannot update the certificate metrics", self.publish(reload_failed)));
         failures
     }
 
@@ -124,13 +124,13 @@ impl Keeper {
     fn trust_clients(&mut self) -> anyhow::Result<()> {
         let of_file = self.files.client_ca().clone();
         let trusted = match self.state() {
-            Some(state) => without_removed(&state, of_clients(&state, state.client_authorities(of_file))),
+            Some(state) => without_removed(&state, without_cluster_cas(&state, state.client_authorities(of_file))),
             None => of_file,
         };
-        self.files.trust_clients_of(trusted)
+        self.files.set_client_cas(trusted)
     }
 
-    fn tell(&mut self, failures: Vec<String>) {
+    fn log_new_failures(&mut self, failures: Vec<String>) {
         for failure in failures.iter().filter(|failure| !self.failures.contains(failure)) {
             tracing::error!("{failure}");
         }
@@ -141,8 +141,13 @@ impl Keeper {
         self.replica.as_ref().map(|replica| replica.local_state().state.clone())
     }
 
-    fn outlook(&self, state: &State, role: AuthorityRole) -> anyhow::Result<Outlook> {
-        Outlook::of(state, role, &self.files.used(role).pair().certificate, self.config.tls.certificate_lifetime())
+    fn renewal_schedule(&self, state: &State, role: AuthorityRole) -> anyhow::Result<RenewalSchedule> {
+        RenewalSchedule::of(
+            state,
+            role,
+            &self.files.key_pair_in_use(role).pair().certificate,
+            self.config.tls.certificate_lifetime(),
+        )
     }
 
     fn renew_for_clients(&mut self, now: SystemTime) -> anyhow::Result<()> {
@@ -153,22 +158,27 @@ impl Keeper {
 
     async fn renew_for_peers(&mut self, replica: &Replica, now: SystemTime) -> anyhow::Result<()> {
         let Some(issued) = self.issue_if_due(replica, AuthorityRole::Node, now)? else { return Ok(()) };
-        let mut certificates = self.made_report(&replica.local_state().state, replica, now)?;
+        let mut certificates = self.build_report(&replica.local_state().state, replica, now)?;
         certificates.keys.extend(pki::key_digest(&issued.certificate));
         propose(replica, Command::NoteCertificates(NoteCertificates { certificates })).await?;
         self.renew(AuthorityRole::Node, issued)
     }
 
     /// Issues a port's next certificate if renewal is due.
-    fn issue_if_due(&self, replica: &Replica, role: AuthorityRole, now: SystemTime) -> anyhow::Result<Option<Issued>> {
-        if !self.outlook(&replica.local_state().state, role)?.is_due(now) {
+    fn issue_if_due(
+        &self,
+        replica: &Replica,
+        role: AuthorityRole,
+        now: SystemTime,
+    ) -> anyhow::Result<Option<CertificateAndKey>> {
+        if !self.renewal_schedule(&replica.local_state().state, role)?.is_due(now) {
             return Ok(None);
         }
-        let hosts = pki::hosts(&self.files.used(role).pair().certificate)?;
+        let hosts = pki::hosts(&self.files.key_pair_in_use(role).pair().certificate)?;
         Ok(Some(replica.issue_certificate(role, &hosts, self.config.tls.certificate_lifetime(), now)?))
     }
 
-    fn renew(&mut self, role: AuthorityRole, issued: Issued) -> anyhow::Result<()> {
+    fn renew(&mut self, role: AuthorityRole, issued: CertificateAndKey) -> anyhow::Result<()> {
         let until = date(*validity(&issued.certificate)?.end());
         self.files.renew(role, issued)?;
         tracing::info!(certificate = role.name(), until, "certificate renewed");
@@ -178,76 +188,97 @@ impl Keeper {
     /// Reports the certificates to the cluster if they have changed.
     async fn report(&self, replica: &Replica, now: SystemTime) -> anyhow::Result<()> {
         let state = replica.local_state().state.clone();
-        let certificates = self.made_report(&state, replica, now)?;
+        let certificates = self.build_report(&state, replica, now)?;
         let is_known = state.certificates_of(replica.id()).is_some_and(|known| **known == certificates);
         let report = Command::NoteCertificates(NoteCertificates { certificates });
-        if is_known || state.cluster().is_none() || state.must_allow(&report).is_err() {
+        if is_known || state.cluster().is_none() || state.check_level(&report).is_err() {
             return Ok(());
         }
         propose(replica, report).await
     }
 
-    fn made_report(&self, state: &State, replica: &Replica, now: SystemTime) -> anyhow::Result<NodeCertificates> {
-        let (peer, server) = (self.note(state, AuthorityRole::Node)?, self.note(state, AuthorityRole::Server)?);
+    fn build_report(&self, state: &State, replica: &Replica, now: SystemTime) -> anyhow::Result<NodeCertificates> {
+        let (peer, server) =
+            (self.certificate_note(state, AuthorityRole::Node)?, self.certificate_note(state, AuthorityRole::Server)?);
         let known = state.authority(AuthorityRole::Node).map(|known| known.certificate.clone());
-        let certificate = &self.files.used(AuthorityRole::Node).pair().certificate;
+        let certificate = &self.files.key_pair_in_use(AuthorityRole::Node).pair().certificate;
         let mut authorities = self.files.node_ca().iter().cloned().chain(known);
-        let client_authorities = of_clients(state, self.files.client_ca().clone());
-        let ending = self.certificates.ending_clients(now).into_iter();
+        let client_authorities = without_cluster_cas(state, self.files.client_ca().clone());
+        let ending = self.certificates.expiring_clients(now).into_iter();
         Ok(NodeCertificates {
             node: replica.id(),
             keys: vec![self.files.tls().dialer.own_key()?],
             peer,
             node_authority: authorities.find(|it| pki::is_signed_by(certificate, it)).unwrap_or_default(),
             server,
-            client_authorities: client_authorities.into_iter().take(limits::CLIENT_AUTHORITIES).collect(),
+            client_authorities: client_authorities.into_iter().take(limits::CLIENT_CAS).collect(),
             clients: ending.map(|(name, ends)| EndingClient { name, ends: timestamp(ends) }).collect(),
         })
     }
 
-    fn note(&self, state: &State, role: AuthorityRole) -> anyhow::Result<CertificateNote> {
-        let Outlook { valid, authority, renews } = self.outlook(state, role)?;
-        let path = self.files.used(role).pair().path.display().to_string();
+    fn certificate_note(&self, state: &State, role: AuthorityRole) -> anyhow::Result<CertificateNote> {
+        let RenewalSchedule { valid, authority, renews } = self.renewal_schedule(state, role)?;
+        let path = self.files.key_pair_in_use(role).pair().path.display().to_string();
         let (ends, renews) = (timestamp(*valid.end()), renews.map(timestamp));
         Ok(CertificateNote { ends, renews, authority, path: path.into() })
     }
 
     /// Publishes the current certificates for expiry warnings and metrics.
-    fn show(&self, reload_failed: bool) -> anyhow::Result<()> {
+    fn publish(&self, reload_failed: bool) -> anyhow::Result<()> {
         let state = self.state();
         let mut all = vec![
-            self.shown("server", state.as_ref(), AuthorityRole::Server)?,
-            self.shown("node", state.as_ref(), AuthorityRole::Node)?,
-            longest("client-ca", self.config.client.client_ca.clone(), &text(self.files.client_ca()), ADD)?,
+            self.monitored_certificate("server", state.as_ref(), AuthorityRole::Server)?,
+            self.monitored_certificate("node", state.as_ref(), AuthorityRole::Node)?,
+            last_to_expire(
+                "client-ca",
+                self.config.client.client_ca.clone(),
+                &pem_bundle(self.files.client_ca()),
+                ADD_CLIENT_CA_ADVICE,
+            )?,
         ];
         let of_state = |role| state.as_ref().map(|state| trusted_authorities(state, role)).unwrap_or_default();
         let (of_nodes, of_servers) = (of_state(AuthorityRole::Node), of_state(AuthorityRole::Server));
         all.push(if of_nodes.is_empty() {
-            longest("node-ca", self.config.peer.node_ca.clone(), &text(self.files.node_ca()), ROTATE)?
+            last_to_expire(
+                "node-ca",
+                self.config.peer.node_ca.clone(),
+                &pem_bundle(self.files.node_ca()),
+                ROTATE_CA_ADVICE,
+            )?
         } else {
-            longest("node-ca", "node CA".into(), &of_nodes, ROTATE)?
+            last_to_expire("node-ca", "node CA".into(), &of_nodes, ROTATE_CA_ADVICE)?
         });
         if !of_servers.is_empty() {
-            all.push(longest("server-ca", "server CA".into(), &of_servers, ROTATE)?);
+            all.push(last_to_expire("server-ca", "server CA".into(), &of_servers, ROTATE_CA_ADVICE)?);
         }
-        self.certificates.show(all, reload_failed);
+        self.certificates.update(all, reload_failed);
         Ok(())
     }
 
-    fn shown(&self, name: &'static str, state: Option<&State>, role: AuthorityRole) -> anyhow::Result<Certificate> {
-        let used = self.files.used(role);
+    fn monitored_certificate(
+        &self,
+        name: &'static str,
+        state: Option<&State>,
+        role: AuthorityRole,
+    ) -> anyhow::Result<Certificate> {
+        let used = self.files.key_pair_in_use(role);
         let renews = match state {
-            Some(state) => self.outlook(state, role)?.renews.is_some(),
+            Some(state) => self.renewal_schedule(state, role)?.renews.is_some(),
             None => used.is_renewed(),
         };
         let (path, valid) = (used.pair().path.clone(), validity(&used.pair().certificate)?);
-        Ok(Certificate { name, path, valid, care: if renews { Care::Own } else { Care::Replace } })
+        Ok(Certificate {
+            name,
+            path,
+            valid,
+            care: if renews { RenewalMethod::Automatic } else { RenewalMethod::Replace },
+        })
     }
 }
 
 /// Applies changes to the trusted client CAs as soon as the state changes, until the replica stops.
-pub(crate) async fn heed(keeper: Arc<Mutex<Keeper>>, mut changes: AccessChanges) {
-    tokio::spawn(tokio::time::timeout(LOOK_EVERY, report_early(keeper.clone())));
+pub(crate) async fn watch_client_trust(keeper: Arc<Mutex<CertificateRenewer>>, mut changes: AccessChanges) {
+    tokio::spawn(tokio::time::timeout(MAX_CHECK_INTERVAL, report_early(keeper.clone())));
     while changes.next().await.is_some() {
         // The next periodic check logs any failure.
         let _told_later = keeper.lock().await.trust_clients();
@@ -256,7 +287,7 @@ pub(crate) async fn heed(keeper: Arc<Mutex<Keeper>>, mut changes: AccessChanges)
 
 /// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups lack
 /// the client CA and cannot be restored without a copy of it.
-async fn report_early(keeper: Arc<Mutex<Keeper>>) {
+async fn report_early(keeper: Arc<Mutex<CertificateRenewer>>) {
     let Some(replica) = keeper.lock().await.replica.clone() else { return };
     while !is_in_cluster(&replica) || replica.local_state().state.cluster().is_none() {
         tokio::time::sleep(FIRST_REPORT_POLL).await;
@@ -276,9 +307,19 @@ async fn report_early(keeper: Arc<Mutex<Keeper>>) {
 }
 
 /// Returns the CA that expires last. The others are being phased out.
-fn longest(name: &'static str, path: PathBuf, authorities: &str, advice: &'static str) -> anyhow::Result<Certificate> {
+fn last_to_expire(
+    name: &'static str,
+    path: PathBuf,
+    authorities: &str,
+    advice: &'static str,
+) -> anyhow::Result<Certificate> {
     let valid = pki::validities(authorities)?.into_iter().max_by_key(|valid| *valid.end());
-    Ok(Certificate { name, path, valid: valid.context("no CA certificate found")?, care: Care::Follow(advice) })
+    Ok(Certificate {
+        name,
+        path,
+        valid: valid.context("no CA certificate found")?,
+        care: RenewalMethod::RotateCa(advice),
+    })
 }
 
 fn failure(what: &str, result: anyhow::Result<()>) -> Option<String> {
@@ -287,27 +328,27 @@ fn failure(what: &str, result: anyhow::Result<()>) -> Option<String> {
 
 /// Returns whether the node is a member of a cluster that has a quorum.
 fn is_in_cluster(replica: &Replica) -> bool {
-    replica.has_quorum() && replica.expelled().is_none() && replica.members().contains_key(&replica.id())
+    replica.has_quorum() && replica.eviction_reason().is_none() && replica.members().contains_key(&replica.id())
 }
 
 async fn propose(replica: &Replica, report: Command) -> anyhow::Result<()> {
-    let receipt = replica.propose_own(report, REPORT_TIMEOUT).await?;
+    let receipt = replica.propose_as_system(report, REPORT_TIMEOUT).await?;
     receipt.outcome.map(drop).map_err(|refusal| anyhow::anyhow!("the cluster rejected the report: {refusal:?}"))
 }
 
 /// Removes the cluster's own CAs. Their keys are in the state, so they must never authenticate clients, even if a file
 /// lists them.
-fn of_clients(state: &State, mut authorities: Authorities) -> Authorities {
+fn without_cluster_cas(state: &State, mut authorities: Authorities) -> Authorities {
     let own = [AuthorityRole::Node, AuthorityRole::Server].map(|role| trusted_authorities(state, role)).concat();
     let own = pki::certificates(&own).unwrap_or_default();
-    authorities.retain(|authority| !own.iter().any(|own| pki::have_one_key(own, authority)));
+    authorities.retain(|authority| !own.iter().any(|own| pki::have_same_key(own, authority)));
     authorities
 }
 
 /// Filters out the client CAs that were removed. They are matched by key, because a CA can have several certificates.
 fn without_removed(state: &State, mut authorities: Authorities) -> Authorities {
     let removed = state.removed_client_authorities();
-    authorities.retain(|authority| !removed.iter().any(|removed| pki::have_one_key(removed, authority)));
+    authorities.retain(|authority| !removed.iter().any(|removed| pki::have_same_key(removed, authority)));
     authorities
 }
 

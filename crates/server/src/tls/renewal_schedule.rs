@@ -6,13 +6,13 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
-use net::pki::{self, CLOCK_SLACK};
+use net::pki::{self, CLOCK_SKEW_ALLOWANCE};
 use net::tls::KeyDigest;
 use state::{AuthorityRole, State};
 
 /// A certificate's validity period, issuer and renewal time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Outlook {
+pub(crate) struct RenewalSchedule {
     pub(crate) valid: RangeInclusive<SystemTime>,
     /// The number of the cluster CA that signed it, or 0 for an external CA.
     pub(crate) authority: u32,
@@ -20,7 +20,7 @@ pub(crate) struct Outlook {
     pub(crate) renews: Option<SystemTime>,
 }
 
-impl Outlook {
+impl RenewalSchedule {
     /// Computes a certificate's schedule from the CAs in `state`. New certificates are valid for `lifetime`.
     pub(crate) fn of(
         state: &State,
@@ -36,7 +36,7 @@ impl Outlook {
             0 => None,
             // The previous CA will soon be distrusted, so renew immediately.
             former if former != present => Some(*valid.start()),
-            _ => Some(due(&valid, lifetime, &key)),
+            _ => Some(renewal_time(&valid, lifetime, &key)),
         };
         Ok(Self { valid, authority, renews })
     }
@@ -61,8 +61,8 @@ fn signer(state: &State, role: AuthorityRole, certificate: &str) -> u32 {
     }
 }
 
-fn due(valid: &RangeInclusive<SystemTime>, lifetime: Duration, key: &KeyDigest) -> SystemTime {
-    let begun = *valid.start() + CLOCK_SLACK;
+fn renewal_time(valid: &RangeInclusive<SystemTime>, lifetime: Duration, key: &KeyDigest) -> SystemTime {
+    let begun = *valid.start() + CLOCK_SKEW_ALLOWANCE;
     let length = valid.end().duration_since(begun).unwrap_or_default().min(lifetime);
     // The digest of a random key provides jitter that is random but stable.
     let share = u32::from(u16::from_be_bytes([key[0], key[1]]));
@@ -81,8 +81,8 @@ mod tests {
     #[test]
     fn renewal_is_jittered_after_two_thirds() {
         let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
-        let (valid, lifetime) = (|days: u32| now - CLOCK_SLACK..=now + days * DAY, 90 * DAY);
-        let at = |first, days| due(&valid(days), lifetime, &[first; 32]).duration_since(now).unwrap();
+        let (valid, lifetime) = (|days: u32| now - CLOCK_SKEW_ALLOWANCE..=now + days * DAY, 90 * DAY);
+        let at = |first, days| renewal_time(&valid(days), lifetime, &[first; 32]).duration_since(now).unwrap();
         assert_eq!(at(0, 90), 60 * DAY);
         assert!(at(128, 90) > 62 * DAY && at(128, 90) < 63 * DAY);
         assert!(at(255, 90) > 64 * DAY && at(255, 90) < 65 * DAY);
@@ -95,10 +95,10 @@ mod tests {
         let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
         let certificate = CertificateAuthority::create("nodes", now).unwrap();
         let certificate = certificate.issue_node(ClusterId([7; 16]), NodeId(1), &[], now).unwrap().certificate;
-        let other = Outlook::of(&State::default(), AuthorityRole::Node, &certificate, 90 * DAY).unwrap();
+        let other = RenewalSchedule::of(&State::default(), AuthorityRole::Node, &certificate, 90 * DAY).unwrap();
         assert_eq!((other.authority, other.renews, *other.valid.end()), (0, None, now + LEAF_VALIDITY));
         assert!(!other.is_due(now + 400 * DAY));
-        let own = Outlook { renews: Some(now + 60 * DAY), ..other };
+        let own = RenewalSchedule { renews: Some(now + 60 * DAY), ..other };
         let due = [59, 60, 400].map(|days: u32| own.is_due(now + days * DAY));
         assert_eq!(due, [false, true, true]);
         assert!(own.is_due(now - DAY), "a clock was wrong");

@@ -13,9 +13,9 @@ use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// Allowed page sizes. The default is the maximum.
-const PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
+const PAGE_SIZES: std::ops::RangeInclusive<i64> = 1..=1_000;
 /// Twelve-digit numbers without a leading zero, which spreadsheets would drop.
-const DRAWN_IDS: std::ops::Range<u64> = 100_000_000_000..1_000_000_000_000;
+const GENERATED_IDS: std::ops::Range<u64> = 100_000_000_000..1_000_000_000_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AccountDescription {
@@ -50,10 +50,10 @@ use_case! {
 fn parse_create_account(input: CreateAccountInput, _: &Namespace) -> Result<CreateAccountRequest, ApiError> {
     let mut constraints = Constraints::default();
     let name = constraints.required("name", input.name, limits::ACCOUNT_NAME_CHARS);
-    let id = input.account_id.map(|id| take_id(&mut constraints, Some(id)));
+    let id = input.account_id.map(|id| parse_required_id(&mut constraints, Some(id)));
     constraints.finish()?;
-    let id = id.unwrap_or_else(draw_id);
-    Ok(CreateAccountRequest { id: there(id)?, name, root_key: NewAccessKey::draw()? })
+    let id = id.unwrap_or_else(generate_id);
+    Ok(CreateAccountRequest { id: validated_id(id)?, name, root_key: NewAccessKey::generate()? })
 }
 
 impl Write for CreateAccount {
@@ -97,8 +97,8 @@ use_case! {
 
 fn parse_list_accounts(input: ListAccountsInput, _: &Namespace) -> Result<ListAccountsRequest, ApiError> {
     let mut constraints = Constraints::default();
-    let limit = constraints.number("maxItems", input.max_items, PAGE).unwrap_or(*PAGE.end());
-    let after = input.marker.and_then(|marker| take_number(&mut constraints, "marker", &marker));
+    let limit = constraints.number("maxItems", input.max_items, PAGE_SIZES).unwrap_or(*PAGE_SIZES.end());
+    let after = input.marker.and_then(|marker| parse_id(&mut constraints, "marker", &marker));
     constraints.finish()?;
     Ok(ListAccountsRequest { limit: usize::try_from(limit).unwrap_or(1), after })
 }
@@ -106,7 +106,7 @@ fn parse_list_accounts(input: ListAccountsInput, _: &Namespace) -> Result<ListAc
 impl Read for ListAccounts {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let mut behind = ctx.state().accounts_after(request.after.as_ref()).peekable();
-        let accounts: Vec<_> = behind.by_ref().take(request.limit).map(|account| described(account)).collect();
+        let accounts: Vec<_> = behind.by_ref().take(request.limit).map(|account| describe_account(account)).collect();
         let marker = accounts.last().filter(|_| behind.peek().is_some()).map(|last| last.id.to_string());
         Ok(ListAccountsOutput { accounts, marker })
     }
@@ -125,15 +125,15 @@ use_case! {
 
 fn parse_close_account(input: CloseAccountInput, _: &Namespace) -> Result<CloseAccountRequest, ApiError> {
     let mut constraints = Constraints::default();
-    let id = take_id(&mut constraints, input.account_id);
+    let id = parse_required_id(&mut constraints, input.account_id);
     let days = constraints.number("windowInDays", input.window_in_days, limits::ACCOUNT_WINDOW_DAYS);
     constraints.finish()?;
     let days = days.and_then(|days| u32::try_from(days).ok());
-    Ok(CloseAccountRequest { id: there(id)?, window_days: days.unwrap_or(limits::DEFAULT_ACCOUNT_WINDOW_DAYS) })
+    Ok(CloseAccountRequest { id: validated_id(id)?, window_days: days.unwrap_or(limits::DEFAULT_ACCOUNT_WINDOW_DAYS) })
 }
 
 impl Write for CloseAccount {
-    const ANSWERS_FROM_STATE: bool = true;
+    const RESPONDS_FROM_STATE: bool = true;
 
     fn plan(request: &Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         Ok(change(request.id, AccountChange::Close { window_days: request.window_days }))
@@ -141,7 +141,7 @@ impl Write for CloseAccount {
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         administration(Self::ACTION, ctx, &request.id.to_string());
-        ctx.state().account(&request.id).map(|account| described(account))
+        ctx.state().account(&request.id).map(|account| describe_account(account))
     }
 }
 
@@ -157,13 +157,13 @@ use_case! {
 
 fn parse_reopen_account(input: ReopenAccountInput, _: &Namespace) -> Result<ReopenAccountRequest, ApiError> {
     let mut constraints = Constraints::default();
-    let id = take_id(&mut constraints, input.account_id);
+    let id = parse_required_id(&mut constraints, input.account_id);
     constraints.finish()?;
-    Ok(ReopenAccountRequest { id: there(id)? })
+    Ok(ReopenAccountRequest { id: validated_id(id)? })
 }
 
 impl Write for ReopenAccount {
-    const ANSWERS_FROM_STATE: bool = true;
+    const RESPONDS_FROM_STATE: bool = true;
 
     fn plan(request: &Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         Ok(change(request.id, AccountChange::Reopen))
@@ -171,15 +171,15 @@ impl Write for ReopenAccount {
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         administration(Self::ACTION, ctx, &request.id.to_string());
-        ctx.state().account(&request.id).map(|account| described(account))
+        ctx.state().account(&request.id).map(|account| describe_account(account))
     }
 }
 
 /// The wire representation of an account.
-struct Described<'a>(&'a AccountDescription);
+struct AccountFields<'a>(&'a AccountDescription);
 
 answers! {
-    Described<'_>: |account| {
+    AccountFields<'_>: |account| {
         "AccountId": account.0.id,
         "Name": account.0.name,
         "Status": account.0.status,
@@ -187,7 +187,7 @@ answers! {
         "WindowEndDate": account.0.window_ends,
     }
     AccountDescription: |account| {
-        "Account": Described(account),
+        "Account": AccountFields(account),
     }
     CreateAccountOutput: |created| {
         "AccountId": created.account_id,
@@ -195,7 +195,7 @@ answers! {
         "SecretAccessKey": Value::SecretText(&created.secret_access_key),
     }
     ListAccountsOutput: |page| {
-        "Accounts": Entries(&page.accounts, |account, to| to(Value::Object(&Described(account)))),
+        "Accounts": Entries(&page.accounts, |account, to| to(Value::Object(&AccountFields(account)))),
         "Marker": page.marker,
     }
 }
@@ -206,9 +206,9 @@ fn change<T>(account: AccountId, change: AccountChange) -> Plan<T> {
     Plan::Propose(Command::ChangeAccount(ChangeAccount { account, change }))
 }
 
-fn take_id(constraints: &mut Constraints, given: Option<String>) -> Option<AccountId> {
+fn parse_required_id(constraints: &mut Constraints, given: Option<String>) -> Option<AccountId> {
     match given {
-        Some(given) => take_number(constraints, "accountId", &given),
+        Some(given) => parse_id(constraints, "accountId", &given),
         None => {
             constraints.null("accountId");
             None
@@ -216,23 +216,23 @@ fn take_id(constraints: &mut Constraints, given: Option<String>) -> Option<Accou
     }
 }
 
-fn take_number(constraints: &mut Constraints, path: &str, given: &str) -> Option<AccountId> {
+fn parse_id(constraints: &mut Constraints, path: &str, given: &str) -> Option<AccountId> {
     let id = given.parse().ok();
     if id.is_none() {
-        constraints.broken(path, given, "Member must satisfy regular expression pattern: ^\\d{12}$");
+        constraints.violation(path, given, "Member must satisfy regular expression pattern: ^\\d{12}$");
     }
     id
 }
 
 /// Unwraps an ID that has already passed validation.
-fn there(id: Option<AccountId>) -> Result<AccountId, ApiError> {
+fn validated_id(id: Option<AccountId>) -> Result<AccountId, ApiError> {
     id.ok_or(types::ErrorCode::InternalService.into())
 }
 
 /// Generates a random account ID. In the unlikely case of a collision, `apply` rejects it.
-fn draw_id() -> Option<AccountId> {
+fn generate_id() -> Option<AccountId> {
     let drawn = u64::from_le_bytes(key_service::random());
-    AccountId::from_number(DRAWN_IDS.start + drawn % (DRAWN_IDS.end - DRAWN_IDS.start))
+    AccountId::from_number(GENERATED_IDS.start + drawn % (GENERATED_IDS.end - GENERATED_IDS.start))
 }
 
 /// Returns the client certificate URI of the account's root user. `operator issue-root` issues such a certificate.
@@ -240,7 +240,7 @@ fn root_uri(account: AccountId, ctx: &RequestContext<'_>) -> String {
     net::ClientIdentity::tenant_root(ctx.barrier.cluster(), account).uri().to_owned()
 }
 
-fn described(account: &Account) -> AccountDescription {
+fn describe_account(account: &Account) -> AccountDescription {
     let (status, window_ends) = match account.state {
         AccountState::Open => ("OPEN", None),
         AccountState::Closed { ends } => ("CLOSED", Some(ends)),

@@ -33,13 +33,13 @@ use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
 
 /// How often the leader checks for work.
-const LOOK_EVERY: Duration = Duration::from_secs(20);
+const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 /// The check interval when retirement is disabled. Limits of days and billions of records need no finer resolution.
-const LOOK_RARELY: Duration = Duration::from_mins(10);
+const SLOW_CHECK_INTERVAL: Duration = Duration::from_mins(10);
 /// The delay between consecutive steps while work remains.
-const PAUSE: Duration = Duration::from_millis(200);
+const STEP_DELAY: Duration = Duration::from_millis(200);
 /// The timeout for a read barrier.
-const BARRIER_TIME: Duration = Duration::from_secs(10);
+const READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The range of barrier key terms in a keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl std::fmt::Debug for ChangedTerms {
 }
 
 /// Operations on this node's keyring that need no operator. The methods block.
-pub trait TermKeeper: Send + Sync {
+pub trait KeyringEditor: Send + Sync {
     /// Returns the terms of `current`, or of this node's keyring file if the state has no keyring.
     ///
     /// # Errors
@@ -103,14 +103,14 @@ impl Service {
     /// Starts the task that rotates and retires barrier key terms whenever this node is the leader. Older terms are
     /// retired once the newest is `grace` old, which should be at least the maximum session duration. `None` disables
     /// retirement.
-    pub fn keep_terms(
+    pub fn start_term_maintenance(
         &self,
-        keeper: Arc<dyn TermKeeper>,
+        keeper: Arc<dyn KeyringEditor>,
         bounds: TermBounds,
         grace: Option<Duration>,
     ) -> Arc<TermsHealth> {
         let health = Arc::<TermsHealth>::default();
-        tasks::spawn(run(Arc::downgrade(&self.pipeline), Turns::new(keeper, bounds, grace, health.clone())));
+        tasks::spawn(run(Arc::downgrade(&self.pipeline), TermMaintenance::new(keeper, bounds, grace, health.clone())));
         health
     }
 }
@@ -118,7 +118,7 @@ impl Service {
 /// The operations on cluster members that term maintenance needs.
 pub(crate) trait Members: Send + Sync {
     /// Returns the Raft term if this node is the leader.
-    fn leads_in(&self) -> Option<u64>;
+    fn raft_term_if_leader(&self) -> Option<u64>;
 
     /// Returns the barrier key terms and log indices in each member's files.
     fn holdings(&self) -> impl Future<Output = BTreeMap<NodeId, Result<Holdings, String>>> + Send;
@@ -128,7 +128,7 @@ pub(crate) trait Members: Send + Sync {
 }
 
 impl Members for Replica {
-    fn leads_in(&self) -> Option<u64> {
+    fn raft_term_if_leader(&self) -> Option<u64> {
         let status = self.status();
         (status.role == Role::Leader).then_some(status.term)
     }
@@ -142,20 +142,20 @@ impl Members for Replica {
     }
 }
 
-async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: Turns) {
+async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: TermMaintenance) {
     // Checks are expensive: counting a term's records makes every member read its log.
-    let look_every = if turns.grace.is_some() { LOOK_EVERY } else { LOOK_RARELY };
-    let mut pause = LOOK_EVERY;
+    let look_every = if turns.grace.is_some() { CHECK_INTERVAL } else { SLOW_CHECK_INTERVAL };
+    let mut pause = CHECK_INTERVAL;
     loop {
         tokio::time::sleep(pause).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
-        pause = if Box::pin(turns.take(&pipeline)).await { PAUSE } else { look_every };
+        pause = if Box::pin(turns.tick(&pipeline)).await { STEP_DELAY } else { look_every };
     }
 }
 
 /// Drives barrier key term maintenance, one step at a time.
-pub(crate) struct Turns {
-    keeper: Arc<dyn TermKeeper>,
+pub(crate) struct TermMaintenance {
+    keeper: Arc<dyn KeyringEditor>,
     bounds: TermBounds,
     grace: Option<Duration>,
     health: Arc<TermsHealth>,
@@ -170,9 +170,9 @@ struct Fence {
     index: u64,
 }
 
-impl Turns {
+impl TermMaintenance {
     pub(crate) fn new(
-        keeper: Arc<dyn TermKeeper>,
+        keeper: Arc<dyn KeyringEditor>,
         bounds: TermBounds,
         grace: Option<Duration>,
         health: Arc<TermsHealth>,
@@ -181,8 +181,8 @@ impl Turns {
     }
 
     /// Runs one step if this node is the leader and work is due. Returns whether another step may follow immediately.
-    pub(crate) async fn take<R: Replicated + Members>(&mut self, pipeline: &Pipeline<R>) -> bool {
-        let Some(raft_term) = pipeline.replicated.leads_in() else {
+    pub(crate) async fn tick<R: Replicated + Members>(&mut self, pipeline: &Pipeline<R>) -> bool {
+        let Some(raft_term) = pipeline.replicated.raft_term_if_leader() else {
             self.fence = None;
             self.health.overdue.store(false, Ordering::Relaxed);
             return false;
@@ -201,16 +201,16 @@ impl Turns {
         if published.state.cluster().is_none() {
             return Ok(false);
         }
-        let (current, made_of) = (published.state.keyring().cloned(), MadeOf::of(&published));
+        let (current, made_of) = (published.state.keyring().cloned(), BaseKeyring::of(&published));
         // A compaction can take ten minutes, and holding this state would keep all of its secrets in memory that long.
         drop(published);
-        let terms = self.ask({
+        let terms = self.with_keyring_editor({
             let current = current.clone();
             move |keeper| keeper.terms(current.as_deref())
         });
         let (terms, members) = (terms.await?, pipeline.replicated.holdings().await);
         if let Some(due) = self.bounds.due(terms.created, records(&members, terms.newest), pipeline.clock.now()) {
-            let prepared = self.ask(move |keeper| keeper.rotate(current.as_deref())).await;
+            let prepared = self.with_keyring_editor(move |keeper| keeper.rotate(current.as_deref())).await;
             self.health.overdue.store(prepared.is_err(), Ordering::Relaxed);
             match prepared {
                 Ok(prepared) => {
@@ -260,11 +260,11 @@ impl Turns {
         }
         let same = |fence: &Fence| (fence.newest, fence.raft_term) == (terms.newest, raft_term);
         let Some(fence) = self.fence.filter(same) else {
-            let deadline = Instant::now() + BARRIER_TIME;
+            let deadline = Instant::now() + READ_BARRIER_TIMEOUT;
             let passed = pipeline.replicated.read_barrier(deadline).await.map_err(|error| error.to_string())?;
             // This node led in the same Raft term before and after the read barrier, so the index was committed in that
             // term.
-            if pipeline.replicated.leads_in() == Some(raft_term) {
+            if pipeline.replicated.raft_term_if_leader() == Some(raft_term) {
                 self.fence = Some(Fence { newest: terms.newest, raft_term, index: passed.applied_index });
             }
             return Ok(true);
@@ -281,16 +281,16 @@ impl Turns {
         }
         let published = pipeline.replicated.local_state();
         let current = published.state.keyring().cloned();
-        let left = self.ask(move |keeper| keeper.retire(current.as_deref(), terms.newest)).await?;
-        set_keyring(pipeline, MadeOf::of(&published), left, true).await?;
+        let left = self.with_keyring_editor(move |keeper| keeper.retire(current.as_deref(), terms.newest)).await?;
+        set_keyring(pipeline, BaseKeyring::of(&published), left, true).await?;
         tracing::info!(before = terms.newest, "retired older barrier key terms");
         self.fence = None;
         Ok(false)
     }
 
-    async fn ask<T: Send + 'static>(
+    async fn with_keyring_editor<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&dyn TermKeeper) -> Result<T, String> + Send + 'static,
+        work: impl FnOnce(&dyn KeyringEditor) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let keeper = self.keeper.clone();
         tasks::blocking(move || work(&*keeper)).await.map_err(|error| error.to_string())?
@@ -299,13 +299,13 @@ impl Turns {
 
 /// The keyring revision from which a new keyring was derived.
 #[derive(Clone, Copy)]
-struct MadeOf {
+struct BaseKeyring {
     revision: u64,
     /// The log index of the state that held that keyring.
     index: u64,
 }
 
-impl MadeOf {
+impl BaseKeyring {
     fn of(published: &Published) -> Self {
         let revision = published.state.keyring().map_or(0, |keyring| keyring.revision);
         Self { revision, index: published.applied_index }
@@ -315,7 +315,7 @@ impl MadeOf {
 /// Proposes a new keyring to replace the one from which it was derived.
 async fn set_keyring<R: Replicated>(
     pipeline: &Pipeline<R>,
-    made_of: MadeOf,
+    made_of: BaseKeyring,
     changed: ChangedTerms,
     retires: bool,
 ) -> Result<(), String> {

@@ -112,7 +112,7 @@ impl Read for ListCertificates {
     async fn act(_: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let state = ctx.state();
         let change = Command::SetAuthorities(SetAuthorities { authorities: Vec::new() });
-        if let Err(state::Refusal::Api(error)) = state.must_allow(&change) {
+        if let Err(state::Refusal::Api(error)) = state.check_level(&change) {
             return Err(error);
         }
         let of_node = |node: &Arc<state::NodeCertificates>| {
@@ -138,7 +138,7 @@ fn certificate(node: NodeId, kind: &'static str, note: &CertificateNote) -> Node
 fn status(ctx: &RequestContext<'_>, role: AuthorityRole) -> Option<AuthorityStatus> {
     let state = ctx.state();
     let authority = state.authority(role)?;
-    let waits_for: BTreeSet<NodeId> = state.lacks_certificate_of(role).chain(unreported(ctx, role)).collect();
+    let waits_for: BTreeSet<NodeId> = state.nodes_missing_certificate(role).chain(unreported(ctx, role)).collect();
     Some(AuthorityStatus {
         role: role.name(),
         number: authority.number,
@@ -199,7 +199,7 @@ fn parse_set_authority(input: SetAuthorityInput, _: &Namespace) -> Result<SetAut
     let role = role(input.authority.as_deref())?;
     let key = input.private_key.map(|key| String::from_utf8_lossy(key.expose_secret()).into_owned());
     let key = PrivateKeyPem::new(key.unwrap_or_default());
-    let certificate = input.certificate.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
+    let certificate = input.certificate.filter(|text| text.len() <= limits::CA_CERTIFICATE_BYTES).unwrap_or_default();
     let authority = CertificateAuthority::from_pem(&certificate, key);
     let authority = authority.map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
     Ok(SetAuthorityRequest { role, authority })
@@ -211,16 +211,16 @@ impl Write for SetAuthority {
         let (certificate, key) = authority.to_pem();
         let known = state.authority(role);
         if known.is_some_and(|known| *known.certificate == *certificate) {
-            return Ok(Plan::Answer(()));
+            return Ok(Plan::Respond(()));
         }
-        must_make_no_clients(state, certificate)?;
+        must_not_be_client_ca(state, certificate)?;
         let number = known.map_or(1, |known| known.number.saturating_add(1));
         let by_former = match known {
             None => {
                 must_have_signed_nodes(ctx, role, certificate)?;
                 None
             }
-            Some(_) => Some(certified_by_present(ctx, role, authority)?.into()),
+            Some(_) => Some(cross_sign(ctx, role, authority)?.into()),
         };
         let name = Authority::key_name(role, number);
         let key = ctx.barrier.seal(SealedKind::AuthorityKey, name.as_bytes(), key.expose_secret().as_bytes());
@@ -235,9 +235,9 @@ impl Write for SetAuthority {
 }
 
 /// Rejects a CA that is trusted for client certificates. The cluster must never hold a key that can issue them.
-fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError> {
+fn must_not_be_client_ca(state: &State, certificate: &str) -> Result<(), ApiError> {
     let of_files = state.node_certificates().flat_map(|node| node.client_authorities.iter().cloned());
-    if !state.client_authorities(of_files).iter().any(|known| pki::have_one_key(known, certificate)) {
+    if !state.client_authorities(of_files).iter().any(|known| pki::have_same_key(known, certificate)) {
         return Ok(());
     }
     let message = "This CA signs client certificates, so its key must not be stored in the cluster.";
@@ -262,7 +262,7 @@ fn must_have_signed_nodes(ctx: &RequestContext<'_>, role: AuthorityRole, certifi
 }
 
 /// Cross-signs the new CA with the current one.
-fn certified_by_present(
+fn cross_sign(
     ctx: &RequestContext<'_>,
     role: AuthorityRole,
     authority: &CertificateAuthority,
@@ -292,7 +292,7 @@ impl Write for DropAuthority {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let role = request.role;
         let Some(authority) = ctx.state().authority(role).filter(|authority| authority.former.is_some()) else {
-            return Ok(Plan::Answer(()));
+            return Ok(Plan::Respond(()));
         };
         must_have_all_reports(ctx, role)?;
         Ok(Plan::Propose(Command::DropAuthority(state::DropAuthority { role, number: authority.number })))
@@ -321,8 +321,8 @@ fn parse_set_client_authority(
     input: SetClientAuthorityInput,
     _: &Namespace,
 ) -> Result<SetClientAuthorityRequest, ApiError> {
-    let certificate = only_certificate(input.certificate.as_deref())?;
-    pki::must_be_authority(&certificate).map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
+    let certificate = parse_single_certificate(input.certificate.as_deref())?;
+    pki::require_ca(&certificate).map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
     Ok(SetClientAuthorityRequest { certificate, trusted: input.trusted.unwrap_or_default() })
 }
 
@@ -350,7 +350,7 @@ impl Write for SetClientAuthority {
 /// Returns whether a certificate has the same key as one of the cluster's CAs for `role`.
 fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
     let trusted = trusted_authorities(state, role);
-    pki::certificates(&trusted).unwrap_or_default().iter().any(|known| pki::have_one_key(known, certificate))
+    pki::certificates(&trusted).unwrap_or_default().iter().any(|known| pki::have_same_key(known, certificate))
 }
 
 /// Rejects the removal of the last client CA that a member trusts.
@@ -363,7 +363,7 @@ fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiEr
         let trusted = state.client_authorities(node.client_authorities.iter().cloned());
         // Nodes match removed CAs by key, because a CA can have several certificates.
         let removed = state.removed_client_authorities().iter().map(|removed| &**removed).chain([certificate]);
-        if trusted.iter().all(|known| removed.clone().any(|removed| pki::have_one_key(known, removed))) {
+        if trusted.iter().all(|known| removed.clone().any(|removed| pki::have_same_key(known, removed))) {
             let id = node.node;
             let message = format!("Node {id} would no longer trust any client CA. Add the replacement first.");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
@@ -378,8 +378,8 @@ fn role(name: Option<&str>) -> Result<AuthorityRole, ApiError> {
 }
 
 /// Parses exactly one PEM certificate and returns it in canonical form.
-fn only_certificate(text: Option<&str>) -> Result<String, ApiError> {
-    let text = text.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
+fn parse_single_certificate(text: Option<&str>) -> Result<String, ApiError> {
+    let text = text.filter(|text| text.len() <= limits::CA_CERTIFICATE_BYTES).unwrap_or_default();
     let certificates = pki::certificates(text).unwrap_or_default();
     let only = <[String; 1]>::try_from(certificates);
     only.map(|[only]| only).map_err(|_| ApiError::validation("Exactly one PEM-encoded CA certificate is required."))

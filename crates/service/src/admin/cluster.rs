@@ -2,8 +2,8 @@
 //! `conclave:*` action that needs its own permission.
 
 use api::cluster::{AddNodeInput, CheckpointInput, DigestInput, RemoveNodeInput, StatusInput, TransferLeaderInput};
-use api::{Told, Value, answers};
-use consensus::{Expelled, LocalStatus, Member, MembershipError, PeerError, PeerStatus, Role, TransferError};
+use api::{ToValue, Value, answers};
+use consensus::{EvictionReason, LocalStatus, Member, MembershipError, PeerError, PeerStatus, Role, TransferError};
 use futures_util::future::join_all;
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Principal};
 
@@ -147,7 +147,7 @@ answers! {
     }
     NodeDigest: |node| {
         "Id": node.id,
-        "State": node.result.as_ref().map_or(Value::Absent, Told::told),
+        "State": node.result.as_ref().map_or(Value::Absent, ToValue::to_value),
         "Error": node.result.as_ref().err().map(String::as_str),
     }
     StateDigest: |state| {
@@ -173,7 +173,7 @@ const fn role_name(role: Role) -> &'static str {
 
 /// A cluster-wide request without parameters.
 #[derive(Debug)]
-pub(crate) struct OfCluster;
+pub(crate) struct ClusterWide;
 
 #[derive(Debug)]
 pub(crate) struct AddNodeRequest {
@@ -191,21 +191,21 @@ pub(crate) struct TransferLeaderRequest {
     to: Option<NodeId>,
 }
 
-no_resource!(OfCluster, AddNodeRequest, RemoveNodeRequest, TransferLeaderRequest);
+no_resource!(ClusterWide, AddNodeRequest, RemoveNodeRequest, TransferLeaderRequest);
 
 use_case! {
     /// Returns the status of every member. Reveals nothing about secrets.
     ///
     /// Status is needed most during an outage, so it also works without a quorum, using the identities in this node's
     /// local state.
-    DescribeCluster(StatusInput => OfCluster) -> ClusterStatus = |_, _| Ok(OfCluster);
+    DescribeCluster(StatusInput => ClusterWide) -> ClusterStatus = |_, _| Ok(ClusterWide);
 }
 
 impl Administration for DescribeCluster {
     const WITHOUT_QUORUM: bool = true;
 
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<ClusterStatus, ApiError> {
@@ -221,9 +221,9 @@ impl Administration for DescribeCluster {
         });
         let nodes = join_all(nodes).await;
         // A removed node may only learn of its removal here, when peers reject it. Its view of the membership is stale.
-        let was_removed = nodes.iter().any(|(.., said)| matches!(said, Err(PeerError::RemovedHere(_))));
-        if was_removed || replica.expelled().is_some() {
-            let why = replica.expelled().unwrap_or(Expelled::Removed);
+        let was_removed = nodes.iter().any(|(.., said)| matches!(said, Err(PeerError::CallerRemoved(_))));
+        if was_removed || replica.eviction_reason().is_some() {
+            let why = replica.eviction_reason().unwrap_or(EvictionReason::Removed);
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, why.to_string()));
         }
         let node = |(id, address, said): (NodeId, String, Result<NodeFacts, PeerError>)| NodeStatus {
@@ -231,7 +231,7 @@ impl Administration for DescribeCluster {
             address,
             facts: said.ok(),
         };
-        let (cluster, held) = (replica.cluster(), replica.local_state().state.is_held());
+        let (cluster, held) = (replica.cluster(), replica.local_state().state.is_paused_after_restore());
         let nodes = nodes.into_iter().map(node).collect();
         Ok(ClusterStatus { cluster, nodes, held, backups: service.backup_status() })
     }
@@ -239,12 +239,12 @@ impl Administration for DescribeCluster {
 
 use_case! {
     /// Writes a checkpoint on every member.
-    CheckpointCluster(CheckpointInput => OfCluster) -> CheckpointOutput = |_, _| Ok(OfCluster);
+    CheckpointCluster(CheckpointInput => ClusterWide) -> CheckpointOutput = |_, _| Ok(ClusterWide);
 }
 
 impl Administration for CheckpointCluster {
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<CheckpointOutput, ApiError> {
@@ -263,11 +263,15 @@ impl Administration for CheckpointCluster {
 
 use_case! {
     /// Computes the digest of every member's state.
-    DigestCluster(DigestInput => OfCluster) -> DigestOutput = |_, _| Ok(OfCluster);
+    DigestCluster(DigestInput => ClusterWide) -> DigestOutput = |_, _| Ok(ClusterWide);
 }
 
 impl Administration for DigestCluster {
-    async fn perform(_: Authorized<'_, OfCluster>, service: &Service, _: &Principal) -> Result<DigestOutput, ApiError> {
+    async fn perform(
+        _: Authorized<'_, ClusterWide>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<DigestOutput, ApiError> {
         let replica = service.replica();
         let nodes = replica.members().into_keys().map(|id| async move {
             let result = if id == replica.id() { Ok(replica.digest().await) } else { replica.peer_digest(id).await };
@@ -311,9 +315,9 @@ impl Administration for AddNode {
         let added = replica.add_node(id, request.member.clone()).await;
         let voters = added.map_err(|error| match (error, replica.members().get(&id)) {
             (MembershipError::IdTaken(_), Some(known)) => {
-                ApiError::new(ErrorCode::InvalidRequest, is_elsewhere(id, known))
+                ApiError::new(ErrorCode::InvalidRequest, address_mismatch_message(id, known))
             }
-            (error, _) => not_changed(error),
+            (error, _) => membership_error(error),
         });
         Ok(VotersOutput { voters: voters?.into_iter().collect() })
     }
@@ -338,7 +342,7 @@ impl Administration for RemoveNode {
         service: &Service,
         _: &Principal,
     ) -> Result<VotersOutput, ApiError> {
-        let voters = service.replica().remove_node(request.id).await.map_err(not_changed)?;
+        let voters = service.replica().remove_node(request.id).await.map_err(membership_error)?;
         Ok(VotersOutput { voters: voters.into_iter().collect() })
     }
 }
@@ -362,9 +366,9 @@ impl Administration for TransferLeader {
             let code = match error {
                 // A definitive result, so use a code that clients do not retry.
                 TransferError::NotAVoter(_)
-                | TransferError::NobodyReady
+                | TransferError::NoEligibleVoter
                 | TransferError::NotReady { .. }
-                | TransferError::AnotherLeads { .. } => ErrorCode::InvalidRequest,
+                | TransferError::OtherNodeElected { .. } => ErrorCode::InvalidRequest,
                 TransferError::Unknown(_) => ErrorCode::OutcomeUnknown,
                 TransferError::NoLeader | TransferError::Refused(_) => ErrorCode::ServiceUnavailable,
             };
@@ -379,7 +383,7 @@ const fn node_id(number: i64) -> NodeId {
     NodeId(number.cast_unsigned())
 }
 
-fn not_changed(error: MembershipError) -> ApiError {
+fn membership_error(error: MembershipError) -> ApiError {
     let code = match error {
         // These need an operator's attention, so use a code that clients do not retry.
         MembershipError::IdTaken(_) | MembershipError::NotAllowed(_) | MembershipError::Unfinished(_) => {
@@ -393,18 +397,18 @@ fn not_changed(error: MembershipError) -> ApiError {
 fn check_node(id: NodeId, member: &Member) -> Result<(), ApiError> {
     let mut constraints = Constraints::default();
     if id == NodeId(0) {
-        constraints.broken("id", "0", "Member must have value greater than or equal to 1");
+        constraints.violation("id", "0", "Member must have value greater than or equal to 1");
     }
     for (path, address) in [("peerAddress", &member.peer_address), ("clientAddress", &member.client_address)] {
         if !is_address(address) {
-            constraints.broken(path, address, "Member must be host:port");
+            constraints.violation(path, address, "Member must be host:port");
         }
     }
     constraints.finish()
 }
 
 /// Explains why a member cannot be re-added with different addresses.
-fn is_elsewhere(id: NodeId, known: &Member) -> String {
+fn address_mismatch_message(id: NodeId, known: &Member) -> String {
     let Member { peer_address, client_address } = known;
     format!(
         "node {id} is a member at another address: --peer-addr {peer_address} --client-addr {client_address}. \

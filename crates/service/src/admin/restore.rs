@@ -16,8 +16,8 @@ use types::{
     ApiError, ErrorCode, KeyId, Namespace, Principal, ProposalId, SecretArn, StagingLabel, Timestamp, VersionId,
 };
 
-use super::cluster::OfCluster;
-use super::seal::{CHANGE_TIME, settled};
+use super::cluster::ClusterWide;
+use super::seal::{KEYRING_CHANGE_TIMEOUT, propose_until_known};
 use super::use_case::Administration;
 use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Authorized;
@@ -27,11 +27,11 @@ use crate::rotation::rotators::try_function;
 use crate::service::Service;
 
 /// Maximum number of due deletions listed per kind.
-const SHOWN: usize = 100;
+const MAX_LISTED_DELETIONS: usize = 100;
 /// Number of secrets that one call tests, concurrently.
-const TRIED_AT_ONCE: usize = 16;
+const TEST_BATCH_SIZE: usize = 16;
 /// Maximum number of secrets that one call can rotate.
-const ROTATED_AT_ONCE: usize = 100;
+const MAX_ROTATIONS_PER_CALL: usize = 100;
 
 /// The work that is paused until a restored cluster resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,29 +118,33 @@ fn hold_of(replica: &Replica, state: &State, now: Timestamp) -> HoldOutput {
         Some(shown("key", id.to_string(), due))
     });
     let accounts = state.accounts_due(now).map(|id| {
-        let ends = state.account(&id).map_or(now, |account| account.ends().unwrap_or(now));
+        let ends = state.account(&id).map_or(now, |account| account.recovery_deadline().unwrap_or(now));
         shown("account", id.to_string(), ends)
     });
-    let due = secrets.take(SHOWN).chain(keys.take(SHOWN)).chain(accounts.take(SHOWN)).collect();
+    let due = secrets
+        .take(MAX_LISTED_DELETIONS)
+        .chain(keys.take(MAX_LISTED_DELETIONS))
+        .chain(accounts.take(MAX_LISTED_DELETIONS))
+        .collect();
     let due_count = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
     HoldOutput {
-        held: state.is_held(),
+        held: state.is_paused_after_restore(),
         epoch: state.epoch(),
         restored: state.founding().map(|founding| founding.at),
-        rival: replica.rival(),
+        rival: replica.split_brain_peer(),
         due,
         due_count,
-        rotating: state.rotating_from(SecretUid(0)).count(),
+        rotating: state.auto_rotating_from(SecretUid(0)).count(),
     }
 }
 
 use_case! {
     /// Returns the work that is paused until the cluster resumes.
-    DescribeHold(DescribeHoldInput => OfCluster) -> HoldOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
+    DescribeHold(DescribeHoldInput => ClusterWide) -> HoldOutput = |_, _| Ok(ClusterWide), action = DescribeCluster;
 }
 
 impl Administration for DescribeHold {
-    async fn perform(_: Authorized<'_, OfCluster>, service: &Service, _: &Principal) -> Result<HoldOutput, ApiError> {
+    async fn perform(_: Authorized<'_, ClusterWide>, service: &Service, _: &Principal) -> Result<HoldOutput, ApiError> {
         let replica = service.replica();
         Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
     }
@@ -177,11 +181,11 @@ impl Administration for TryRotations {
     ) -> Result<TryRotationsOutput, ApiError> {
         let published = service.replica().local_state();
         let state = &published.state;
-        let mut secrets: Vec<_> = state.rotating_from(request.from).take(TRIED_AT_ONCE + 1).collect();
-        let next = if secrets.len() > TRIED_AT_ONCE { secrets.pop().map(|secret| secret.uid.0) } else { None };
+        let mut secrets: Vec<_> = state.auto_rotating_from(request.from).take(TEST_BATCH_SIZE + 1).collect();
+        let next = if secrets.len() > TEST_BATCH_SIZE { secrets.pop().map(|secret| secret.uid.0) } else { None };
         let mut trials = Vec::with_capacity(secrets.len());
         for secret in secrets {
-            trials.push(try_current(&service.pipeline, state, secret));
+            trials.push(test_current_value(&service.pipeline, state, secret));
         }
         let trials: Vec<_> = join_all(trials).await.into_iter().flatten().collect();
         let tried = trials.len();
@@ -190,13 +194,13 @@ impl Administration for TryRotations {
 }
 
 /// Tests a secret's current value. Returns `None` if it has no current version or no built-in rotator.
-async fn try_current(
+async fn test_current_value(
     pipeline: &Arc<Pipeline<Replica>>,
     state: &State,
     secret: &Secret,
 ) -> Option<Result<(), FailedTrial>> {
     let function = function_of(pipeline, state, secret).ok().filter(|function| function.is_built_in)?;
-    let current = secret.holder(&StagingLabel::Current)?;
+    let current = secret.version_with_label(&StagingLabel::Current)?;
     let tried = try_function(pipeline, &function, secret, current).await;
     Some(tried.map_err(|why| FailedTrial { secret: secret.arn.clone(), why }))
 }
@@ -210,8 +214,10 @@ use_case! {
 
 fn parse_resume_cluster(input: ResumeInput, _: &Namespace) -> Result<ResumeRequest, ApiError> {
     let rotate = input.rotate.unwrap_or_default();
-    if rotate.len() > ROTATED_AT_ONCE {
-        return Err(ApiError::validation(format_args!("One call can rotate at most {ROTATED_AT_ONCE} secrets.")));
+    if rotate.len() > MAX_ROTATIONS_PER_CALL {
+        return Err(ApiError::validation(format_args!(
+            "One call can rotate at most {MAX_ROTATIONS_PER_CALL} secrets."
+        )));
     }
     let rotate = rotate.iter().map(|arn| SecretArn::from_stored(arn)).collect();
     Ok(ResumeRequest { epoch: input.epoch.unwrap_or_default().cast_unsigned(), rotate })
@@ -227,8 +233,8 @@ impl Administration for ResumeCluster {
         service: &Service,
         principal: &Principal,
     ) -> Result<HoldOutput, ApiError> {
-        let (replica, deadline) = (service.replica(), Instant::now() + CHANGE_TIME);
-        if let Some(at) = replica.rival() {
+        let (replica, deadline) = (service.replica(), Instant::now() + KEYRING_CHANGE_TIMEOUT);
+        if let Some(at) = replica.split_brain_peer() {
             return Err(ApiError::new(ErrorCode::InvalidRequest, still_serves(&at)));
         }
         let command = Command::Resume(Resume { epoch: request.epoch });
@@ -267,6 +273,6 @@ async fn propose(
     let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
     let decided_at = published.applied_index;
     let id = ProposalId::new(decided_at, key_service::random());
-    let receipt = settled(replica, Proposal { id, principal, decided_at, command }, deadline).await?;
+    let receipt = propose_until_known(replica, Proposal { id, principal, decided_at, command }, deadline).await?;
     Ok(receipt.outcome)
 }

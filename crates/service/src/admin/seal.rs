@@ -22,22 +22,22 @@ use tokio::sync::Mutex;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Plaintext, Principal, ProposalId, Timestamp, limits};
 use zeroize::Zeroizing;
 
-use super::backups::{Kept, kept_backups};
-use super::cluster::OfCluster;
+use super::backups::{RetainedBackupFields, kept_backups};
+use super::cluster::ClusterWide;
 use super::use_case::Administration;
 use crate::pipeline::authorize::{Authorized, Object, Target};
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{RequestContext, not_proposed};
 use crate::service::Service;
 
 /// Timeout for applying a keyring change, long enough to span leader changes.
-pub(crate) const CHANGE_TIME: Duration = Duration::from_secs(45);
+pub(crate) const KEYRING_CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Minimum duration of a failed provider operation.
-const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
+const MIN_FAILURE_TIME: Duration = Duration::from_secs(1);
 /// Delay before retrying a proposal that may or may not have been appended.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-const CHANGED_MEANWHILE: &str = "The keyring was changed concurrently by another command. Review it and try again.";
+const CONCURRENT_CHANGE: &str = "The keyring was changed concurrently by another command. Review it and try again.";
 
 /// Identifies a root key provider in the keyring.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -238,8 +238,8 @@ answers! {
         "Providers": changed.providers,
         "Shares": Entries(&changed.shares, |share, to| to(Value::SecretText(share))),
         "KeptBackups": changed.kept_backups,
-        "NeedOldProviders": Entries(&changed.need_old_providers, |kept, to| to(Value::Object(&Kept(kept)))),
-        "LackNewProviders": Entries(&changed.lack_new_providers, |kept, to| to(Value::Object(&Kept(kept)))),
+        "NeedOldProviders": Entries(&changed.need_old_providers, |kept, to| to(Value::Object(&RetainedBackupFields(kept)))),
+        "LackNewProviders": Entries(&changed.lack_new_providers, |kept, to| to(Value::Object(&RetainedBackupFields(kept)))),
     }
     VerifyProvidersOutput: |verified| {
         "Reports": verified.reports,
@@ -286,11 +286,11 @@ impl Service {
         &self,
         caller: &Caller,
         input: SealStatusInput,
-    ) -> Result<Answer<SealStatusOutput>, ApiError> {
+    ) -> Result<ServiceResponse<SealStatusOutput>, ApiError> {
         if self.replica().members().is_empty() {
             let status = SealStatus { providers: Vec::new(), barrier_term: 0, peer_unseal: false };
             let output = SealStatusOutput { node: self.replica().id(), status, members: Vec::new() };
-            return Ok(Answer { output, applied_index: 0, age: None });
+            return Ok(ServiceResponse { output, applied_index: 0, age: None });
         }
         self.administer::<DescribeSeal>(caller, input).await
     }
@@ -298,8 +298,8 @@ impl Service {
 
 /// Handles `Unseal` on a node that is already unsealed. The credential is ignored, and the caller learns only what the
 /// health check tells every client.
-pub(crate) fn unseal_open_node(_: UnsealInput) -> Answer<()> {
-    Answer { output: (), applied_index: 0, age: None }
+pub(crate) fn already_unsealed(_: UnsealInput) -> ServiceResponse<()> {
+    ServiceResponse { output: (), applied_index: 0, age: None }
 }
 
 /// Serializes access to this node's key custody, because a passphrase derivation may use a GiB of memory.
@@ -317,8 +317,8 @@ impl Providers {
     /// Takes the lock and runs `work` on a blocking thread.
     ///
     /// Once started, the work runs to completion and holds the lock, even if the caller stops waiting. A failure takes
-    /// at least [`FAILED_ATTEMPT`], to slow down guessing.
-    async fn ask<T: Send + 'static>(
+    /// at least [`MIN_FAILURE_TIME`], to slow down guessing.
+    async fn with_custody<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn KeyCustody) -> Result<T, String> + Send + 'static,
     ) -> Result<T, ApiError> {
@@ -327,7 +327,7 @@ impl Providers {
             let begun = Instant::now();
             let done = work(&*custody);
             if done.is_err() {
-                std::thread::sleep(FAILED_ATTEMPT.saturating_sub(begun.elapsed()));
+                std::thread::sleep(MIN_FAILURE_TIME.saturating_sub(begun.elapsed()));
             }
             drop(turn);
             done
@@ -339,14 +339,14 @@ impl Providers {
 
 use_case! {
     /// Lists the providers that could unseal this node. Like cluster status, it needs no quorum.
-    DescribeSeal(SealStatusInput => OfCluster) -> SealStatusOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
+    DescribeSeal(SealStatusInput => ClusterWide) -> SealStatusOutput = |_, _| Ok(ClusterWide), action = DescribeCluster;
 }
 
 impl Administration for DescribeSeal {
     const WITHOUT_QUORUM: bool = true;
 
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<SealStatusOutput, ApiError> {
@@ -361,17 +361,17 @@ impl Administration for DescribeSeal {
 
 use_case! {
     /// Seals every reachable node. Needs no quorum, because it is for emergencies.
-    SealCluster(SealInput => OfCluster) -> SealOutput = |_, _| Ok(OfCluster);
+    SealCluster(SealInput => ClusterWide) -> SealOutput = |_, _| Ok(ClusterWide);
 }
 
 impl Administration for SealCluster {
     const WITHOUT_QUORUM: bool = true;
 
-    fn subject(_: &OfCluster) -> Option<String> {
+    fn subject(_: &ClusterWide) -> Option<String> {
         Some("every node".to_owned())
     }
 
-    async fn perform(_: Authorized<'_, OfCluster>, service: &Service, _: &Principal) -> Result<SealOutput, ApiError> {
+    async fn perform(_: Authorized<'_, ClusterWide>, service: &Service, _: &Principal) -> Result<SealOutput, ApiError> {
         Ok(SealOutput { nodes: service.replica().seal_all().await })
     }
 }
@@ -423,7 +423,7 @@ impl Administration for ChangeKeyring {
         service: &Service,
         principal: &Principal,
     ) -> Result<ChangeKeyringOutput, ApiError> {
-        let (replica, deadline) = (service.replica(), Instant::now() + CHANGE_TIME);
+        let (replica, deadline) = (service.replica(), Instant::now() + KEYRING_CHANGE_TIMEOUT);
         let published = replica.read_barrier(deadline).await.map_err(crate::pipeline::no_quorum)?;
         let current = published.state.keyring().cloned();
         let revision = current.as_ref().map_or(0, |keyring| keyring.revision) + 1;
@@ -431,7 +431,7 @@ impl Administration for ChangeKeyring {
         let prepared = service
             .pipeline
             .extension::<Providers>()
-            .ask(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
+            .with_custody(move |custody| custody.prepare(current.as_deref(), &asked.0, &asked.1));
         let PreparedKeyring { sealed, terms, barrier_term, providers, shares } = prepared.await?;
         let proposal = Proposal {
             id: ProposalId::new(published.applied_index, key_service::random()),
@@ -444,7 +444,7 @@ impl Administration for ChangeKeyring {
                 retires: false,
             }),
         };
-        match settled(replica, proposal, deadline).await?.outcome {
+        match propose_until_known(replica, proposal, deadline).await?.outcome {
             Ok(Applied::KeyringSet { revision }) => {
                 let shares = shares.iter().map(|share| Plaintext::copy_from(share.as_bytes())).collect();
                 let progress = published.state.backup_progress().map(Arc::as_ref);
@@ -463,7 +463,7 @@ impl Administration for ChangeKeyring {
             }
             Ok(_) => Err(ErrorCode::InternalService.into()),
             Err(Refusal::Api(error)) => Err(error),
-            Err(_) => Err(ApiError::new(ErrorCode::InvalidRequest, CHANGED_MEANWHILE)),
+            Err(_) => Err(ApiError::new(ErrorCode::InvalidRequest, CONCURRENT_CHANGE)),
         }
     }
 }
@@ -500,7 +500,8 @@ impl Administration for VerifyProviders {
         _: &Principal,
     ) -> Result<VerifyProvidersOutput, ApiError> {
         let given = request.given.clone();
-        let reports = service.pipeline.extension::<Providers>().ask(move |custody| custody.verify(&given)).await?;
+        let reports =
+            service.pipeline.extension::<Providers>().with_custody(move |custody| custody.verify(&given)).await?;
         Ok(VerifyProvidersOutput { reports })
     }
 }
@@ -570,7 +571,11 @@ fn no_change() -> ApiError {
 
 /// Retries a proposal until its outcome is known or the deadline passes. Reusing the ID makes this idempotent, so a
 /// leader crash with the proposal in flight causes only a short delay, not an unknown outcome.
-pub(crate) async fn settled(replica: &Replica, proposal: Proposal, deadline: Instant) -> Result<Receipt, ApiError> {
+pub(crate) async fn propose_until_known(
+    replica: &Replica,
+    proposal: Proposal,
+    deadline: Instant,
+) -> Result<Receipt, ApiError> {
     let mut in_doubt = false;
     loop {
         let again = Proposal {
@@ -633,7 +638,7 @@ mod tests {
         let providers = Providers::new(custody.clone());
         let ask = |_| {
             let providers = providers.clone();
-            tokio::spawn(async move { providers.ask(|custody| custody.verify(&[])).await })
+            tokio::spawn(async move { providers.with_custody(|custody| custody.verify(&[])).await })
         };
         for asked in (0..64).map(ask).collect::<Vec<_>>() {
             asked.await.unwrap().unwrap();
@@ -652,20 +657,21 @@ mod tests {
                 started.send(()).map_err(|error| error.to_string())?;
                 may_go_on.recv().map_err(|error| error.to_string())
             };
-            left.ask(work).await
+            left.with_custody(work).await
         });
         tokio::task::spawn_blocking(move || has_started.recv()).await.unwrap().unwrap();
         left.abort();
         assert!(left.await.unwrap_err().is_cancelled());
         assert!(providers.turn.try_lock().is_err(), "the one that was left holds it");
         go_on.send(()).unwrap();
-        providers.ask(|custody| custody.verify(&[])).await.unwrap();
+        providers.with_custody(|custody| custody.verify(&[])).await.unwrap();
     }
 
     #[tokio::test]
     async fn custody_error_is_passed_through() {
         let providers = Providers::new(Arc::new(Slow::default()));
-        let refused = providers.ask(|custody| custody.prepare(None, &KeyringChange::RotateRoot, &[]).map(drop)).await;
+        let refused =
+            providers.with_custody(|custody| custody.prepare(None, &KeyringChange::RotateRoot, &[]).map(drop)).await;
         let refused = refused.unwrap_err();
         assert_eq!((refused.code, &*refused.message), (ErrorCode::InvalidRequest, "no"));
     }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use api::cluster::{FinalizeUpgradeInput, HoldUpgradeInput, RevertUpgradeInput, UpgradeStatusInput};
-use api::{Told, Value, answers};
+use api::{ToValue, Value, answers};
 use consensus::{UpgradeError, UpgradeStatus};
 use state::Level;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Principal};
 
-use super::cluster::OfCluster;
+use super::cluster::ClusterWide;
 use super::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
@@ -73,7 +73,7 @@ answers! {
     }
     NodeLevels: |node| {
         "Id": node.id,
-        "Levels": node.result.as_ref().map_or(Value::Absent, Told::told),
+        "Levels": node.result.as_ref().map_or(Value::Absent, ToValue::to_value),
         "Error": node.result.as_ref().err().map(String::as_str),
     }
     KnownLevels: |levels| {
@@ -86,14 +86,14 @@ answers! {
 
 use_case! {
     /// Reports the cluster version and each member's release. Works without a quorum.
-    DescribeUpgrade(UpgradeStatusInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
+    DescribeUpgrade(UpgradeStatusInput => ClusterWide) -> UpgradeOutput = |_, _| Ok(ClusterWide), action = DescribeCluster;
 }
 
 impl Administration for DescribeUpgrade {
     const WITHOUT_QUORUM: bool = true;
 
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<UpgradeOutput, ApiError> {
@@ -103,20 +103,20 @@ impl Administration for DescribeUpgrade {
 
 use_case! {
     /// Holds the level until it is raised manually. Idempotent.
-    HoldUpgrade(HoldUpgradeInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster);
+    HoldUpgrade(HoldUpgradeInput => ClusterWide) -> UpgradeOutput = |_, _| Ok(ClusterWide);
 }
 
 impl Administration for HoldUpgrade {
-    fn subject(_: &OfCluster) -> Option<String> {
+    fn subject(_: &ClusterWide) -> Option<String> {
         Some("the level stays".to_owned())
     }
 
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<UpgradeOutput, ApiError> {
-        changed(service.replica().hold_upgrade().await)
+        to_output(service.replica().hold_upgrade().await)
     }
 }
 
@@ -124,20 +124,20 @@ use_case! {
     /// Raises the level to the newest one that any member supports. Idempotent.
     ///
     /// Fails with InvalidRequest if a member does not support that level or does not respond.
-    FinalizeUpgrade(FinalizeUpgradeInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster);
+    FinalizeUpgrade(FinalizeUpgradeInput => ClusterWide) -> UpgradeOutput = |_, _| Ok(ClusterWide);
 }
 
 impl Administration for FinalizeUpgrade {
-    fn subject(_: &OfCluster) -> Option<String> {
+    fn subject(_: &ClusterWide) -> Option<String> {
         Some("the newest level".to_owned())
     }
 
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<UpgradeOutput, ApiError> {
-        changed(service.replica().finalize_upgrade().await)
+        to_output(service.replica().finalize_upgrade().await)
     }
 }
 
@@ -172,11 +172,11 @@ impl Administration for RevertUpgrade {
         service: &Service,
         _: &Principal,
     ) -> Result<UpgradeOutput, ApiError> {
-        changed(service.replica().revert_upgrade(request.level).await)
+        to_output(service.replica().revert_upgrade(request.level).await)
     }
 }
 
-fn changed(result: Result<UpgradeStatus, UpgradeError>) -> Result<UpgradeOutput, ApiError> {
+fn to_output(result: Result<UpgradeStatus, UpgradeError>) -> Result<UpgradeOutput, ApiError> {
     result.map(UpgradeOutput::from).map_err(|error| match error {
         // This is a definitive rejection, so use a code that clients do not retry.
         UpgradeError::NotAllowed(why) => ApiError::new(ErrorCode::InvalidRequest, why),

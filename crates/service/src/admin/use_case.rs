@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use types::{ApiError, ErrorCode, NodeId, Principal};
 
-use crate::pipeline::audit::{OpenRecord, Shown, administration_by};
+use crate::pipeline::audit::{OpenRecord, RecordableInput, administration_by};
 use crate::pipeline::authorize::{Authorized, authorize};
-use crate::pipeline::caller::{Answer, Caller};
-use crate::pipeline::throttle::Turn;
+use crate::pipeline::caller::{Caller, ServiceResponse};
+use crate::pipeline::throttle::InFlightGuard;
 use crate::pipeline::{RequestContext, UseCase, deadline};
 use crate::service::Service;
 
@@ -40,11 +40,11 @@ impl Service {
         &self,
         caller: &Caller,
         input: U::Input,
-    ) -> Result<Answer<U::Output>, ApiError> {
+    ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut record = self.pipeline.open_record(U::ACTION, caller).for_administration();
         let result = self.administer_recorded::<U>(caller, input, &mut record).await;
         if let Ok(answer) = &result {
-            record.answered(&answer.output, answer.applied_index);
+            record.capture_response(&answer.output, answer.applied_index);
         }
         record.end(result).await
     }
@@ -54,7 +54,7 @@ impl Service {
         caller: &Caller,
         mut input: U::Input,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<U::Output>, ApiError> {
+    ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let (_turn, ctx) = self.admit_operator(caller, U::WITHOUT_QUORUM, record).await?;
         input.show_parameters(record);
         let request = U::parse(input, &ctx.namespace)?;
@@ -67,7 +67,7 @@ impl Service {
         if let Some(subject) = &record.subject {
             administration_by(U::ACTION, &principal, caller, subject);
         }
-        Ok(Answer { output, applied_index, age: None })
+        Ok(ServiceResponse { output, applied_index, age: None })
     }
 
     /// Admits and authenticates an operator. The request counts as in flight until the returned permit is dropped.
@@ -76,20 +76,20 @@ impl Service {
         caller: &'a Caller,
         without_quorum: bool,
         record: &mut OpenRecord<'_>,
-    ) -> Result<(Turn<'a>, RequestContext<'a>), ApiError> {
+    ) -> Result<(InFlightGuard<'a>, RequestContext<'a>), ApiError> {
         let (pipeline, replica) = (&self.pipeline, self.replica());
         if replica.members().is_empty() {
-            return Err(in_no_cluster(replica.id()));
+            return Err(not_in_cluster(replica.id()));
         }
         // Operators are exempt from per-principal throttling: their requests are rare, and matter most under
         // contention.
         let turn = pipeline.enter(caller)?;
         let ctx = if without_quorum {
-            let soon = Instant::now() + STATUS_BARRIER_TIME;
+            let soon = Instant::now() + STATUS_READ_BARRIER_TIMEOUT;
             match replica.read_barrier(soon).await {
                 Ok(published) => {
                     let ctx = pipeline.current_view(caller, published.clone(), record);
-                    ctx.inspect_err(|_| pipeline.authenticator.tell_unbound(caller, &published.state))?
+                    ctx.inspect_err(|_| pipeline.authenticator.warn_if_unbound(caller, &published.state))?
                 }
                 Err(_) => pipeline.context(caller, replica.local_state(), record)?,
             }
@@ -103,7 +103,7 @@ impl Service {
 
 /// Returns the error for a node that has started but has not been added to a cluster. It has no identities, so
 /// authentication would misleadingly report an unknown caller.
-pub(crate) fn in_no_cluster(id: NodeId) -> ApiError {
+pub(crate) fn not_in_cluster(id: NodeId) -> ApiError {
     ApiError::new(
         ErrorCode::ServiceUnavailable,
         format!("node {id} is not in a cluster yet; send the request to a cluster member"),
@@ -111,4 +111,4 @@ pub(crate) fn in_no_cluster(id: NodeId) -> ApiError {
 }
 
 /// How long a status request waits for a quorum. After that, the caller is authorized against this node's local state.
-const STATUS_BARRIER_TIME: Duration = Duration::from_secs(1);
+const STATUS_READ_BARRIER_TIMEOUT: Duration = Duration::from_secs(1);

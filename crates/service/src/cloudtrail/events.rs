@@ -1,7 +1,7 @@
 //! Audit events as CloudTrail responses present them.
 
 use api::{Entries, Value, answers};
-use audit::{Located, Page, Place, Resource, cloudtrail};
+use audit::{LocatedRecord, Page, RecordPosition, Resource, cloudtrail};
 use types::{Timestamp, limits};
 
 pub(crate) struct Events {
@@ -11,13 +11,13 @@ pub(crate) struct Events {
 
 /// An event and its full record.
 pub(super) struct Event {
-    pub(super) located: Located,
+    pub(super) located: LocatedRecord,
     source: String,
     json: String,
 }
 
 /// Serializes as many events of a page as fit in a response. Also returns the position to resume from, if more remain.
-pub(super) fn fitting(page: Page) -> (Vec<Event>, Option<Place>) {
+pub(super) fn fit_page(page: Page) -> (Vec<Event>, Option<RecordPosition>) {
     let (mut events, mut bytes, mut last) = (Vec::new(), 0, None);
     for located in page.records {
         let json = cloudtrail(&located);
@@ -37,7 +37,7 @@ const fn in_seconds(moment: Timestamp) -> Timestamp {
 }
 
 /// A resource that an event refers to.
-struct Object<'a>(&'a Resource);
+struct EventResource<'a>(&'a Resource);
 
 answers! {
     Events: |page| {
@@ -52,10 +52,10 @@ answers! {
         "EventTime": in_seconds(event.located.place.time),
         "EventSource": event.source,
         "Username": event.located.record.actor.name,
-        "Resources": Entries(&event.located.record.resources, |object, to| to(Value::Object(&Object(object)))),
+        "Resources": Entries(&event.located.record.resources, |object, to| to(Value::Object(&EventResource(object)))),
         "CloudTrailEvent": event.json,
     }
-    Object<'_>: |object| {
+    EventResource<'_>: |object| {
         "ResourceType": object.0.kind,
         "ResourceName": object.0.arn,
     }

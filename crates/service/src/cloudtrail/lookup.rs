@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
-use audit::{Attribute, Place, Search, Unavailable};
+use audit::{Attribute, RecordPosition, Search, Unavailable};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::SealedKind;
 use types::{ApiError, ErrorCode, Namespace, Timestamp};
 
-use super::events::{Events, fitting};
+use super::events::{Events, fit_page};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Read, RequestContext};
@@ -19,7 +19,7 @@ const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
 /// Allowed page sizes for SearchEvents.
 const LARGE_PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
 /// How far back events can be looked up. Source: AWS API reference, LookupEvents.
-const LOOKUP_TIME: Duration = Duration::from_hours(90 * 24);
+const LOOKUP_WINDOW: Duration = Duration::from_hours(90 * 24);
 /// First byte of a pagination token's binding, which keeps tokens of other listings from being valid here.
 const BINDING: u8 = 48;
 /// The error code filter that matches any error.
@@ -145,11 +145,11 @@ fn limit(given: Option<i64>, allowed: &std::ops::RangeInclusive<i64>) -> Result<
 
 async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Events, ApiError> {
     let binding = binding(request, ctx);
-    let before = request.next_token.as_deref().map(|token| opened(ctx, &binding, token)).transpose()?;
+    let before = request.next_token.as_deref().map(|token| decode_token(ctx, &binding, token)).transpose()?;
     if request.is_empty {
         return Ok(Events { events: Vec::new(), next_token: None });
     }
-    let earliest = ctx.now.as_millis().saturating_sub(u64::try_from(LOOKUP_TIME.as_millis()).unwrap_or(u64::MAX));
+    let earliest = ctx.now.as_millis().saturating_sub(u64::try_from(LOOKUP_WINDOW.as_millis()).unwrap_or(u64::MAX));
     let search = Search {
         account: (!request.of_all_accounts).then_some(ctx.namespace.account),
         region: (!request.in_all_regions).then(|| ctx.namespace.region.as_str().to_owned()),
@@ -163,8 +163,8 @@ async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Event
     let page = found
         .map_err(|_| unreadable(&Unavailable("the search took too long".to_owned())))?
         .map_err(|error| unreadable(&error))?;
-    let (events, next) = fitting(page);
-    Ok(Events { events, next_token: next.map(|place| sealed(ctx, &binding, place)) })
+    let (events, next) = fit_page(page);
+    Ok(Events { events, next_token: next.map(|place| encode_token(ctx, &binding, place)) })
 }
 
 /// Extends a whole-second end time to the end of that second, because events and most clients show only whole seconds.
@@ -192,14 +192,14 @@ fn binding(request: &EventsRequest, ctx: &RequestContext<'_>) -> Vec<u8> {
         put(&moment.map(|moment| moment.as_millis().to_string()).unwrap_or_default());
     }
     for attribute in attributes {
-        let (key, value) = named(attribute);
+        let (key, value) = key_and_value(attribute);
         put(key);
         put(value);
     }
     bytes
 }
 
-fn named(attribute: &Attribute) -> (&'static str, &str) {
+fn key_and_value(attribute: &Attribute) -> (&'static str, &str) {
     match attribute {
         Attribute::EventId(value) => ("EventId", value),
         Attribute::EventName(value) => ("EventName", value),
@@ -214,20 +214,20 @@ fn named(attribute: &Attribute) -> (&'static str, &str) {
 }
 
 /// Encrypts a search position into a pagination token.
-fn sealed(ctx: &RequestContext<'_>, binding: &[u8], place: Place) -> String {
+fn encode_token(ctx: &RequestContext<'_>, binding: &[u8], place: RecordPosition) -> String {
     let place = [place.time.as_millis(), place.node, place.sequence].map(u64::to_le_bytes).concat();
     URL_SAFE_NO_PAD.encode(ctx.barrier.seal(SealedKind::NextToken, binding, &place))
 }
 
 /// Decrypts a pagination token of this search into a position.
-fn opened(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result<Place, ApiError> {
+fn decode_token(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result<RecordPosition, ApiError> {
     let place = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;
         let opened = ctx.barrier.open(SealedKind::NextToken, binding, &sealed).ok()?;
         let (numbers, []) = opened.as_chunks::<8>() else { return None };
         let &[time, node, sequence] = numbers else { return None };
         let [time, node, sequence] = [time, node, sequence].map(u64::from_le_bytes);
-        Some(Place { time: Timestamp::from_millis(time), node, sequence })
+        Some(RecordPosition { time: Timestamp::from_millis(time), node, sequence })
     };
     let text = "The pagination token is not valid for this search.";
     place().ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, text))

@@ -46,7 +46,7 @@ impl TrailRequest {
     }
 
     /// Returns the trail's ARN, or TrailNotFound if the request names any other trail.
-    fn found(&self, ctx: &RequestContext<'_>) -> Result<String, ApiError> {
+    fn resolve_arn(&self, ctx: &RequestContext<'_>) -> Result<String, ApiError> {
         let arn = arn(ctx);
         if [NAME, arn.as_str()].contains(&self.given.as_str()) {
             return Ok(arn);
@@ -99,11 +99,11 @@ pub(crate) struct TrailStatus {
 
 pub(crate) struct EventSelectors {
     arn: String,
-    selectors: Vec<EverySelector>,
+    selectors: Vec<AllEventsSelector>,
 }
 
 /// The event selector that matches all events.
-struct EverySelector;
+struct AllEventsSelector;
 
 answers! {
     ListedTrails: |listed| {
@@ -142,7 +142,7 @@ answers! {
         "TrailARN": found.arn,
         "EventSelectors": found.selectors,
     }
-    EverySelector: |_selector| {
+    AllEventsSelector: |_selector| {
         "ReadWriteType": "All",
         "IncludeManagementEvents": true,
         aws "DataResources": Vec::<String>::new(),
@@ -183,18 +183,18 @@ impl Read for DescribeTrails {
 
 impl Read for GetTrail {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        request.found(ctx).map(|_| FoundTrail { trail: Trail::of(ctx) })
+        request.resolve_arn(ctx).map(|_| FoundTrail { trail: Trail::of(ctx) })
     }
 }
 
 impl Read for GetTrailStatus {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        request.found(ctx).map(|_| TrailStatus { latest_delivery: ctx.now })
+        request.resolve_arn(ctx).map(|_| TrailStatus { latest_delivery: ctx.now })
     }
 }
 
 impl Read for GetEventSelectors {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        request.found(ctx).map(|arn| EventSelectors { arn, selectors: vec![EverySelector] })
+        request.resolve_arn(ctx).map(|arn| EventSelectors { arn, selectors: vec![AllEventsSelector] })
     }
 }

@@ -1,12 +1,12 @@
 //! Audit trail verification and signed anchors, for auditors.
 
 use api::cluster::{ListTrailAnchorsInput, VerifyTrailInput};
-use api::{Told, Value, answers};
+use api::{ToValue, Value, answers};
 use consensus::Replica;
 use futures_util::future::join_all;
 use types::{ApiError, ErrorCode, NodeId, Principal, TrailChain};
 
-use crate::admin::cluster::OfCluster;
+use crate::admin::cluster::ClusterWide;
 use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
@@ -42,7 +42,7 @@ answers! {
     }
     NodeTrail: |node| {
         "Id": node.id,
-        "Chains": node.result.as_ref().map_or(Value::Absent, Told::told),
+        "Chains": node.result.as_ref().map_or(Value::Absent, ToValue::to_value),
         "Error": node.result.as_ref().err().map(String::as_str),
     }
     TrailAnchorsOutput: |anchors| {
@@ -52,12 +52,12 @@ answers! {
 
 use_case! {
     /// Asks every member to verify the hash chains of the audit records it holds.
-    VerifyTrail(VerifyTrailInput => OfCluster) -> VerifyTrailOutput = |_, _| Ok(OfCluster), action = DescribeAuditTrail;
+    VerifyTrail(VerifyTrailInput => ClusterWide) -> VerifyTrailOutput = |_, _| Ok(ClusterWide), action = DescribeAuditTrail;
 }
 
 impl Administration for VerifyTrail {
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<VerifyTrailOutput, ApiError> {
@@ -70,13 +70,13 @@ impl Administration for VerifyTrail {
 
 use_case! {
     /// Lists the audit trail's signed anchors, so that they can be stored outside the cluster.
-    ListTrailAnchors(ListTrailAnchorsInput => OfCluster) -> TrailAnchorsOutput = |_, _| Ok(OfCluster),
+    ListTrailAnchors(ListTrailAnchorsInput => ClusterWide) -> TrailAnchorsOutput = |_, _| Ok(ClusterWide),
         action = DescribeAuditTrail;
 }
 
 impl Administration for ListTrailAnchors {
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<TrailAnchorsOutput, ApiError> {
@@ -94,7 +94,7 @@ fn signed_anchors(replica: &Replica) -> Vec<String> {
         trail.anchors.iter().map(move |anchor| {
             let hash: String = anchor.hash.iter().map(|byte| format!("{byte:02x}")).collect();
             let (sequence, at) = (anchor.sequence, anchor.at.as_millis());
-            replica.signed(&format!("{ANCHOR} {cluster} {node} {sequence} {hash} {at}"))
+            replica.sign_line(&format!("{ANCHOR} {cluster} {node} {sequence} {hash} {at}"))
         })
     });
     lines.collect()

@@ -24,7 +24,7 @@ use super::workers::Workers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const EVALUATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Work budget for evaluating one alarm.
 const ALARM_STEPS: u64 = limits::REQUEST_STEPS;
 /// Work and number of changes after which a region yields its worker thread.
@@ -71,7 +71,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, rules: Arc<RuleCache>
         Arc::new(Evaluator { pipeline, rules, workers: Workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
     let mut schedule = Schedule::default();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(EVALUATION_POLL_INTERVAL).await;
         let Some(pipeline) = evaluator.pipeline.upgrade() else { return };
         if pipeline.replicated.leading_term().is_none() {
             schedule = Schedule::default();
@@ -186,7 +186,7 @@ fn take_turn(
     let turn = Steps::new(TURN_STEPS);
     let (graph, mut changes) = (AlarmGraph::new(all, home, rules, &turn), Vec::new());
     for alarm in all.alarms_from(home, from).filter(|alarm| is_due(alarm, last, now, true)) {
-        if turn.are_spent() || changes.len() >= TURN_CHANGES {
+        if turn.is_exhausted() || changes.len() >= TURN_CHANGES {
             return Turn { changes, next: Some(alarm.name.clone()) };
         }
         let steps = Steps::new(ALARM_STEPS);

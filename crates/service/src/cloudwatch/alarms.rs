@@ -12,10 +12,10 @@ use state::{Alarm, AlarmChange, AlarmEdit, AlarmTerms, Command, EditAlarms, Metr
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region};
 
 use super::composite_rules::{changed_parents, check_rule, check_unreferenced};
-use super::targets::{On, Subject};
+use super::targets::{ResourceRequest, Subject};
 use super::topic_policy::state_edits;
 use super::topics::is_topic_name;
-use super::validate::{self, NAME, refused};
+use super::validate::{self, NAME, validation_error};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, also_allowed, may_tag};
 use crate::pipeline::macros::changes;
@@ -31,11 +31,11 @@ changes! {
     type Change = Option<Command>;
 
     /// Creates or replaces a metric alarm. An existing alarm keeps its state and tags.
-    PutMetricAlarm(PutMetricAlarmInput => On<AlarmTerms>) -> () = metric_alarm, change = put;
+    PutMetricAlarm(PutMetricAlarmInput => ResourceRequest<AlarmTerms>) -> () = metric_alarm, change = put;
     /// Creates or replaces a composite alarm. An existing alarm keeps its state and tags.
-    PutCompositeAlarm(PutCompositeAlarmInput => On<AlarmTerms>) -> () = composite_alarm, change = put;
+    PutCompositeAlarm(PutCompositeAlarmInput => ResourceRequest<AlarmTerms>) -> () = composite_alarm, change = put;
     /// Overrides an alarm's state until its next evaluation, and runs the actions for that state.
-    SetAlarmState(SetAlarmStateInput => On<NewState>) -> () = new_state, change = set_state;
+    SetAlarmState(SetAlarmStateInput => ResourceRequest<NewState>) -> () = new_state, change = set_state;
     EnableAlarmActions(EnableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
         change = |request, ctx| enable(request, ctx, Action::EnableAlarmActions, true);
     DisableAlarmActions(DisableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
@@ -45,7 +45,7 @@ changes! {
 }
 
 /// A request for several alarms. The first one is the request's subject.
-type Named = On<Vec<Subject>>;
+type Named = ResourceRequest<Vec<Subject>>;
 
 /// Input fields shared by metric and composite alarms.
 struct Common {
@@ -58,16 +58,16 @@ struct Common {
 }
 
 impl Common {
-    fn with(self, watched: Watched, home: &Namespace) -> Result<On<AlarmTerms>, ApiError> {
+    fn with(self, watched: Watched, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
         let mut constraints = Constraints::default();
         let name = constraints.required("alarmName", self.name, NAME);
         let description = constraints.text("alarmDescription", self.description, 0..=1_024).map(Into::into);
         for (path, actions) in ["oKActions", "alarmActions", "insufficientDataActions"].into_iter().zip(&self.actions) {
-            constraints.members(path, actions.as_ref().map(Vec::len), 0..=ACTIONS);
+            constraints.list_length(path, actions.as_ref().map(Vec::len), 0..=ACTIONS);
         }
         constraints.finish()?;
         if name.chars().any(char::is_control) {
-            return Err(refused("An alarm name must not contain control characters."));
+            return Err(validation_error("An alarm name must not contain control characters."));
         }
         let [ok, alarm, unknown] = self.actions.map(|actions| topics(actions.unwrap_or_default(), home));
         let terms = AlarmTerms {
@@ -78,7 +78,7 @@ impl Common {
             insufficient_data_actions: unknown?,
             watched,
         };
-        Ok(On { tags: validate::tags(self.tags)?, ..Subject::alarm(home, &name).with(terms) })
+        Ok(ResourceRequest { tags: validate::tags(self.tags)?, ..Subject::alarm(home, &name).with(terms) })
     }
 }
 
@@ -91,19 +91,21 @@ fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiEr
         _ => false,
     };
     if !actions.iter().all(is_topic) {
-        return Err(refused("An action must be a topic ARN: arn:aws:sns:REGION:ACCOUNT:NAME."));
+        return Err(validation_error("An action must be a topic ARN: arn:aws:sns:REGION:ACCOUNT:NAME."));
     }
     let own = Topic::arn_of(home, "");
     if !actions.iter().all(|action| action.starts_with(&own)) {
-        return Err(refused(format!("An alarm can notify only topics in its own account and region: {own}NAME.")));
+        return Err(validation_error(format!(
+            "An alarm can notify only topics in its own account and region: {own}NAME."
+        )));
     }
     let mut seen = BTreeSet::new();
     Ok(actions.into_iter().map(Arc::from).filter(|action: &Arc<str>| seen.insert(action.clone())).collect())
 }
 
-fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<On<AlarmTerms>, ApiError> {
+fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
     if input.metrics.is_some_and(|queries| !queries.is_empty()) {
-        return Err(refused("Metrics is not supported. Name one metric with Namespace and MetricName."));
+        return Err(validation_error("Metrics is not supported. Name one metric with Namespace and MetricName."));
     }
     let mut constraints = Constraints::default();
     let metric = validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions);
@@ -121,13 +123,17 @@ fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<On<Alarm
 
     let statistic = match (named, input.extended_statistic) {
         (Some(named), None) => named.to_string(),
-        (None, Some(text)) => validate::percentile(&text).map(|_| text).map_err(|error| refused(error.message))?,
-        _ => return Err(refused("Exactly one of Statistic and ExtendedStatistic must be given.")),
+        (None, Some(text)) => {
+            validate::percentile(&text).map(|_| text).map_err(|error| validation_error(error.message))?
+        }
+        _ => return Err(validation_error("Exactly one of Statistic and ExtendedStatistic must be given.")),
     };
     let threshold = input.threshold.filter(|threshold| threshold.is_finite());
     let (Some(period), Some(periods), Some(threshold), Some(comparison)) = (period, periods, threshold, comparison)
     else {
-        return Err(refused("Period, EvaluationPeriods, ComparisonOperator and a finite Threshold must be given."));
+        return Err(validation_error(
+            "Period, EvaluationPeriods, ComparisonOperator and a finite Threshold must be given.",
+        ));
     };
     check_periods(period, periods, needed)?;
     let small = |number: i64| u32::try_from(number).unwrap_or(u32::MAX);
@@ -143,7 +149,7 @@ fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<On<Alarm
         missing_data,
         ignores_few_samples,
     };
-    check_can_fire(&watch).map_err(|cause| refused(format!("The alarm can never fire: {cause}.")))?;
+    check_can_fire(&watch).map_err(|cause| validation_error(format!("The alarm can never fire: {cause}.")))?;
     let common = Common {
         name: input.alarm_name,
         description: input.alarm_description,
@@ -157,24 +163,24 @@ fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<On<Alarm
 /// Source: CloudWatch API reference, PutMetricAlarm.
 fn check_periods(period: i64, periods: i64, needed: Option<i64>) -> Result<(), ApiError> {
     if ![10, 20, 30].contains(&period) && period % 60 != 0 {
-        return Err(refused("Period must be 10, 20, 30 or a multiple of 60"));
+        return Err(validation_error("Period must be 10, 20, 30 or a multiple of 60"));
     }
     let most = if period < HOUR { 24 * HOUR } else { 7 * 24 * HOUR };
     if period * periods > most {
-        return Err(refused(format!("EvaluationPeriods * Period must be at most {most} for this period.")));
+        return Err(validation_error(format!("EvaluationPeriods * Period must be at most {most} for this period.")));
     }
     if needed.is_some_and(|needed| needed > periods) {
-        return Err(refused("DatapointsToAlarm must be at most EvaluationPeriods."));
+        return Err(validation_error("DatapointsToAlarm must be at most EvaluationPeriods."));
     }
     Ok(())
 }
 
-fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<On<AlarmTerms>, ApiError> {
+fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
     let mut constraints = Constraints::default();
     let rule = constraints.required("alarmRule", input.alarm_rule, 1..=10_240);
     constraints.finish()?;
     if input.actions_suppressor.is_some() {
-        return Err(refused("ActionsSuppressor is not supported. Add AND NOT ALARM(name) to the rule."));
+        return Err(validation_error("ActionsSuppressor is not supported. Add AND NOT ALARM(name) to the rule."));
     }
     let common = Common {
         name: input.alarm_name,
@@ -186,13 +192,13 @@ fn composite_alarm(input: PutCompositeAlarmInput, home: &Namespace) -> Result<On
     common.with(Watched::Rule(rule.into()), home)
 }
 
-fn put(request: &On<AlarmTerms>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+fn put(request: &ResourceRequest<AlarmTerms>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     let (name, known) = (request.subject.name.clone(), request.subject.find_alarm(ctx));
     if known.is_none() {
         may_tag(ctx, Action::TagAlarm, &request.tags, request)?;
     }
     if known.is_some_and(|known| known.is_composite() != matches!(request.asked.watched, Watched::Rule(_))) {
-        return Err(refused("An alarm of a different type already has this name."));
+        return Err(validation_error("An alarm of a different type already has this name."));
     }
     if let Watched::Rule(rule) = &request.asked.watched {
         check_rule(rule, &name, ctx)?;
@@ -201,7 +207,7 @@ fn put(request: &On<AlarmTerms>, ctx: &RequestContext<'_>) -> Result<Option<Comm
     Ok(edit(ctx, vec![AlarmEdit { name, decided_on: known.map_or(0, |known| known.changed_at), change }]))
 }
 
-fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>, ApiError> {
+fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<ResourceRequest<NewState>, ApiError> {
     let mut constraints = Constraints::default();
     let name = constraints.required("alarmName", input.alarm_name, NAME);
     let value = constraints.one_of("stateValue", input.state_value.as_deref(), &STATES);
@@ -209,13 +215,13 @@ fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>
     let data = constraints.text("stateReasonData", input.state_reason_data, 0..=4_000);
     constraints.finish()?;
     if data.as_ref().is_some_and(|data| !data.is_empty() && serde_json::from_str::<serde_json::Value>(data).is_err()) {
-        return Err(refused("StateReasonData must be valid JSON."));
+        return Err(validation_error("StateReasonData must be valid JSON."));
     }
     let value = value.ok_or_else(|| validate::missing("StateValue"))?;
     Ok(Subject::alarm(home, &name).with(NewState { value, reason, data }))
 }
 
-fn set_state(request: &On<NewState>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
+fn set_state(request: &ResourceRequest<NewState>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     // AWS sends no message.
     let alarm = request.subject.find_alarm(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
     // Update composite alarms in the same command, so that they do not miss a short-lived state.
@@ -226,7 +232,7 @@ fn set_state(request: &On<NewState>, ctx: &RequestContext<'_>) -> Result<Option<
 
 fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError> {
     let (mut constraints, names) = (Constraints::default(), names.unwrap_or_default());
-    constraints.members("alarmNames", Some(names.len()), 0..=NAMES);
+    constraints.list_length("alarmNames", Some(names.len()), 0..=NAMES);
     constraints.each("alarmNames", &names, NAME, None);
     constraints.finish()?;
     let names: BTreeSet<String> = names.into_iter().collect();
@@ -235,18 +241,23 @@ fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError
 }
 
 /// Authorizes `action` on every named alarm and returns those that exist.
-fn known<'v>(request: &Named, ctx: &'v RequestContext<'_>, action: Action) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
+fn authorized_alarms<'v>(
+    request: &Named,
+    ctx: &'v RequestContext<'_>,
+    action: Action,
+) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
     request.asked.iter().try_for_each(|subject| also_allowed(ctx, action, subject))?;
     Ok(request.asked.iter().filter_map(|subject| subject.find_alarm(ctx)).collect())
 }
 
 fn enable(request: &Named, ctx: &RequestContext<'_>, action: Action, is_on: bool) -> Result<Option<Command>, ApiError> {
-    let changed = known(request, ctx, action)?.into_iter().filter(|alarm| alarm.terms.actions_enabled != is_on);
+    let changed =
+        authorized_alarms(request, ctx, action)?.into_iter().filter(|alarm| alarm.terms.actions_enabled != is_on);
     Ok(edit(ctx, changed.map(|alarm| alarm.edit(AlarmChange::EnableActions(is_on))).collect()))
 }
 
 fn delete(request: &Named, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
-    let gone = known(request, ctx, Action::DeleteAlarms)?;
+    let gone = authorized_alarms(request, ctx, Action::DeleteAlarms)?;
     check_unreferenced(&gone, ctx)?;
     Ok(edit(ctx, gone.iter().map(|alarm| alarm.edit(AlarmChange::Delete)).collect()))
 }

@@ -17,18 +17,18 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Interval between reports. Alarms wait longer than this before they evaluate a period.
-const COUNT_EVERY: Duration = Duration::from_secs(10);
+const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of records per report.
-const RECORDS_AT_ONCE: u64 = 1_000_000;
+const RECORDS_PER_REPORT: u64 = 1_000_000;
 
 /// Runs until the service is dropped.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     loop {
-        tokio::time::sleep(COUNT_EVERY).await;
+        tokio::time::sleep(COUNT_INTERVAL).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let (own, members) = (pipeline.replicated.id(), pipeline.replicated.members());
         let is_leader = pipeline.replicated.leading_term().is_some();
-        for (node, end) in pipeline.recording.trail.ends() {
+        for (node, end) in pipeline.recording.trail.last_sequences() {
             if node == own || is_leader && !members.contains_key(&node) {
                 count(&pipeline, node, end).await;
             }
@@ -69,7 +69,7 @@ pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, en
 fn tally(trail: &Arc<dyn Trail>, mut tally: Tally<'_>, node: NodeId, after: u64) -> Result<CountRecords, Unavailable> {
     let through = trail.each_after(node, after, &mut |located| {
         tally.add(located);
-        !tally.is_full() && located.place.sequence - after < RECORDS_AT_ONCE
+        !tally.is_full() && located.place.sequence - after < RECORDS_PER_REPORT
     })?;
     for ((account, reason), count) in tally.dropped_points() {
         tracing::warn!(%account, reason, count, "metric filters dropped data points");

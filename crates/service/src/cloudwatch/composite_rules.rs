@@ -12,30 +12,32 @@ use state::{Alarm, AlarmState};
 use types::{ApiError, ErrorCode, Steps};
 
 use super::Monitor;
-use super::validate::refused;
+use super::validate::validation_error;
 use crate::pipeline::RequestContext;
 
 const PLAN_STEPS: u64 = 1 << 25;
 /// Work budget for finding the parents that change together with a child.
 const PARENT_STEPS: u64 = 1 << 23;
 /// Maximum number of composite alarms updated together with a child.
-const PARENTS_AT_ONCE: usize = 16;
+const MAX_PARENT_UPDATES: usize = 16;
 const LOADING: &str = "The node is still loading the rules of this region's composite alarms. Retry the request.";
 
 /// Rejects a rule for the alarm `name` that could never be evaluated or never be true.
 pub(super) fn check_rule(text: &str, name: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let (all, home) = (ctx.state().monitoring(), &ctx.namespace);
-    let rule = Rule::parse(text, home).map_err(refused)?;
+    let rule = Rule::parse(text, home).map_err(validation_error)?;
     if let Some(child) = rule.children().find(|child| all.alarm(home, child).is_none()) {
-        return Err(refused(format!("The alarm {child} in the rule does not exist.")));
+        return Err(validation_error(format!("The alarm {child} in the rule does not exist.")));
     }
     if let Some(child) = walk(ctx, PLAN_STEPS, |_, steps| rule.contradiction(steps)).map_err(loading)? {
-        return Err(refused(format!("The rule can never be true: it is false in every state of the alarm {child}.")));
+        return Err(validation_error(format!(
+            "The rule can never be true: it is false in every state of the alarm {child}."
+        )));
     }
     let is_cyclic =
         walk(ctx, PLAN_STEPS, |rules, steps| AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps));
     if is_cyclic.map_err(loading)? {
-        Err(refused("The rule creates a cycle: it depends on its own alarm."))
+        Err(validation_error("The rule creates a cycle: it depends on its own alarm."))
     } else {
         Ok(())
     }
@@ -50,7 +52,7 @@ pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], ctx: &RequestContext<'
             let Some(rule) = rules.rule(parent, steps).map_err(loading)? else { continue };
             steps.take(rule.children().map(|child| 64 + child.len() as u64).sum());
             if let Some(child) = rule.children().find(|child| names.contains(child)) {
-                return Err(refused(format!(
+                return Err(validation_error(format!(
                     "The alarm {child} is referenced by the rule of the alarm {}.",
                     parent.name
                 )));
@@ -70,7 +72,7 @@ pub(super) fn changed_parents(
     walk(ctx, PARENT_STEPS, |rules, steps| {
         let graph = AlarmGraph::new(ctx.state().monitoring(), &ctx.namespace, rules, steps);
         let mut parents = Vec::new();
-        for found in graph.parents_after(child, (value, ctx.now), steps).take(PARENTS_AT_ONCE) {
+        for found in graph.parents_after(child, (value, ctx.now), steps).take(MAX_PARENT_UPDATES) {
             let Ok((parent, next)) = found else {
                 let account = ctx.namespace.account;
                 tracing::info!(%account, "SetAlarmState is over budget; the leader updates the remaining parents");

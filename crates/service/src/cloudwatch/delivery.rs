@@ -37,7 +37,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receiv
         let Some(pipeline) = pipeline.upgrade() else { return };
         let local = pipeline.replicated.local_state();
         // A restored cluster may contain messages that the original cluster already sent.
-        let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_held();
+        let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_paused_after_restore();
         let term = pipeline.replicated.leading_term().filter(|_| has_work);
         current = current.filter(|dispatcher| Some(dispatcher.term) == term && !dispatcher.has_failed);
         if let Some(dispatcher) = &mut current {

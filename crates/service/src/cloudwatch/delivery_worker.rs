@@ -35,7 +35,7 @@ const SHORT_PAUSE: Duration = Duration::from_secs(20);
 const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
 /// Interval at which a courier looks for new messages during the long pause.
 const PAUSED_POLL: Duration = Duration::from_secs(2);
-const KEPT_DAYS: u32 = 1;
+const RETRY_DAYS: u32 = 1;
 
 /// Identifies a subscription.
 pub(super) struct Route {
@@ -220,7 +220,7 @@ impl Progress {
             let (failures, reason) =
                 self.failures.get(&notice.uid).map_or((0, ""), |(count, reason)| (*count, reason.as_str()));
             // Always make the first attempt: a previous leader's clock may have made the message look old.
-            if failures > 0 && notice.at.plus_days(KEPT_DAYS) < now {
+            if failures > 0 && notice.at.plus_days(RETRY_DAYS) < now {
                 let failure = Failure::permanent(format!("gave up after a day: {reason}"));
                 return Next::Abandon(notice.uid, Outcome::Failed(failure));
             }
@@ -247,5 +247,5 @@ impl Progress {
 
 fn wants(subscription: &Subscription, notice: &Notice, steps: &Steps) -> Result<bool, OverBudget> {
     let policy = subscription.filter_policy.as_ref().and_then(|text| FilterPolicy::parse_stored(text));
-    policy.map_or(Ok(true), |policy| policy.wants(&notice.text, subscription.filters_body, steps))
+    policy.map_or(Ok(true), |policy| policy.matches_message(&notice.text, subscription.filters_body, steps))
 }

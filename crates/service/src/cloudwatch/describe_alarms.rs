@@ -2,16 +2,16 @@
 
 use std::sync::{Arc, OnceLock};
 
-use ::cloudwatch::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, word_of};
+use ::cloudwatch::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, api_name_of};
 use api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
-use api::{Output, Told, Writer, answers};
+use api::{Output, ToValue, Writer, answers};
 use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};
 use types::{ApiError, Namespace, Steps, Timestamp};
 
 use super::Monitor;
 use super::alarms::NAMES;
 use super::validate::{
-    self, NAME, bad_token, metric_bytes, over_budget, page, page_length, page_size, refused, told_dimensions,
+    self, NAME, bad_token, dimensions_output, metric_bytes, over_budget, page, page_length, page_size, validation_error,
 };
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
@@ -66,7 +66,7 @@ fn types(constraints: &mut Constraints, given: Option<Vec<String>>, default: &[b
 
 fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery, ApiError> {
     let (mut constraints, names) = (Constraints::default(), input.alarm_names.unwrap_or_default());
-    constraints.members("alarmNames", Some(names.len()), 0..=NAMES);
+    constraints.list_length("alarmNames", Some(names.len()), 0..=NAMES);
     let is_of_family = input.children_of_alarm_name.is_some() || input.parents_of_alarm_name.is_some();
     let query = AlarmsQuery {
         names,
@@ -77,7 +77,7 @@ fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery
         state: constraints.one_of("stateValue", input.state_value.as_deref(), &STATES),
         action_prefix: constraints.text("actionPrefix", input.action_prefix, 1..=1_024),
         size: page_size(&mut constraints, "maxRecords", input.max_records, PAGE),
-        from: input.next_token.map(|token| validate::opened(&token)).transpose()?.unwrap_or_default(),
+        from: input.next_token.map(|token| validate::decode_token(&token)).transpose()?.unwrap_or_default(),
     };
     constraints.finish().map(|()| query)
 }
@@ -131,11 +131,11 @@ impl Read for DescribeAlarms {
             if wanted.len() > query.size {
                 break;
             }
-            ctx.work.pause().await?;
+            ctx.work.yield_if_needed().await?;
         }
         let length = page_length(wanted.iter().map(|alarm| alarm_bytes(alarm)), query.size);
         let (found, next_token) = page(wanted.into_iter(), length, |alarm| validate::token(&alarm.name));
-        let (composite, on_metrics) = found.into_iter().cloned().map(Described).partition(|one| one.0.is_composite());
+        let (composite, on_metrics) = found.into_iter().cloned().map(AlarmOutput).partition(|one| one.0.is_composite());
         Ok(Alarms { composite, on_metrics, next_token })
     }
 }
@@ -172,12 +172,14 @@ impl Read for DescribeAlarmsForMetric {
         for alarm in ctx.state().monitoring().alarms_from(&ctx.namespace, "") {
             if is_wanted(alarm) {
                 bytes += alarm_bytes(alarm);
-                found.push(Described(alarm.clone()));
+                found.push(AlarmOutput(alarm.clone()));
             }
-            ctx.work.pause().await?;
+            ctx.work.yield_if_needed().await?;
         }
         if bytes > UNPAGED_BYTES {
-            return Err(refused("The alarms on this metric are too large for one response. Use DescribeAlarms."));
+            return Err(validation_error(
+                "The alarms on this metric are too large for one response. Use DescribeAlarms.",
+            ));
         }
         Ok(AlarmsOfMetric(found))
     }
@@ -229,12 +231,12 @@ impl Read for DescribeAlarmHistory {
 }
 
 pub(crate) struct Alarms {
-    composite: Vec<Described>,
-    on_metrics: Vec<Described>,
+    composite: Vec<AlarmOutput>,
+    on_metrics: Vec<AlarmOutput>,
     next_token: Option<String>,
 }
 
-pub(crate) struct AlarmsOfMetric(Vec<Described>);
+pub(crate) struct AlarmsOfMetric(Vec<AlarmOutput>);
 
 pub(crate) struct History {
     items: Vec<Item>,
@@ -244,16 +246,16 @@ pub(crate) struct History {
 struct Item(Arc<AlarmEvent>);
 
 /// An alarm in a response: the common fields, followed by those of its type.
-struct Described(Arc<Alarm>);
-struct OfAll<'a>(&'a Alarm);
-struct OfMetric<'a>(&'a MetricWatch);
+struct AlarmOutput(Arc<Alarm>);
+struct CommonAlarmFields<'a>(&'a Alarm);
+struct MetricAlarmFields<'a>(&'a MetricWatch);
 
-impl Output for Described {
+impl Output for AlarmOutput {
     fn members(&self, to: &mut dyn Writer) {
-        OfAll(&self.0).members(to);
+        CommonAlarmFields(&self.0).members(to);
         match &self.0.terms.watched {
-            Watched::Metric(watch) => OfMetric(watch).members(to),
-            Watched::Rule(rule) => to.member("AlarmRule", rule.told()),
+            Watched::Metric(watch) => MetricAlarmFields(watch).members(to),
+            Watched::Rule(rule) => to.member("AlarmRule", rule.to_value()),
         }
     }
 }
@@ -261,14 +263,14 @@ impl Output for Described {
 answers! {
     Alarms: |page| {
         "CompositeAlarms": page.composite,
-        aws "LogAlarms": Vec::<Described>::new(),
+        aws "LogAlarms": Vec::<AlarmOutput>::new(),
         "MetricAlarms": page.on_metrics,
         "NextToken": page.next_token,
     }
     AlarmsOfMetric: |alarms| {
         "MetricAlarms": alarms.0,
     }
-    OfAll<'_>: |alarm| {
+    CommonAlarmFields<'_>: |alarm| {
         "AlarmName": alarm.0.name,
         "AlarmArn": alarm.0.arn(),
         "AlarmDescription": alarm.0.terms.description,
@@ -283,19 +285,19 @@ answers! {
         "StateUpdatedTimestamp": alarm.0.status.updated,
         "StateTransitionedTimestamp": alarm.0.status.transitioned,
     }
-    OfMetric<'_>: |watch| {
+    MetricAlarmFields<'_>: |watch| {
         "MetricName": watch.0.metric.name,
         "Namespace": watch.0.metric.namespace,
         "Statistic": Some(&*watch.0.statistic).filter(|name| !name.starts_with('p')),
         "ExtendedStatistic": Some(&*watch.0.statistic).filter(|name| name.starts_with('p')),
-        "Dimensions": told_dimensions(&watch.0.metric),
+        "Dimensions": dimensions_output(&watch.0.metric),
         "Period": watch.0.period_seconds,
         "Unit": watch.0.unit,
         "EvaluationPeriods": watch.0.evaluation_periods,
         "DatapointsToAlarm": watch.0.datapoints_to_alarm,
         "Threshold": watch.0.threshold.parse::<f64>().ok(),
-        "ComparisonOperator": word_of(&COMPARISONS, &watch.0.comparison),
-        "TreatMissingData": watch.0.missing_data.map(|meaning| word_of(&MISSING_DATA, &meaning)),
+        "ComparisonOperator": api_name_of(&COMPARISONS, &watch.0.comparison),
+        "TreatMissingData": watch.0.missing_data.map(|meaning| api_name_of(&MISSING_DATA, &meaning)),
         "EvaluateLowSampleCountPercentile": watch.0.ignores_few_samples.map(|ignores| if ignores { "ignore" } else { "evaluate" }),
     }
     History: |page| {
@@ -304,9 +306,9 @@ answers! {
     }
     Item: |item| {
         "AlarmName": item.0.alarm,
-        "AlarmType": word_of(&TYPES, &Some(item.0.is_composite)),
+        "AlarmType": api_name_of(&TYPES, &Some(item.0.is_composite)),
         "Timestamp": item.0.at,
-        "HistoryItemType": word_of(&EVENT_KINDS, &item.0.kind),
+        "HistoryItemType": api_name_of(&EVENT_KINDS, &item.0.kind),
         "HistorySummary": item.0.summary,
         "HistoryData": item.0.data,
     }

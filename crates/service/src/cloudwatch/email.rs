@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use ::cloudwatch::for_people;
+use ::cloudwatch::email_text;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};
@@ -107,7 +107,7 @@ impl Mailer {
             .date(UNIX_EPOCH + Duration::from_millis(notice.at.as_millis()))
             .message_id(Some(format!("<{}@{}>", text.id, self.from.domain())))
             .raw_header(automatic)
-            .singlepart(body(for_people(&text.message).unwrap_or_else(|| text.message.to_string())));
+            .singlepart(body(email_text(&text.message).unwrap_or_else(|| text.message.to_string())));
         message.map_err(|error| Failure::permanent(format!("the e-mail cannot be composed: {error}")))
     }
 

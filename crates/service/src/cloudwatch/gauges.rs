@@ -15,17 +15,17 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::rotation::rotate_secret::describe as describe_rotation;
 
-const MEASURE_EVERY: Duration = Duration::from_secs(60);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between estimates of the month's cost, as on AWS. Each estimate scans every secret.
-const ESTIMATE_EVERY: Duration = Duration::from_hours(6);
+const ESTIMATE_INTERVAL: Duration = Duration::from_hours(6);
 /// Maximum number of data points per command.
-const POINTS_AT_ONCE: usize = 1_000;
+const POINTS_PER_COMMAND: usize = 1_000;
 
 /// Runs until the service is dropped.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
     let mut estimated = Timestamp::ZERO;
     loop {
-        tokio::time::sleep(MEASURE_EVERY).await;
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
@@ -42,13 +42,13 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
         let prices = pipeline
             .extension::<OnceLock<Monitor>>()
             .get()
-            .filter(|_| now.since(estimated) >= ESTIMATE_EVERY)
+            .filter(|_| now.since(estimated) >= ESTIMATE_INTERVAL)
             .map(|monitor| monitor.prices.clone());
         if prices.is_some() {
             estimated = now;
         }
         let changes = tasks::blocking(move || {
-            let mut gauges = of_state(&published.state, now);
+            let mut gauges = state_gauges(&published.state, now);
             if let Some(prices) = prices {
                 gauges.measure("EstimatedCharges", charges(&published.state, &prices, &home.region, now));
             }
@@ -56,7 +56,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
             gauges.changes(&published.state, now)
         });
         put(&pipeline, &changes.await.unwrap_or_default()).await;
-        tidy(&pipeline).await;
+        expire_old_data(&pipeline).await;
     }
 }
 
@@ -66,7 +66,7 @@ async fn sealed_nodes(replica: &Replica) -> u64 {
     said.into_iter().flatten().map(|status| u64::from(status.sealed)).sum()
 }
 
-fn of_state(state: &State, now: Timestamp) -> Gauges {
+fn state_gauges(state: &State, now: Timestamp) -> Gauges {
     let mut gauges = Gauges::default();
     let counts = state
         .namespaces()
@@ -74,7 +74,7 @@ fn of_state(state: &State, now: Timestamp) -> Gauges {
     gauges.measure("ResourceCount", counts);
 
     let mut overdue: BTreeMap<&Namespace, u64> = BTreeMap::new();
-    for secret in state.rotating_from(SecretUid(0)).filter(|secret| !secret.is_scheduled_for_deletion()) {
+    for secret in state.auto_rotating_from(SecretUid(0)).filter(|secret| !secret.is_scheduled_for_deletion()) {
         let due = describe_rotation(secret).and_then(|rotation| rotation.next_rotation_date);
         *overdue.entry(&secret.namespace).or_default() += u64::from(due.is_some_and(|due| due < now));
     }
@@ -111,7 +111,7 @@ fn charges(state: &State, prices: &Prices, region: &Region, now: Timestamp) -> V
 
 async fn put(pipeline: &Pipeline<Replica>, data: &[Datum]) {
     let of_accounts = data.chunk_by(|one, next| one.home.account == next.home.account);
-    for data in of_accounts.flat_map(|data| data.chunks(POINTS_AT_ONCE)) {
+    for data in of_accounts.flat_map(|data| data.chunks(POINTS_PER_COMMAND)) {
         if !propose(pipeline, Command::PutPoints(PutPoints { account: data[0].home.account, data: data.to_vec() }))
             .await
         {
@@ -120,10 +120,10 @@ async fn put(pipeline: &Pipeline<Replica>, data: &[Datum]) {
     }
 }
 
-async fn tidy(pipeline: &Pipeline<Replica>) {
+async fn expire_old_data(pipeline: &Pipeline<Replica>) {
     let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
     // Expiry is irreversible and a single clock may be wrong, so use the time that the nodes agree on.
-    if tasks::blocking(move || published.state.monitoring().has_to_tidy(now)).await == Ok(true)
+    if tasks::blocking(move || published.state.monitoring().needs_tidying(now)).await == Ok(true)
         && let Some(not_after) = pipeline.replicated.agreed_time().await
     {
         propose(pipeline, Command::TidyMonitoring(TidyMonitoring { not_after })).await;

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use ::cloudwatch::{OverBudget, Pattern, Text};
 use api::answers;
 use api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
-use audit::{Located, Page, Place, Search};
+use audit::{LocatedRecord, Page, RecordPosition, Search};
 use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp, limits};
 
-use super::targets::{LOG_GROUP, On, Subject};
+use super::targets::{LOG_GROUP, ResourceRequest, Subject};
 use super::validate::{invalid, over_budget, page_size};
 use super::workers::offload;
 use crate::pipeline::authorize::Authorized;
@@ -29,9 +29,9 @@ const DAYS: u64 = 90;
 
 use_case! {
     DescribeLogGroups(DescribeLogGroupsInput => GroupsQuery) -> Groups = groups_query;
-    DescribeLogStreams(DescribeLogStreamsInput => On<bool>) -> Streams = streams_query;
+    DescribeLogStreams(DescribeLogStreamsInput => ResourceRequest<bool>) -> Streams = streams_query;
     /// Returns the records that match a pattern, oldest first.
-    FilterLogEvents(FilterLogEventsInput => On<EventsQuery>) -> Events = events_query;
+    FilterLogEvents(FilterLogEventsInput => ResourceRequest<EventsQuery>) -> Events = events_query;
 }
 
 /// A log group query, reduced to whether it matches the only group.
@@ -80,14 +80,17 @@ fn stream_of(home: &Namespace) -> String {
     format!("{}_CloudTrail_{}", home.account, home.region)
 }
 
-fn streams_query(input: DescribeLogStreamsInput, home: &Namespace) -> Result<On<bool>, ApiError> {
+fn streams_query(input: DescribeLogStreamsInput, home: &Namespace) -> Result<ResourceRequest<bool>, ApiError> {
     let is_found = input.log_stream_name_prefix.is_none_or(|start| stream_of(home).starts_with(&start));
     Ok(group(input.log_group_name.or(input.log_group_identifier), home)?.with(is_found))
 }
 
 impl Read for DescribeLogStreams {
-    async fn act(request: Authorized<'_, On<bool>>, ctx: &RequestContext<'_>) -> Result<Streams, ApiError> {
-        request.subject.must_be_the_log_group()?;
+    async fn act(
+        request: Authorized<'_, ResourceRequest<bool>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Streams, ApiError> {
+        request.subject.check_log_group_exists()?;
         let name = stream_of(&ctx.namespace);
         let stream = Stream { arn: format!("{}:log-stream:{name}", request.subject.arn), name, created: created(ctx) };
         Ok(Streams(Vec::from_iter(request.asked.then_some(stream))))
@@ -101,12 +104,12 @@ pub(crate) struct EventsQuery {
     from: u64,
     until: u64,
     /// Position of the last record examined by earlier pages.
-    after: Option<Place>,
+    after: Option<RecordPosition>,
     pattern: Pattern,
     size: usize,
 }
 
-fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<On<EventsQuery>, ApiError> {
+fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<ResourceRequest<EventsQuery>, ApiError> {
     let (mut constraints, stream) = (Constraints::default(), stream_of(home));
     let mut time = |path: &str, given| constraints.number(path, given, 0..=i64::MAX).map(i64::unsigned_abs);
     let (from, until) = (time("startTime", input.start_time), time("endTime", input.end_time));
@@ -115,7 +118,7 @@ fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<On<Even
     let opened = |token: String| {
         let numbers: Option<Vec<u64>> = token.split('-').map(|number| number.parse().ok()).collect();
         match numbers.as_deref() {
-            Some(&[time, node, sequence]) => Ok(Place { time: Timestamp::from_millis(time), node, sequence }),
+            Some(&[time, node, sequence]) => Ok(RecordPosition { time: Timestamp::from_millis(time), node, sequence }),
             _ => Err(invalid("The specified nextToken is invalid.")),
         }
     };
@@ -132,8 +135,11 @@ fn events_query(input: FilterLogEventsInput, home: &Namespace) -> Result<On<Even
 }
 
 impl Read for FilterLogEvents {
-    async fn act(request: Authorized<'_, On<EventsQuery>>, ctx: &RequestContext<'_>) -> Result<Events, ApiError> {
-        request.subject.must_be_the_log_group()?;
+    async fn act(
+        request: Authorized<'_, ResourceRequest<EventsQuery>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Events, ApiError> {
+        request.subject.check_log_group_exists()?;
         let (query, now, began) = (&request.asked, ctx.now.as_millis(), Instant::now());
         let earliest = now.saturating_sub(DAYS * 24 * 60 * 60 * 1_000).max(query.from);
         let from = query.after.map_or(earliest, |after| after.time.as_millis().max(earliest));
@@ -154,7 +160,7 @@ impl Read for FilterLogEvents {
             }
             if through < end && began.elapsed() >= PAGE_TIME {
                 let time = Timestamp::from_millis(through);
-                return Ok(scan.page_until(Place { time, node: u64::MAX, sequence: u64::MAX }));
+                return Ok(scan.page_until(RecordPosition { time, node: u64::MAX, sequence: u64::MAX }));
             }
         }
         Ok(Events { events: scan.events, next_token: None })
@@ -168,15 +174,15 @@ struct Scan {
     events: Vec<Event>,
     bytes: usize,
     /// Position of the last record examined.
-    last: Option<Place>,
+    last: Option<RecordPosition>,
 }
 
 impl Scan {
     /// Adds the matches among `records`, which are ordered newest first. Returns whether the page is full.
-    fn add(&mut self, records: &[Located], steps: &Steps) -> Result<bool, OverBudget> {
+    fn add(&mut self, records: &[LocatedRecord], steps: &Steps) -> Result<bool, OverBudget> {
         let after = self.query.after;
         for located in records.iter().rev().filter(|located| after.is_none_or(|after| located.place > after)) {
-            let text = Text::of_record(located);
+            let text = Text::from_record(located);
             if self.query.pattern.matches(&text, steps)? {
                 self.bytes += text.as_str().len();
                 let (id, at, message) =
@@ -191,7 +197,7 @@ impl Scan {
         Ok(false)
     }
 
-    fn page_until(self, Place { time, node, sequence }: Place) -> Events {
+    fn page_until(self, RecordPosition { time, node, sequence }: RecordPosition) -> Events {
         Events { events: self.events, next_token: Some(format!("{}-{node}-{sequence}", time.as_millis())) }
     }
 }
@@ -207,7 +213,7 @@ struct Windows {
 
 impl Windows {
     /// Returns the next window's records, newest first, and the window's last millisecond.
-    async fn next(&mut self, ctx: &RequestContext<'_>) -> Result<(Vec<Located>, u64), ApiError> {
+    async fn next(&mut self, ctx: &RequestContext<'_>) -> Result<(Vec<LocatedRecord>, u64), ApiError> {
         loop {
             let crowded = self.crowded.filter(|crowded| *crowded >= self.from);
             let until = crowded.map_or(self.end, |crowded| self.from.midpoint(crowded));
@@ -228,7 +234,12 @@ impl Windows {
     }
 }
 
-async fn find(ctx: &RequestContext<'_>, from: u64, until: u64, before: Option<Place>) -> Result<Page, ApiError> {
+async fn find(
+    ctx: &RequestContext<'_>,
+    from: u64,
+    until: u64,
+    before: Option<RecordPosition>,
+) -> Result<Page, ApiError> {
     let search = Search {
         account: Some(ctx.namespace.account),
         region: Some(ctx.namespace.region.as_str().to_owned()),

@@ -10,7 +10,7 @@ use state::{Command, Dimension, FilterTerms, Metric, MetricFilter};
 use types::{ApiError, Decimal, ErrorCode, Namespace};
 
 use super::log_group::{group, pattern};
-use super::targets::{LOG_GROUP, On};
+use super::targets::{LOG_GROUP, ResourceRequest};
 use super::validate::{self, NAME, invalid, over_budget, page, page_size};
 use super::workers::offload;
 use crate::pipeline::authorize::Authorized;
@@ -25,23 +25,23 @@ const PAGE: u16 = 50;
 const TESTED_TEXTS: usize = 50;
 
 use_case! {
-    DescribeMetricFilters(DescribeMetricFiltersInput => On<FiltersQuery>) -> Filters = filters_query;
+    DescribeMetricFilters(DescribeMetricFiltersInput => ResourceRequest<FiltersQuery>) -> Filters = filters_query;
     /// Tests a pattern against sample messages supplied by the caller.
-    TestMetricFilter(TestMetricFilterInput => Trial) -> Matches = trial;
+    TestMetricFilter(TestMetricFilterInput => FilterTest) -> Matches = filter_test;
 }
 
 changes! {
     type Change = Option<Command>;
 
     /// Creates or replaces a metric filter. It applies only to subsequent records.
-    PutMetricFilter(PutMetricFilterInput => On<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, ctx| {
-        request.subject.must_be_the_log_group()?;
+    PutMetricFilter(PutMetricFilterInput => ResourceRequest<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, ctx| {
+        request.subject.check_log_group_exists()?;
         let (name, terms) = request.asked.clone();
         Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: ctx.namespace.clone(), name, terms: Some(terms) })))
     };
     /// Deletes a metric filter but keeps its data points.
-    DeleteMetricFilter(DeleteMetricFilterInput => On<Arc<str>>) -> () = named_filter, change = |request, ctx| {
-        request.subject.must_be_the_log_group()?;
+    DeleteMetricFilter(DeleteMetricFilterInput => ResourceRequest<Arc<str>>) -> () = named_filter, change = |request, ctx| {
+        request.subject.check_log_group_exists()?;
         let (home, name) = (ctx.namespace.clone(), request.asked.clone());
         match ctx.state().monitoring().filter(&home, &name) {
             Some(_) => Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home, name, terms: None }))),
@@ -50,17 +50,20 @@ changes! {
     };
 }
 
-fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<str>, FilterTerms)>, ApiError> {
+fn new_filter(
+    input: PutMetricFilterInput,
+    home: &Namespace,
+) -> Result<ResourceRequest<(Arc<str>, FilterTerms)>, ApiError> {
     let (mut constraints, mut given) = (Constraints::default(), input.metric_transformations.unwrap_or_default());
     let name = constraints.required("filterName", input.filter_name, FILTER_NAME).into();
-    constraints.members("metricTransformations", Some(given.len()), 1..=1);
+    constraints.list_length("metricTransformations", Some(given.len()), 1..=1);
     let (given, path) =
         (given.pop().unwrap_or_default(), |member: &str| format!("metricTransformations.1.member.{member}"));
     let namespace = constraints.required(&path("metricNamespace"), given.metric_namespace, NAME);
     let metric_name = constraints.required(&path("metricName"), given.metric_name, NAME);
     let value = constraints.required(&path("metricValue"), given.metric_value, 1..=100);
     let unit = validate::unit(&mut constraints, &path("unit"), given.unit.as_deref());
-    constraints.members(&path("dimensions"), given.dimensions.as_ref().map(BTreeMap::len), 0..=DIMENSIONS);
+    constraints.list_length(&path("dimensions"), given.dimensions.as_ref().map(BTreeMap::len), 0..=DIMENSIONS);
     let dimension = |(name, member)| Dimension {
         name: constraints.required(&path("dimensions.key"), Some(name), NAME).into(),
         value: constraints.required(&path("dimensions.value"), Some(member), NAME).into(),
@@ -70,7 +73,7 @@ fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<s
 
     let text = input.filter_pattern.unwrap_or_default();
     pattern(&text)?.check_against_records().map_err(invalid)?;
-    validate::must_be_own(&namespace)?;
+    validate::check_custom_namespace(&namespace)?;
     if Decimal::parse(&value).is_none() && Selector::parse(&value).is_none() {
         return Err(invalid("metricValue must be a number or a record field such as $.eventCount."));
     }
@@ -93,7 +96,7 @@ fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<s
     Ok(group(input.log_group_name, home)?.with((name, terms)))
 }
 
-fn named_filter(input: DeleteMetricFilterInput, home: &Namespace) -> Result<On<Arc<str>>, ApiError> {
+fn named_filter(input: DeleteMetricFilterInput, home: &Namespace) -> Result<ResourceRequest<Arc<str>>, ApiError> {
     let mut constraints = Constraints::default();
     let name = constraints.required("filterName", input.filter_name, FILTER_NAME);
     constraints.finish()?;
@@ -108,9 +111,12 @@ pub(crate) struct FiltersQuery {
     from: String,
 }
 
-fn filters_query(input: DescribeMetricFiltersInput, home: &Namespace) -> Result<On<FiltersQuery>, ApiError> {
+fn filters_query(
+    input: DescribeMetricFiltersInput,
+    home: &Namespace,
+) -> Result<ResourceRequest<FiltersQuery>, ApiError> {
     let mut constraints = Constraints::default();
-    let from = input.next_token.map(|token| validate::opened(&token)).transpose();
+    let from = input.next_token.map(|token| validate::decode_token(&token)).transpose();
     let query = FiltersQuery {
         prefix: constraints.text("filterNamePrefix", input.filter_name_prefix, FILTER_NAME).unwrap_or_default(),
         namespace: input.metric_namespace,
@@ -123,8 +129,11 @@ fn filters_query(input: DescribeMetricFiltersInput, home: &Namespace) -> Result<
 }
 
 impl Read for DescribeMetricFilters {
-    async fn act(request: Authorized<'_, On<FiltersQuery>>, ctx: &RequestContext<'_>) -> Result<Filters, ApiError> {
-        request.subject.must_be_the_log_group()?;
+    async fn act(
+        request: Authorized<'_, ResourceRequest<FiltersQuery>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Filters, ApiError> {
+        request.subject.check_log_group_exists()?;
         let query = &request.asked;
         let is = |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
         let is_wanted = |filter: &&Arc<MetricFilter>| {
@@ -140,22 +149,22 @@ impl Read for DescribeMetricFilters {
     }
 }
 
-pub(crate) struct Trial {
+pub(crate) struct FilterTest {
     pattern: Pattern,
     texts: Arc<[String]>,
 }
 
-no_resource!(Trial);
+no_resource!(FilterTest);
 
-fn trial(input: TestMetricFilterInput, _: &Namespace) -> Result<Trial, ApiError> {
+fn filter_test(input: TestMetricFilterInput, _: &Namespace) -> Result<FilterTest, ApiError> {
     let (mut constraints, texts) = (Constraints::default(), input.log_event_messages.unwrap_or_default());
-    constraints.members("logEventMessages", Some(texts.len()), 1..=TESTED_TEXTS);
+    constraints.list_length("logEventMessages", Some(texts.len()), 1..=TESTED_TEXTS);
     constraints.finish()?;
-    Ok(Trial { pattern: pattern(&input.filter_pattern.unwrap_or_default())?, texts: texts.into() })
+    Ok(FilterTest { pattern: pattern(&input.filter_pattern.unwrap_or_default())?, texts: texts.into() })
 }
 
 impl Read for TestMetricFilter {
-    async fn act(trial: Authorized<'_, Trial>, ctx: &RequestContext<'_>) -> Result<Matches, ApiError> {
+    async fn act(trial: Authorized<'_, FilterTest>, ctx: &RequestContext<'_>) -> Result<Matches, ApiError> {
         let (pattern, texts) = (trial.pattern.clone(), trial.texts.clone());
         let tested = offload(ctx, move |steps| {
             let mut found = Vec::new();

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use ::cloudwatch::{Labeled, OverBudget, Statistic, periods, series_of};
 use api::monitoring::{GetMetricDataInput, GetMetricStatisticsInput, ListMetricsInput, MetricDataQueryInput};
-use api::{answers, filled};
+use api::{answers, omit_if_empty};
 use state::{Metric, Monitoring, Point, Series, SeriesKind};
 use types::{ApiError, Decimal, Namespace, Steps, Timestamp};
 
 use super::describe_alarms::ORDERS;
 use super::validate::{
-    self, DIMENSIONS, NAME, bad_token, combination, invalid, metric_bytes, missing, over_budget, page, page_length,
-    refused, told_dimensions,
+    self, DIMENSIONS, NAME, bad_token, combination, dimensions_output, invalid, metric_bytes, missing, over_budget,
+    page, page_length, validation_error,
 };
 use super::workers::offload;
 use crate::pipeline::authorize::Authorized;
@@ -60,13 +60,13 @@ async fn run<T: Send + 'static>(
 
 /// A metric, an optional unit and an aggregation period.
 #[derive(Clone)]
-struct Wanted {
+struct MetricSelection {
     metric: Metric,
     unit: Option<Arc<str>>,
     period_seconds: u32,
 }
 
-impl Wanted {
+impl MetricSelection {
     /// Returns the aggregated periods for each unit that has data.
     fn find<'s>(
         &self,
@@ -121,26 +121,26 @@ pub(crate) struct DataQuery {
 struct Query {
     id: String,
     label: Option<String>,
-    wanted: Wanted,
+    wanted: MetricSelection,
     statistic: Statistic,
 }
 
 fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, ApiError> {
     let (mut constraints, given) = (Constraints::default(), input.metric_data_queries.unwrap_or_default());
-    constraints.members("metricDataQueries", Some(given.len()), 1..=QUERIES);
+    constraints.list_length("metricDataQueries", Some(given.len()), 1..=QUERIES);
     let is_ascending = constraints.one_of("scanBy", input.scan_by.as_deref(), &ORDERS).unwrap_or_default();
     let size = constraints.number("maxDatapoints", input.max_datapoints, 1..=i32::MAX.into());
     constraints.finish()?;
     let range = range(input.start_time, input.end_time)?;
     if range.0 > range.1 {
-        return Err(refused("The parameter EndTime must be greater than StartTime."));
+        return Err(validation_error("The parameter EndTime must be greater than StartTime."));
     }
     let (mut queries, mut ids) = (Vec::new(), BTreeSet::new());
     for (place, given) in given.into_iter().enumerate() {
         let is_returned = given.return_data != Some(false);
         let query = query(given, place + 1)?;
         if !ids.insert(query.id.clone()) {
-            return Err(refused("The values for parameter id in MetricDataQueries are not unique."));
+            return Err(validation_error("The values for parameter id in MetricDataQueries are not unique."));
         }
         queries.extend(is_returned.then_some(query));
     }
@@ -160,7 +160,7 @@ fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, Api
 
 fn query(given: MetricDataQueryInput, number: usize) -> Result<Query, ApiError> {
     let (None, Some(stat)) = (given.expression, given.metric_stat) else {
-        return Err(refused("Expression is not supported. Give each query a MetricStat."));
+        return Err(validation_error("Expression is not supported. Give each query a MetricStat."));
     };
     let (mut constraints, path) = (Constraints::default(), format!("metricDataQueries.{number}.member"));
     let id = constraints.required(&format!("{path}.id"), given.id, NAME);
@@ -175,9 +175,10 @@ fn query(given: MetricDataQueryInput, number: usize) -> Result<Query, ApiError> 
     let unit = validate::unit(&mut constraints, &format!("{path}unit"), stat.unit.as_deref());
     constraints.finish()?;
     let statistic = stat.stat.as_deref().and_then(Statistic::parse);
-    let unknown =
-        || refused("Stat must be SampleCount, Average, Sum, Minimum, Maximum, or a percentile from p0 to p100.");
-    let wanted = Wanted { metric, unit, period_seconds: period(stat.period)? };
+    let unknown = || {
+        validation_error("Stat must be SampleCount, Average, Sum, Minimum, Maximum, or a percentile from p0 to p100.")
+    };
+    let wanted = MetricSelection { metric, unit, period_seconds: period(stat.period)? };
     Ok(Query { id, label, wanted, statistic: statistic.ok_or_else(unknown)? })
 }
 
@@ -223,7 +224,7 @@ impl DataQuery {
             let next_token = is_cut.then(|| format!("{place}-{}", skipped + timestamps.len()));
             let several =
                 (units.len() > 1).then(|| Message(format!("Multiple units returned: '[{}]'", units.join(", "))));
-            results.push(OfQuery {
+            results.push(QueryResult {
                 id: query.id.clone(),
                 label,
                 timestamps,
@@ -249,7 +250,7 @@ impl Read for GetMetricData {
 
 #[derive(Clone)]
 pub(crate) struct StatisticsQuery {
-    wanted: Wanted,
+    wanted: MetricSelection,
     range: Range,
     named: Vec<Statistic>,
     percentiles: Vec<(String, Statistic)>,
@@ -260,8 +261,8 @@ fn statistics_query(input: GetMetricStatisticsInput, _: &Namespace) -> Result<St
     let metric = validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions);
     let unit = validate::unit(&mut constraints, "unit", input.unit.as_deref());
     let (named, extended) = (input.statistics.unwrap_or_default(), input.extended_statistics.unwrap_or_default());
-    constraints.members("statistics", Some(named.len()), 0..=5);
-    constraints.members("extendedStatistics", Some(extended.len()), 0..=10);
+    constraints.list_length("statistics", Some(named.len()), 0..=5);
+    constraints.list_length("extendedStatistics", Some(extended.len()), 0..=10);
     let named: Vec<_> =
         named.iter().filter_map(|word| constraints.one_of("statistics", Some(word), &Statistic::NAMED)).collect();
     constraints.finish()?;
@@ -281,7 +282,7 @@ fn statistics_query(input: GetMetricStatisticsInput, _: &Namespace) -> Result<St
     }
     let percentiles = extended.into_iter().map(|text| validate::percentile(&text).map(|parsed| (text, parsed)));
     let percentiles = percentiles.collect::<Result<_, _>>()?;
-    Ok(StatisticsQuery { wanted: Wanted { metric, unit, period_seconds }, range, named, percentiles })
+    Ok(StatisticsQuery { wanted: MetricSelection { metric, unit, period_seconds }, range, named, percentiles })
 }
 
 impl StatisticsQuery {
@@ -323,7 +324,7 @@ pub(crate) struct ListQuery {
 
 fn list_query(input: ListMetricsInput, _: &Namespace) -> Result<ListQuery, ApiError> {
     let (mut constraints, given) = (Constraints::default(), input.dimensions.unwrap_or_default());
-    constraints.members("dimensions", Some(given.len()), 0..=DIMENSIONS);
+    constraints.list_length("dimensions", Some(given.len()), 0..=DIMENSIONS);
     let recent = constraints.one_of("recentlyActive", input.recently_active.as_deref(), &[("PT3H", 3 * HOUR_SECONDS)]);
     let query = ListQuery {
         namespace: constraints.text("namespace", input.namespace, NAME),
@@ -367,7 +368,7 @@ impl Read for ListMetrics {
             if wanted.len() > METRICS_PAGE {
                 break;
             }
-            ctx.work.pause().await?;
+            ctx.work.yield_if_needed().await?;
         }
         let length = page_length(wanted.iter().map(|series| metric_bytes(&series.metric)), METRICS_PAGE);
         let (found, next_token) = page(wanted.into_iter(), length, |series| series.uid.to_string());
@@ -376,11 +377,11 @@ impl Read for ListMetrics {
 }
 
 pub(crate) struct Results {
-    results: Vec<OfQuery>,
+    results: Vec<QueryResult>,
     next_token: Option<String>,
 }
 
-struct OfQuery {
+struct QueryResult {
     id: String,
     label: String,
     timestamps: Vec<Timestamp>,
@@ -423,13 +424,13 @@ answers! {
         "NextToken": page.next_token,
         "Messages": Vec::<Message>::new(),
     }
-    OfQuery: |result| {
+    QueryResult: |result| {
         "Id": result.id,
         "Label": result.label,
         "Timestamps": result.timestamps,
         "Values": result.values,
         "StatusCode": if result.is_cut { "PartialData" } else { "Complete" },
-        "Messages": filled(&result.messages),
+        "Messages": omit_if_empty(&result.messages),
     }
     Message: |message| {
         "Code": "MultipleUnits",
@@ -456,6 +457,6 @@ answers! {
     Listed: |series| {
         "Namespace": series.0.metric.namespace,
         "MetricName": series.0.metric.name,
-        "Dimensions": told_dimensions(&series.0.metric),
+        "Dimensions": dimensions_output(&series.0.metric),
     }
 }

@@ -69,7 +69,7 @@ pub(crate) use self::topics::{CreateTopic, DeleteTopic, GetTopicAttributes, List
 pub(crate) use self::usage::GetUsageReport;
 use self::workers::Workers;
 use crate::pipeline::Pipeline;
-use crate::pipeline::egress::{Destinations, Reach};
+use crate::pipeline::egress::{Destinations, EgressPolicy};
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
 
@@ -94,7 +94,7 @@ impl MonitoringSettings {
     pub fn prepare(self) -> Result<Monitoring, String> {
         let Self { notify, prices, skips_counting, ports } = self;
         let destinations = notify.destinations();
-        let receivers = Receivers::new(notify, Reach::default())?;
+        let receivers = Receivers::new(notify, EgressPolicy::default())?;
         Ok(Monitoring { receivers, destinations, prices, skips_counting, ports })
     }
 }

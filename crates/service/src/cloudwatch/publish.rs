@@ -8,7 +8,7 @@ use state::{Applied, Command, MessageAttribute, NoticeText};
 use types::{ApiError, Namespace};
 
 use super::new_id;
-use super::targets::{On, Subject};
+use super::targets::{ResourceRequest, Subject};
 use super::validate::invalid;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
@@ -21,10 +21,10 @@ const ATTRIBUTES: usize = 10;
 
 use_case! {
     /// Queues a message for delivery by the leader.
-    Publish(PublishInput => On<NoticeText>) -> Published = parse;
+    Publish(PublishInput => ResourceRequest<NoticeText>) -> Published = parse;
 }
 
-fn parse(input: PublishInput, home: &Namespace) -> Result<On<NoticeText>, ApiError> {
+fn parse(input: PublishInput, home: &Namespace) -> Result<ResourceRequest<NoticeText>, ApiError> {
     let topic = Subject::topic_by_arn(home, "TopicArn", input.topic_arn.or(input.target_arn))?;
     if input.message_structure.is_some() {
         return Err(invalid("Invalid parameter: MessageStructure Reason: per-protocol messages are not supported"));

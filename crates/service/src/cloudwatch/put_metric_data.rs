@@ -53,9 +53,9 @@ impl Target for NewPoints {
 fn parse(input: PutMetricDataInput, home: &Namespace) -> Result<NewPoints, ApiError> {
     let mut constraints = Constraints::default();
     let namespace = constraints.required("namespace", input.namespace, NAME);
-    constraints.members("metricData", input.metric_data.as_ref().map(Vec::len), 0..=DATA);
+    constraints.list_length("metricData", input.metric_data.as_ref().map(Vec::len), 0..=DATA);
     constraints.finish()?;
-    validate::must_be_own(&namespace)?;
+    validate::check_custom_namespace(&namespace)?;
     let given = input.metric_data.filter(|given| !given.is_empty()).ok_or_else(|| missing("MetricData"))?;
     let mut data = Vec::new();
     for (place, given) in given.into_iter().enumerate() {
@@ -86,7 +86,11 @@ fn datum(
     let names = (Some(namespace.to_owned()), given.metric_name.take());
     let metric = validate::metric(&mut constraints, &path, names, given.dimensions.take()).sorted();
     let unit = validate::unit(&mut constraints, &format!("{path}unit"), given.unit.as_deref());
-    constraints.members(&format!("{path}values"), given.values.as_ref().map(Vec::len), 0..=limits::VALUES_PER_POINT);
+    constraints.list_length(
+        &format!("{path}values"),
+        given.values.as_ref().map(Vec::len),
+        0..=limits::VALUES_PER_POINT,
+    );
     constraints.finish()?;
     let member = format!("MetricData.member.{number}");
     let is_fine = match given.storage_resolution {
@@ -109,7 +113,7 @@ fn point(given: MetricDatumInput, member: &str) -> Result<Option<Point>, ApiErro
         (Some(_), Some(_), _) => return exclusive("Value", "Values"),
         (Some(_), _, Some(_)) => return exclusive("Value", "StatisticValues"),
         // AWS accepts `Values` alongside a statistic set.
-        (None, _, Some(set)) => return of_set(&set, member).map(Some),
+        (None, _, Some(set)) => return from_statistic_set(&set, member).map(Some),
         (None, None, None) => return Err(missing(format_args!("{member}.Value"))),
         (Some(value), None, None) => vec![value],
         (None, Some(values), None) => values,
@@ -134,7 +138,7 @@ fn point(given: MetricDatumInput, member: &str) -> Result<Option<Point>, ApiErro
     Ok(all)
 }
 
-fn of_set(set: &StatisticSetInput, member: &str) -> Result<Point, ApiError> {
+fn from_statistic_set(set: &StatisticSetInput, member: &str) -> Result<Point, ApiError> {
     let part = |given: Option<f64>, name: &str| {
         number(given.ok_or_else(|| missing(format_args!("{member}.StatisticValues.{name}")))?, member)
     };

@@ -9,7 +9,7 @@ use ::cloudwatch::iso_8601;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use lettre::Message;
-use net::{FetchError, Posted, Trust};
+use net::{FetchError, PostRequest, Trust};
 use serde_json::{Map, Value, json};
 use state::{Notice, Subscription, Topic};
 use tokio::net::lookup_host;
@@ -20,7 +20,7 @@ use super::email::{MailServer, Mailer};
 use super::endpoint::{Endpoint, Webhook};
 use super::subscriptions::arn_of;
 use super::webhook_signature::Signer;
-use crate::pipeline::egress::{Destinations, LOOK_UP_TIMEOUT, Reach};
+use crate::pipeline::egress::{DNS_TIMEOUT, Destinations, EgressPolicy};
 
 /// Timeout for a receiver to accept a message. Source: SNS developer guide.
 pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
@@ -45,7 +45,7 @@ pub struct NotifySettings {
 
 impl NotifySettings {
     pub(super) fn destinations(&self) -> Destinations {
-        self.webhooks.clone().unwrap_or_else(Destinations::nowhere)
+        self.webhooks.clone().unwrap_or_else(Destinations::deny_all)
     }
 }
 
@@ -89,13 +89,13 @@ impl Failure {
 
 /// A message that is encoded and signed for one receiver.
 pub(super) enum Outgoing {
-    Post { url: String, document: Box<Posted> },
+    Post { url: String, document: Box<PostRequest> },
     Mail(Box<Message>),
 }
 
 pub(super) struct Receivers {
     destinations: Destinations,
-    pub(super) reach: Reach,
+    pub(super) reach: EgressPolicy,
     allow_loopback: bool,
     authorities: Option<String>,
     signer: Option<Signer>,
@@ -103,7 +103,7 @@ pub(super) struct Receivers {
 }
 
 impl Receivers {
-    pub(super) fn new(settings: NotifySettings, reach: Reach) -> Result<Self, String> {
+    pub(super) fn new(settings: NotifySettings, reach: EgressPolicy) -> Result<Self, String> {
         Ok(Self {
             destinations: settings.destinations(),
             reach,
@@ -118,11 +118,11 @@ impl Receivers {
     pub(super) async fn allows(&self, endpoint: &Endpoint) -> bool {
         let (host, port) = match endpoint {
             Endpoint::Email(address) => return self.mailer.as_ref().is_some_and(|mailer| mailer.allows(address)),
-            Endpoint::Https(Webhook { host, .. }) if !self.destinations.may_have(host) => return false,
+            Endpoint::Https(Webhook { host, .. }) if !self.destinations.may_allow_host(host) => return false,
             Endpoint::Https(Webhook { host, port, .. }) => (host.as_str(), *port),
         };
         let nodes = self.reach.nodes().await;
-        let found = timeout(LOOK_UP_TIMEOUT, lookup_host((host, port))).await;
+        let found = timeout(DNS_TIMEOUT, lookup_host((host, port))).await;
         found
             .into_iter()
             .flatten()
@@ -139,7 +139,7 @@ impl Receivers {
         now: Timestamp,
     ) -> Result<Outgoing, Failure> {
         match Endpoint::parse(&subscription.protocol, &subscription.endpoint).map_err(Failure::permanent)? {
-            Endpoint::Https(webhook) if !self.destinations.may_have(&webhook.host) => {
+            Endpoint::Https(webhook) if !self.destinations.may_allow_host(&webhook.host) => {
                 Err(Failure::transient(HOST_NOT_ALLOWED))
             }
             Endpoint::Https(Webhook { url, authorization, .. }) => {
@@ -163,7 +163,7 @@ impl Receivers {
         }
     }
 
-    fn document(&self, topic: &Topic, subscription: &Subscription, notice: &Notice, now: Timestamp) -> Posted {
+    fn document(&self, topic: &Topic, subscription: &Subscription, notice: &Notice, now: Timestamp) -> PostRequest {
         let body = if subscription.is_raw { notice.text.message.to_string() } else { envelope(topic, notice) };
         let (signer, timestamp) = (self.signer.as_ref(), (now.as_millis() / 1_000).to_string());
         let texts = [
@@ -183,10 +183,10 @@ impl Receivers {
             Some((HeaderName::from_static(name), HeaderValue::try_from(text?).ok()?))
         };
         let headers: HeaderMap = texts.into_iter().filter_map(header).collect();
-        Posted { media_type: "text/plain; charset=UTF-8", headers, body: body.into() }
+        PostRequest { media_type: "text/plain; charset=UTF-8", headers, body: body.into() }
     }
 
-    async fn post(&self, url: &str, document: Posted) -> Result<(), Failure> {
+    async fn post(&self, url: &str, document: PostRequest) -> Result<(), Failure> {
         let trust = self.authorities.as_deref().map_or(Trust::System { thumbprints: &[] }, Trust::Authorities);
         let nodes = self.reach.nodes().await;
         let may_reach = |host: &str, address| self.reach.allows(host, address, &nodes, self.allow_loopback);
@@ -225,7 +225,7 @@ mod tests {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         let listed = Destinations::parse(Some(&owned(networks)), Some(&owned(hosts))).unwrap();
         let settings = NotifySettings { webhooks: Some(listed.clone()), allow_loopback, ..NotifySettings::default() };
-        Receivers::new(settings, Reach::to(listed)).unwrap()
+        Receivers::new(settings, EgressPolicy::to(listed)).unwrap()
     }
 
     async fn allows(receivers: &Receivers, url: &str) -> bool {
@@ -246,7 +246,7 @@ mod tests {
         assert!(allows(&receivers(&[], &["localhost"], true), "https://localhost:8443/").await);
         assert!(!allows(&receivers(&[], &["localhost"], true), "https://127.0.0.1:8443/").await);
 
-        let default = Receivers::new(NotifySettings::default(), Reach::default()).unwrap();
+        let default = Receivers::new(NotifySettings::default(), EgressPolicy::default()).unwrap();
         assert!(!allows(&default, "https://192.0.2.7/hook").await);
         assert!(!default.allows(&Endpoint::parse("email", "ann@example.com").unwrap()).await);
     }

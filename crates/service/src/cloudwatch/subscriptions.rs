@@ -14,12 +14,12 @@ use state::{Applied, Command, Subscription, Topic};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
 use super::endpoint::{Endpoint, masked, without_credentials};
-use super::targets::{On, Subject};
+use super::targets::{ResourceRequest, Subject};
 use super::topics::{Attributes, one_page, topic};
 use super::validate::{self, invalid, page};
 use super::{Monitor, new_id};
 use crate::pipeline::authorize::{Action, Authorized, Conditions, Object, Target};
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{changes, no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, Plan, Read, RequestContext, UseCase, Write};
@@ -35,9 +35,9 @@ use_case! {
     /// Lists the subscriptions of all topics.
     ListSubscriptions(ListSubscriptionsInput => Listing) -> Subscriptions = listing;
     /// Lists the subscriptions of one topic. They always fit on one page.
-    ListSubscriptionsByTopic(ListSubscriptionsByTopicInput => On<()>) -> Subscriptions
+    ListSubscriptionsByTopic(ListSubscriptionsByTopicInput => ResourceRequest<()>) -> Subscriptions
         = |input, home| one_page(input.next_token.as_deref()).and_then(|()| topic(input.topic_arn, home));
-    GetSubscriptionAttributes(GetSubscriptionAttributesInput => On<String>) -> Attributes
+    GetSubscriptionAttributes(GetSubscriptionAttributesInput => ResourceRequest<String>) -> Attributes
         = |input, home| subscription(input.subscription_arn, home);
 }
 
@@ -45,12 +45,12 @@ changes! {
     type Change = Option<Command>;
 
     /// Deletes a subscription. Succeeds if it does not exist.
-    Unsubscribe(UnsubscribeInput => On<String>) -> () = |input, home| subscription(input.subscription_arn, home),
+    Unsubscribe(UnsubscribeInput => ResourceRequest<String>) -> () = |input, home| subscription(input.subscription_arn, home),
         change = |request, ctx| {
             let topic = request.subject.find_topic(ctx).filter(|topic| topic.subscription(&request.asked).is_some());
             Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
         };
-    SetSubscriptionAttributes(SetSubscriptionAttributesInput => On<NewAttribute>) -> () = new_attribute,
+    SetSubscriptionAttributes(SetSubscriptionAttributesInput => ResourceRequest<NewAttribute>) -> () = new_attribute,
         change = |request, ctx| {
             let NewAttribute { id, name, value } = &request.asked;
             let (topic, known) = existing(&request.subject, id, ctx)?;
@@ -70,8 +70,8 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         caller: &Caller,
         input: SubscribeInput,
-    ) -> Result<Answer<Subscribed>, ApiError> {
-        self.prove(Some((&api::OPERATIONS[SubscribeInput::OPERATION], Action::Subscribe)), caller).await?;
+    ) -> Result<ServiceResponse<Subscribed>, ApiError> {
+        self.preauthenticate(Some((&api::OPERATIONS[SubscribeInput::OPERATION], Action::Subscribe)), caller).await?;
         let (protocol, endpoint) =
             (input.protocol.as_deref().unwrap_or_default(), input.endpoint.as_deref().unwrap_or_default());
         let is_allowed = match (self.extension::<OnceLock<Monitor>>().get(), Endpoint::parse(protocol, endpoint)) {
@@ -151,7 +151,7 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
                     "Invalid parameter: Attributes Reason: Subscription already exists with different attributes",
                 ))
             }
-            Some(known) => Ok(Plan::Answer(Subscribed(arn_of(topic, known)))),
+            Some(known) => Ok(Plan::Respond(Subscribed(arn_of(topic, known)))),
             None if all.len() >= limits::SUBSCRIPTIONS_PER_TOPIC => {
                 Err(invalid(format!("A topic can have at most {} subscriptions.", limits::SUBSCRIPTIONS_PER_TOPIC)))
             }
@@ -209,7 +209,7 @@ fn check_filter_policy(subscription: &Subscription) -> Result<(), ApiError> {
 }
 
 /// Splits a subscription ARN into its topic and ID.
-fn subscription(arn: Option<String>, home: &Namespace) -> Result<On<String>, ApiError> {
+fn subscription(arn: Option<String>, home: &Namespace) -> Result<ResourceRequest<String>, ApiError> {
     let whole = Subject::topic_by_arn(home, "SubscriptionArn", arn)?.arn;
     let parts = whole.rsplit_once(':').filter(|(topic, _)| topic.split(':').count() == 6);
     let (topic, id) = parts.ok_or_else(|| invalid("Invalid parameter: SubscriptionId"))?;
@@ -231,14 +231,20 @@ pub(crate) struct NewAttribute {
     value: String,
 }
 
-fn new_attribute(input: SetSubscriptionAttributesInput, home: &Namespace) -> Result<On<NewAttribute>, ApiError> {
-    let On { subject, asked: id, .. } = subscription(input.subscription_arn, home)?;
+fn new_attribute(
+    input: SetSubscriptionAttributesInput,
+    home: &Namespace,
+) -> Result<ResourceRequest<NewAttribute>, ApiError> {
+    let ResourceRequest { subject, asked: id, .. } = subscription(input.subscription_arn, home)?;
     let (name, value) = (input.attribute_name.unwrap_or_default(), input.attribute_value.unwrap_or_default());
     Ok(subject.with(NewAttribute { id, name, value }))
 }
 
 impl Read for GetSubscriptionAttributes {
-    async fn act(request: Authorized<'_, On<String>>, ctx: &RequestContext<'_>) -> Result<Attributes, ApiError> {
+    async fn act(
+        request: Authorized<'_, ResourceRequest<String>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Attributes, ApiError> {
         let (topic, found) = existing(&request.subject, &request.asked, ctx)?;
         let scope = if found.filters_body { "MessageBody" } else { "MessageAttributes" };
         let filter = found
@@ -265,7 +271,8 @@ pub(crate) struct Listing(String);
 no_resource!(Listing);
 
 fn listing(input: ListSubscriptionsInput, _: &Namespace) -> Result<Listing, ApiError> {
-    let from = input.next_token.filter(|token| !token.is_empty()).map(|token| validate::opened(&token)).transpose();
+    let from =
+        input.next_token.filter(|token| !token.is_empty()).map(|token| validate::decode_token(&token)).transpose();
     Ok(Listing(from.map_err(|_| invalid("Invalid parameter: NextToken"))?.unwrap_or_default()))
 }
 
@@ -280,7 +287,10 @@ impl Read for ListSubscriptions {
 }
 
 impl Read for ListSubscriptionsByTopic {
-    async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Subscriptions, ApiError> {
+    async fn act(
+        request: Authorized<'_, ResourceRequest<()>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Subscriptions, ApiError> {
         Ok(Subscriptions { listed: listed(request.subject.existing_topic(ctx)?).collect(), next_token: None })
     }
 }

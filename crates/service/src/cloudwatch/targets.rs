@@ -31,7 +31,7 @@ enum Kind {
 }
 
 /// A request that targets one resource.
-pub(crate) struct On<T> {
+pub(crate) struct ResourceRequest<T> {
     pub(super) subject: Subject,
     /// The tags that the request sets.
     pub(super) tags: Vec<Tag>,
@@ -74,8 +74,8 @@ impl Subject {
         }
     }
 
-    pub(super) const fn with<T>(self, asked: T) -> On<T> {
-        On { subject: self, tags: Vec::new(), tag_keys: Vec::new(), asked }
+    pub(super) const fn with<T>(self, asked: T) -> ResourceRequest<T> {
+        ResourceRequest { subject: self, tags: Vec::new(), tag_keys: Vec::new(), asked }
     }
 
     pub(super) fn find_alarm<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Alarm>> {
@@ -92,7 +92,7 @@ impl Subject {
     }
 
     /// Fails with `ResourceNotFound` unless this is the only log group.
-    pub(super) fn must_be_the_log_group(&self) -> Result<(), ApiError> {
+    pub(super) fn check_log_group_exists(&self) -> Result<(), ApiError> {
         let none = || ApiError::new(ErrorCode::ResourceNotFound, "The specified log group does not exist.");
         (*self.name == *LOG_GROUP).then_some(()).ok_or_else(none)
     }
@@ -127,7 +127,7 @@ impl Target for Subject {
     }
 }
 
-impl<T> Target for On<T> {
+impl<T> Target for ResourceRequest<T> {
     fn resource(&self) -> Option<&str> {
         self.subject.resource()
     }

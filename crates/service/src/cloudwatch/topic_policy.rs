@@ -47,7 +47,7 @@ impl TopicPolicy {
 
     /// Binds the policy to the users and roles that it names, which must exist.
     pub(super) fn document(&self, ctx: &RequestContext<'_>) -> Result<Document, ApiError> {
-        if let Some(id) = ctx.state().gone_principal(&self.policy) {
+        if let Some(id) = ctx.state().unknown_principal_id(&self.policy) {
             return Err(rejected(&format!("the principal {id} has been deleted")));
         }
         if let Some(missing) = missing_principal(&self.text, &self.policy, ctx) {
@@ -65,7 +65,7 @@ fn rejected(cause: &str) -> ApiError {
 /// Returns the value of the attribute `Policy`.
 pub(super) fn policy_text(topic: &Topic, ctx: &RequestContext<'_>) -> String {
     match &topic.terms.policy {
-        Some(document) => ctx.state().shown(topic.home.account, document).to_string(),
+        Some(document) => ctx.state().render_policy(topic.home.account, document).to_string(),
         None => default_policy(&topic.arn(), topic.home.account).to_string(),
     }
 }
@@ -106,7 +106,7 @@ pub(super) fn state_edits(
     ctx: &RequestContext<'_>,
 ) -> Vec<AlarmEdit> {
     let steps = Steps::new(PLAN_STEPS);
-    let affordable = changes.take_while(|_| !steps.are_spent());
+    let affordable = changes.take_while(|_| !steps.is_exhausted());
     let all = ctx.state().monitoring();
     let edits = affordable.map(|(alarm, next)| state_edit(all, &alarm, next, ctx.now, &steps)).collect();
     ctx.work.steps.take(PLAN_STEPS - steps.left());

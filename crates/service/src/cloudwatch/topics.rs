@@ -10,7 +10,7 @@ use api::topics::{
 use state::{Applied, Command, PutTopic, TopicTerms};
 use types::{ApiError, Namespace};
 
-use super::targets::{On, Subject};
+use super::targets::{ResourceRequest, Subject};
 use super::topic_policy::{TopicPolicy, policy_text};
 use super::validate::{self, invalid};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
@@ -25,21 +25,21 @@ const FEEDBACK_PROTOCOLS: [&str; 5] = ["Application", "Firehose", "HTTP", "Lambd
 
 use_case! {
     /// Creates a topic, unless one exists with the same attributes and tags.
-    CreateTopic(CreateTopicInput => On<Settings>) -> NamedTopic = new_topic;
+    CreateTopic(CreateTopicInput => ResourceRequest<Settings>) -> NamedTopic = new_topic;
     /// Lists the topics in a region. They always fit on one page.
     ListTopics(ListTopicsInput => AllTopics) -> Topics
         = |input, _| one_page(input.next_token.as_deref()).map(|()| AllTopics);
-    GetTopicAttributes(GetTopicAttributesInput => On<()>) -> Attributes = |input, home| topic(input.topic_arn, home);
+    GetTopicAttributes(GetTopicAttributesInput => ResourceRequest<()>) -> Attributes = |input, home| topic(input.topic_arn, home);
 }
 
 changes! {
     type Change = Option<Command>;
 
     /// Deletes a topic and its subscriptions. Succeeds if it does not exist.
-    DeleteTopic(DeleteTopicInput => On<()>) -> () = |input, home| topic(input.topic_arn, home),
+    DeleteTopic(DeleteTopicInput => ResourceRequest<()>) -> () = |input, home| topic(input.topic_arn, home),
         change = |request, ctx| Ok(request.subject.find_topic(ctx).map(|topic| Command::PutTopic(topic.with(None))));
     /// Changes the display name or the policy of a topic.
-    SetTopicAttributes(SetTopicAttributesInput => On<Settings>) -> () = new_attribute, change = |request, ctx| {
+    SetTopicAttributes(SetTopicAttributesInput => ResourceRequest<Settings>) -> () = new_attribute, change = |request, ctx| {
         let topic = request.subject.existing_topic(ctx)?;
         let terms = changed_terms(request, &topic.terms, ctx)?;
         Ok((terms != topic.terms).then(|| Command::PutTopic(topic.with(Some(terms)))))
@@ -54,7 +54,7 @@ pub(super) fn is_topic_name(name: &str) -> bool {
     (1..=256).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
-pub(super) fn topic(arn: Option<String>, home: &Namespace) -> Result<On<()>, ApiError> {
+pub(super) fn topic(arn: Option<String>, home: &Namespace) -> Result<ResourceRequest<()>, ApiError> {
     Ok(Subject::topic_by_arn(home, "TopicArn", arn)?.with(()))
 }
 
@@ -115,15 +115,15 @@ fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
     Err(invalid(format!("Invalid parameter: {name} Reason: Conclave does not support {feature}. Leave it unset.")))
 }
 
-fn new_topic(input: CreateTopicInput, home: &Namespace) -> Result<On<Settings>, ApiError> {
+fn new_topic(input: CreateTopicInput, home: &Namespace) -> Result<ResourceRequest<Settings>, ApiError> {
     let name = input.name.filter(|name| is_topic_name(name)).ok_or_else(|| invalid("Invalid parameter: Topic Name"))?;
     check_neutral("DataProtectionPolicy", &input.data_protection_policy.unwrap_or_default())?;
     let (topic, mut settings) = (Subject::topic(home, &name), Settings::default());
     input.attributes.iter().flatten().try_for_each(|(name, value)| settings.set(name, value, &topic, home))?;
-    Ok(On { tags: validate::tags(input.tags)?, ..topic.with(settings) })
+    Ok(ResourceRequest { tags: validate::tags(input.tags)?, ..topic.with(settings) })
 }
 
-fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<On<Settings>, ApiError> {
+fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<ResourceRequest<Settings>, ApiError> {
     let (topic, mut settings) = (Subject::topic_by_arn(home, "TopicArn", input.topic_arn)?, Settings::default());
     settings.set(
         &input.attribute_name.unwrap_or_default(),
@@ -139,7 +139,7 @@ fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<On<
 /// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a topic
 /// could subscribe to it.
 fn changed_terms(
-    request: &On<Settings>,
+    request: &ResourceRequest<Settings>,
     before: &TopicTerms,
     ctx: &RequestContext<'_>,
 ) -> Result<TopicTerms, ApiError> {
@@ -171,7 +171,7 @@ impl Write for CreateTopic {
         if !request.tags.iter().all(|tag| known.terms.tags.contains(tag)) {
             return Err(invalid("Invalid parameter: Tags Reason: Topic already exists with different tags"));
         }
-        Ok(Plan::Answer(NamedTopic(known.arn())))
+        Ok(Plan::Respond(NamedTopic(known.arn())))
     }
 
     fn output(applied: Applied, request: &Self::Request, _: &RequestContext<'_>) -> Option<NamedTopic> {
@@ -188,7 +188,10 @@ impl Read for ListTopics {
 }
 
 impl Read for GetTopicAttributes {
-    async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Attributes, ApiError> {
+    async fn act(
+        request: Authorized<'_, ResourceRequest<()>>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Attributes, ApiError> {
         let topic = request.subject.existing_topic(ctx)?;
         Ok(Attributes::of([
             ("TopicArn", topic.arn()),

@@ -11,7 +11,7 @@ use policy::Scope;
 use types::{ApiError, ErrorCode, Month, Namespace, limits};
 
 use super::Monitor;
-use super::validate::refused;
+use super::validate::validation_error;
 use crate::pipeline::authorize::{Action, Authorized, Object, Target, also_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
@@ -42,10 +42,10 @@ impl Target for UsageQuery {
 
 fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiError> {
     let month = input.month.map(|text| {
-        Month::parse(&text).ok_or_else(|| refused("The month must be in the format YYYY-MM, such as 2026-11."))
+        Month::parse(&text).ok_or_else(|| validation_error("The month must be in the format YYYY-MM, such as 2026-11."))
     });
     let by = input.group_by.map_or(Some(GroupBy::Account), |text| GroupBy::parse(&text));
-    let by = by.ok_or_else(|| refused("Usage can be grouped by account, region, principal or tag:KEY."))?;
+    let by = by.ok_or_else(|| validation_error("Usage can be grouped by account, region, principal or tag:KEY."))?;
     Ok(UsageQuery { month: month.transpose()?, by, scope: Scope::OwnAccount })
 }
 
@@ -69,7 +69,7 @@ impl Read for GetUsageReport {
         let kept = Month::of(now).minus(limits::USAGE_MONTHS)..=Month::of(now);
         let (month, by) = (query.month.unwrap_or(*kept.end()), query.by.clone());
         if !kept.contains(&month) {
-            return Err(refused(format!(
+            return Err(validation_error(format!(
                 "Usage is available only for the months from {} to {}.",
                 kept.start(),
                 kept.end()

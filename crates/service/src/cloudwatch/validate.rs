@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ::cloudwatch::{OverBudget, RESERVED_NAMESPACES, Statistic, UNITS};
 use api::monitoring::DimensionInput;
-use api::{Entries, Told, Value, answers};
+use api::{Entries, ToValue, Value, answers};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use state::{Dimension, Metric};
@@ -22,13 +22,13 @@ pub(super) const DIMENSIONS: usize = 30;
 /// Size of names and rules after which a page ends early, because a response is encoded without yielding.
 const PAGE_BYTES: usize = 1 << 20;
 /// Prefix that distinguishes a pagination token from arbitrary text.
-const TOKEN_MARK: &str = "from ";
+const TOKEN_PREFIX: &str = "from ";
 
 pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
-pub(super) fn refused(message: impl Into<Cow<'static, str>>) -> ApiError {
+pub(super) fn validation_error(message: impl Into<Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::Validation, message)
 }
 
@@ -41,7 +41,9 @@ pub(super) fn missing(member: impl Display) -> ApiError {
 }
 
 pub(super) fn over_budget(_: OverBudget) -> ApiError {
-    refused("The request exceeds its step budget. Use a simpler pattern, fewer queries or a shorter time range.")
+    validation_error(
+        "The request exceeds its step budget. Use a simpler pattern, fewer queries or a shorter time range.",
+    )
 }
 
 pub(super) fn bad_token() -> ApiError {
@@ -58,7 +60,7 @@ pub(super) fn metric(
 ) -> Metric {
     let namespace = constraints.required(&format!("{path}namespace"), namespace, NAME).into();
     let name = constraints.required(&format!("{path}metricName"), name, NAME).into();
-    constraints.members(&format!("{path}dimensions"), dimensions.as_ref().map(Vec::len), 0..=DIMENSIONS);
+    constraints.list_length(&format!("{path}dimensions"), dimensions.as_ref().map(Vec::len), 0..=DIMENSIONS);
     let dimension = |(place, given): (usize, DimensionInput)| {
         let path = format!("{path}dimensions.{}.member", place + 1);
         Dimension {
@@ -70,7 +72,7 @@ pub(super) fn metric(
 }
 
 /// Rejects namespaces reserved for the cluster, so that callers cannot forge the metrics that alarms watch.
-pub(super) fn must_be_own(namespace: &str) -> Result<(), ApiError> {
+pub(super) fn check_custom_namespace(namespace: &str) -> Result<(), ApiError> {
     match RESERVED_NAMESPACES.iter().find(|start| namespace.starts_with(**start)) {
         Some(start) => Err(invalid(format!("The value {start} for parameter Namespace is invalid."))),
         None => Ok(()),
@@ -130,24 +132,24 @@ pub(super) fn metric_bytes(metric: &Metric) -> usize {
 
 /// Returns the token for a page that starts at `name`. It needs no encryption, because the caller may list all names.
 pub(super) fn token(name: &str) -> String {
-    URL_SAFE_NO_PAD.encode(format!("{TOKEN_MARK}{name}"))
+    URL_SAFE_NO_PAD.encode(format!("{TOKEN_PREFIX}{name}"))
 }
 
 /// Decodes a pagination token into a name.
-pub(super) fn opened(token: &str) -> Result<String, ApiError> {
+pub(super) fn decode_token(token: &str) -> Result<String, ApiError> {
     let text = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-    text.and_then(|text| text.strip_prefix(TOKEN_MARK).map(str::to_owned)).ok_or_else(bad_token)
+    text.and_then(|text| text.strip_prefix(TOKEN_PREFIX).map(str::to_owned)).ok_or_else(bad_token)
 }
 
 /// Serializes a metric's dimensions for a response.
-pub(super) fn told_dimensions(metric: &Metric) -> impl Told {
-    Entries(&metric.dimensions, |dimension, to| to(Value::Object(&ToldDimension(dimension))))
+pub(super) fn dimensions_output(metric: &Metric) -> impl ToValue {
+    Entries(&metric.dimensions, |dimension, to| to(Value::Object(&DimensionOutput(dimension))))
 }
 
-struct ToldDimension<'a>(&'a Dimension);
+struct DimensionOutput<'a>(&'a Dimension);
 
 answers! {
-    ToldDimension<'_>: |dimension| {
+    DimensionOutput<'_>: |dimension| {
         "Name": dimension.0.name,
         "Value": dimension.0.value,
     }

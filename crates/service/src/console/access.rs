@@ -9,9 +9,9 @@ use policy::{Kind, Policy};
 use serde_json::Value;
 use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, limits};
 
-use super::ForEverybody;
-use super::secret_history::OfSecret;
-use crate::pipeline::authorize::access_analysis::{Terms, terms, terms_of_stranger};
+use super::AnyCaller;
+use super::secret_history::SecretQuery;
+use crate::pipeline::authorize::access_analysis::{AccessConditions, access_conditions, cross_account_conditions};
 use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, also_allowed, may_use_key};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::secret_target;
@@ -29,23 +29,23 @@ const THEIR_ACCOUNT: &str = "its own account allows it too";
 
 use_case! {
     /// Lists the principals that may perform an action on a secret, under its current policy or a draft.
-    ListAllowedPrincipals(ListAllowedPrincipalsInput => Question) -> Principals = question,
+    ListAllowedPrincipals(ListAllowedPrincipalsInput => AllowedPrincipalsQuery) -> Principals = parse_principals_query,
         action = SimulatePrincipalPolicy;
     /// Returns the denial messages that the caller would get for the given actions.
-    ExplainOwnAccess(ExplainOwnAccessInput => ForEverybody<(OfSecret, Vec<Action>)>) -> Denials = own_question;
+    ExplainOwnAccess(ExplainOwnAccessInput => AnyCaller<(SecretQuery, Vec<Action>)>) -> Denials = parse_own_access_query;
 }
 
-pub(crate) struct Question {
-    of: OfSecret,
+pub(crate) struct AllowedPrincipalsQuery {
+    of: SecretQuery,
     action: Action,
     /// A policy to evaluate instead of the secret's own. An empty string means no policy.
     draft: Option<String>,
 }
 
-no_resource!(Question);
+no_resource!(AllowedPrincipalsQuery);
 
 fn action(name: &str) -> Result<Action, ApiError> {
-    let found = Action::named(name).filter(|action| action.name().starts_with("secretsmanager:"));
+    let found = Action::from_name(name).filter(|action| action.name().starts_with("secretsmanager:"));
     found.ok_or_else(|| {
         ApiError::new(
             ErrorCode::InvalidInput,
@@ -54,20 +54,26 @@ fn action(name: &str) -> Result<Action, ApiError> {
     })
 }
 
-fn question(input: ListAllowedPrincipalsInput, home: &Namespace) -> Result<Question, ApiError> {
+fn parse_principals_query(
+    input: ListAllowedPrincipalsInput,
+    home: &Namespace,
+) -> Result<AllowedPrincipalsQuery, ApiError> {
     let mut constraints = Constraints::default();
     let draft = constraints.text("resourcePolicy", input.resource_policy, 0..=limits::RESOURCE_POLICY_CHARS);
     constraints.finish()?;
     let action = input.action_name.as_deref().map_or(Ok(Action::GetSecretValue), action)?;
-    Ok(Question { of: OfSecret { secret: secret_target(input.secret_id, home)? }, action, draft })
+    Ok(AllowedPrincipalsQuery { of: SecretQuery { secret: secret_target(input.secret_id, home)? }, action, draft })
 }
 
 impl Read for ListAllowedPrincipals {
-    async fn act(question: Authorized<'_, Question>, ctx: &RequestContext<'_>) -> Result<Principals, ApiError> {
+    async fn act(
+        question: Authorized<'_, AllowedPrincipalsQuery>,
+        ctx: &RequestContext<'_>,
+    ) -> Result<Principals, ApiError> {
         // The response quotes the secret's policy.
         also_allowed(ctx, Action::GetResourcePolicy, &question.of)?;
         let (state, account, secret) = (ctx.state(), ctx.namespace.account, ctx.secret(&question.of.secret)?);
-        let stored = || state.shown_resource_policy(secret).map(|text| text.to_string());
+        let stored = || state.displayed_resource_policy(secret).map(|text| text.to_string());
         let text = question.draft.clone().or_else(stored).filter(|text| !text.trim().is_empty());
         let written = text
             .as_deref()
@@ -90,20 +96,20 @@ impl Read for ListAllowedPrincipals {
             [(root.clone(), root.arn(), "root", "root".to_owned())].into_iter().chain(users).chain(roles).collect();
         let mut allowed = Vec::new();
         for (principal, arn, kind, name) in own {
-            let terms = terms(ctx, &ctx.as_if_by(principal, &ctx.namespace), question.action, &object);
+            let terms = access_conditions(ctx, &ctx.as_principal(principal, &ctx.namespace), question.action, &object);
             allowed.extend(terms.map(|terms| Allowed { arn, kind, name, terms }));
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
-            ctx.work.pause().await?;
+            ctx.work.yield_if_needed().await?;
         }
         let Some((policy, text)) = written.zip(text) else { return Ok(Principals(allowed)) };
-        for (name, owner, arn) in strangers(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
-            if let Some(mut terms) = terms_of_stranger(ctx, question.action, (&object, &policy), (owner, &arn)) {
+        for (name, owner, arn) in policy_principals(&text).into_iter().filter(|(_, owner, _)| *owner != account) {
+            if let Some(mut terms) = cross_account_conditions(ctx, question.action, (&object, &policy), (owner, &arn)) {
                 terms.conditions.push(THEIR_ACCOUNT.to_owned());
                 let arn = if name == "*" { name.clone() } else { arn };
                 allowed.push(Allowed { arn, kind: "other account", name, terms });
             }
             ctx.work.steps.take(STEPS_PER_PRINCIPAL);
-            ctx.work.pause().await?;
+            ctx.work.yield_if_needed().await?;
         }
         Ok(Principals(allowed))
     }
@@ -111,7 +117,7 @@ impl Read for ListAllowedPrincipals {
 
 /// Returns the `AWS` principals in a policy, each as written, with its account and ARN. `*` is represented by an
 /// account ID that does not exist.
-fn strangers(text: &str) -> BTreeSet<(String, AccountId, String)> {
+fn policy_principals(text: &str) -> BTreeSet<(String, AccountId, String)> {
     fn each(value: &Value) -> &[Value] {
         value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
     }
@@ -132,20 +138,20 @@ fn strangers(text: &str) -> BTreeSet<(String, AccountId, String)> {
     named.filter_map(found).collect()
 }
 
-fn own_question(
+fn parse_own_access_query(
     input: ExplainOwnAccessInput,
     home: &Namespace,
-) -> Result<ForEverybody<(OfSecret, Vec<Action>)>, ApiError> {
+) -> Result<AnyCaller<(SecretQuery, Vec<Action>)>, ApiError> {
     let (mut constraints, names) = (Constraints::default(), input.action_names.unwrap_or_default());
-    constraints.members("actionNames", Some(names.len()), 0..=OWN_ACTIONS);
+    constraints.list_length("actionNames", Some(names.len()), 0..=OWN_ACTIONS);
     constraints.finish()?;
     let actions = names.iter().map(|name| action(name)).collect::<Result<_, _>>()?;
-    Ok(ForEverybody((OfSecret { secret: secret_target(input.secret_id, home)? }, actions)))
+    Ok(AnyCaller((SecretQuery { secret: secret_target(input.secret_id, home)? }, actions)))
 }
 
 impl Read for ExplainOwnAccess {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Denials, ApiError> {
-        let ForEverybody((of, actions)) = &*request;
+        let AnyCaller((of, actions)) = &*request;
         let denial = |action: &Action| {
             let decided = match action {
                 Action::GetSecretValue => also_allowed(ctx, *action, &CurrentValue::Named(&of.secret)),
@@ -158,7 +164,7 @@ impl Read for ExplainOwnAccess {
     }
 }
 
-fn may_use_keys(action: Action, of: &OfSecret, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn may_use_keys(action: Action, of: &SecretQuery, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let uses = ctx.secret(&of.secret).map(|secret| key_uses(action, secret, ctx.state())).unwrap_or_default();
     uses.into_iter().try_for_each(|used| may_use_key(ctx, used.action, used.key, || used.context))
 }
@@ -176,7 +182,7 @@ struct Allowed {
     arn: String,
     kind: &'static str,
     name: String,
-    terms: Terms,
+    terms: AccessConditions,
 }
 
 #[derive(Debug)]

@@ -17,16 +17,16 @@ pub(crate) use passwords::{DeleteLoginProfile, GetLoginProfile, Hashing};
 pub(crate) use search::{SearchSecrets, Searches};
 pub(crate) use secret_history::{DescribeSecretHistory, PreviewSchedule};
 pub(crate) use sign_in::CreateConsoleLink;
-pub use sign_in::{ConsolePlace, SessionTimes, SignIn, Visitor};
+pub use sign_in::{ConsoleEndpoint, SessionTimeouts, SignIn, Visitor};
 
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Object, Target};
 
 /// A request that any authenticated caller may make, because it reveals and grants nothing that the caller does not
 /// already have.
-pub(crate) struct ForEverybody<T>(T);
+pub(crate) struct AnyCaller<T>(T);
 
-impl<T> Target for ForEverybody<T> {
+impl<T> Target for AnyCaller<T> {
     fn resource(&self) -> Option<&str> {
         None
     }

@@ -15,8 +15,8 @@ use crate::pipeline::validate::Constraints;
 use crate::service::Service;
 
 /// Number of samples retained (one day's worth), and maximum number in a response.
-const KEPT: usize = 24 * 60 * 6;
-const SHOWN: usize = 120;
+const RETAINED_SAMPLES: usize = 24 * 60 * 6;
+const MAX_RESPONSE_SAMPLES: usize = 120;
 
 /// A node's load over a ten-second interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -42,9 +42,9 @@ pub(crate) struct Load(Mutex<VecDeque<LoadSample>>);
 
 impl Service {
     /// Records the load of the last ten seconds.
-    pub fn note_load(&self, sample: LoadSample) {
+    pub fn record_load(&self, sample: LoadSample) {
         let mut samples = self.pipeline.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
-        if samples.len() == KEPT {
+        if samples.len() == RETAINED_SAMPLES {
             samples.pop_front();
         }
         samples.push_back(sample);
@@ -75,7 +75,7 @@ impl Administration for DescribeNodeLoad {
             service.pipeline.clock.now(),
         );
         let recent: Vec<&LoadSample> = samples.iter().filter(|sample| now.since(sample.time) <= span.0).collect();
-        let samples = recent.chunks(recent.len().div_ceil(SHOWN).max(1)).map(mean).collect();
+        let samples = recent.chunks(recent.len().div_ceil(MAX_RESPONSE_SAMPLES).max(1)).map(mean).collect();
         Ok(NodeLoad { node: service.replica().id(), samples })
     }
 }

@@ -16,10 +16,10 @@ use tasks::{FairPool, PoolLimits, Source};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UserName, limits};
 
 use crate::iam::id_of;
-use crate::iam::validate::{IdentityRequest, PasswordAsked, on_login_profile};
-use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::iam::validate::{IdentityRequest, PasswordParams, on_login_profile};
+use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authorize::{Action, Authorized, authorize};
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
@@ -31,14 +31,14 @@ use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 const HASHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 100, waiters: 32 };
 const WRONG_OLD: &str = "The old password is incorrect, or there were too many failed attempts.";
 
-type Asked = IdentityRequest<PasswordAsked>;
+type Asked = IdentityRequest<PasswordParams>;
 
 use_case! {
     /// Sets a user's first password.
-    CreateLoginProfile(CreateLoginProfileInput => Asked) -> Described
-        = |input, _| asked(input.user_name, Some(input.password.unwrap_or_else(unfit)), input.password_reset_required);
+    CreateLoginProfile(CreateLoginProfileInput => Asked) -> LoginProfileOutput
+        = |input, _| parse_login_profile(input.user_name, Some(input.password.unwrap_or_else(invalid_password)), input.password_reset_required);
     /// Returns a user's login profile, if the user has a password.
-    GetLoginProfile(GetLoginProfileInput => Asked) -> Described = |input, _| asked(input.user_name, None, None);
+    GetLoginProfile(GetLoginProfileInput => Asked) -> LoginProfileOutput = |input, _| parse_login_profile(input.user_name, None, None);
 }
 
 changes! {
@@ -46,7 +46,7 @@ changes! {
 
     /// Changes a user's password, or requires the user to change it.
     UpdateLoginProfile(UpdateLoginProfileInput => Asked) -> ()
-        = |input, _| asked(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required),
+        = |input, _| parse_login_profile(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required),
         change = |request, ctx| {
             let (user, known) = existing(request, ctx)?;
             let hash = request.hash.clone().unwrap_or_else(|| known.password.hash.clone());
@@ -54,17 +54,17 @@ changes! {
             Ok(Some(put(user, known.changed_at, Some(Password { hash, must_change }))))
         };
     /// Removes a user's password.
-    DeleteLoginProfile(DeleteLoginProfileInput => Asked) -> () = |input, _| asked(input.user_name, None, None),
+    DeleteLoginProfile(DeleteLoginProfileInput => Asked) -> () = |input, _| parse_login_profile(input.user_name, None, None),
         change = |request, ctx| existing(request, ctx).map(|(user, known)| Some(put(user, known.changed_at, None)));
 }
 
 /// Returns the placeholder that stands in for the hash of a password of invalid length.
-fn unfit() -> Plaintext {
+fn invalid_password() -> Plaintext {
     Plaintext::new(Vec::new())
 }
 
 /// Rejects a password that is too short or too long.
-pub(super) fn must_fit(typed: &Plaintext) -> Result<(), ApiError> {
+pub(super) fn check_password_length(typed: &Plaintext) -> Result<(), ApiError> {
     let chars = str::from_utf8(typed.expose_secret()).map_or(0, |text| text.chars().count());
     if limits::LOGIN_PASSWORD_CHARS.contains(&chars) { Ok(()) } else { Err(violation()) }
 }
@@ -74,11 +74,15 @@ fn violation() -> ApiError {
     ApiError::new(ErrorCode::PasswordPolicyViolation, format!("A password must have {least} to {most} characters."))
 }
 
-fn asked(user_name: Option<String>, hash: Option<Plaintext>, must_change: Option<bool>) -> Result<Asked, ApiError> {
+fn parse_login_profile(
+    user_name: Option<String>,
+    hash: Option<Plaintext>,
+    must_change: Option<bool>,
+) -> Result<Asked, ApiError> {
     if hash.as_ref().is_some_and(Plaintext::is_empty) {
         return Err(violation());
     }
-    on_login_profile(user_name, PasswordAsked { hash: hash.map(|hash| hash.expose_secret().into()), must_change })
+    on_login_profile(user_name, PasswordParams { hash: hash.map(|hash| hash.expose_secret().into()), must_change })
 }
 
 fn user<'v>(request: &Asked, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<User>, ApiError> {
@@ -100,7 +104,7 @@ fn put(user: &User, decided_on: u64, password: Option<Password>) -> Command {
 }
 
 impl Write for CreateLoginProfile {
-    fn plan(request: &Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<Plan<Described>, ApiError> {
+    fn plan(request: &Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<Plan<LoginProfileOutput>, ApiError> {
         let user = user(request, ctx)?;
         if ctx.state().login_profile(&user.id).is_some() {
             let text = format!("Login Profile for user {} already exists.", user.name);
@@ -113,20 +117,20 @@ impl Write for CreateLoginProfile {
         Ok(Plan::Propose(put(user, 0, Some(password))))
     }
 
-    fn output(applied: Applied, request: &Asked, ctx: &RequestContext<'_>) -> Option<Described> {
+    fn output(applied: Applied, request: &Asked, ctx: &RequestContext<'_>) -> Option<LoginProfileOutput> {
         let profile = Profile {
             user: user(request, ctx).ok()?.name.clone(),
             created: ctx.now,
             must_change: request.must_change == Some(true),
         };
-        (applied == Applied::Noted).then_some(Described(profile))
+        (applied == Applied::Noted).then_some(LoginProfileOutput(profile))
     }
 }
 
 impl Read for GetLoginProfile {
-    async fn act(request: Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<Described, ApiError> {
+    async fn act(request: Authorized<'_, Asked>, ctx: &RequestContext<'_>) -> Result<LoginProfileOutput, ApiError> {
         let (user, known) = existing(&request, ctx)?;
-        Ok(Described(Profile {
+        Ok(LoginProfileOutput(Profile {
             user: user.name.clone(),
             created: known.created,
             must_change: known.password.must_change,
@@ -174,8 +178,8 @@ impl Hashing {
 
     /// Hashes a new password. Returns an empty value if the password violates the password policy.
     async fn hash(&self, client: Client, typed: Plaintext) -> Result<Plaintext, ApiError> {
-        if must_fit(&typed).is_err() {
-            return Ok(unfit());
+        if check_password_length(&typed).is_err() {
+            return Ok(invalid_password());
         }
         let hash = self.run(client, move || password::hash(typed.expose_secret())).await?;
         hash.map(Plaintext::new).ok_or_else(|| ErrorCode::InternalService.into())
@@ -187,7 +191,7 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         caller: &Caller,
         input: CreateLoginProfileInput,
-    ) -> Result<Answer<Described>, ApiError> {
+    ) -> Result<ServiceResponse<LoginProfileOutput>, ApiError> {
         let user_name = input.user_name.clone();
         self.write_hashed::<CreateLoginProfile>(caller, input, user_name, |input| &mut input.password).await
     }
@@ -196,7 +200,7 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         caller: &Caller,
         input: UpdateLoginProfileInput,
-    ) -> Result<Answer<()>, ApiError> {
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let user_name = Some(input.user_name.clone().unwrap_or_default());
         self.write_hashed::<UpdateLoginProfile>(caller, input, user_name, |input| &mut input.password).await
     }
@@ -208,7 +212,7 @@ impl<R: Replicated> Pipeline<R> {
         mut input: U::Input,
         user_name: Option<String>,
         password: fn(&mut U::Input) -> &mut Option<Plaintext>,
-    ) -> Result<Answer<U::Output>, ApiError> {
+    ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut record = self.open_record(U::ACTION, caller);
         input.show(&mut record);
         let write = async {
@@ -216,7 +220,7 @@ impl<R: Replicated> Pipeline<R> {
                 let hash = self.hash_if_authorized(caller, U::ACTION, user_name, typed, &mut record).await?;
                 *password(&mut input) = Some(hash);
             }
-            self.write_within::<U>(&caller.arriving_now(), input, &mut record).await
+            self.write_within::<U>(&caller.with_fresh_deadline(), input, &mut record).await
         };
         let result = Box::pin(write).await;
         record.end(result).await
@@ -233,9 +237,9 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<Plaintext, ApiError> {
         let client = {
             let _turn = self.enter(caller)?;
-            let ctx = self.view_past_barrier(caller, record).await?;
+            let ctx = self.linearizable_view(caller, record).await?;
             self.throttle.charge(&ctx.principal, caller.arrived)?;
-            authorize(&ctx, action, &asked(user_name, None, None)?, &mut record.decision)?;
+            authorize(&ctx, action, &parse_login_profile(user_name, None, None)?, &mut record.decision)?;
             Client::of(&ctx)
         };
         self.extension::<Hashing>().hash(client, typed).await
@@ -246,7 +250,7 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         caller: &Caller,
         mut input: ChangePasswordInput,
-    ) -> Result<Answer<()>, ApiError> {
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let mut record = self.open_record(Action::ChangePassword, caller);
         input.show(&mut record);
         let result = self.change_recorded(caller, input, &mut record).await;
@@ -258,24 +262,25 @@ impl<R: Replicated> Pipeline<R> {
         caller: &Caller,
         input: ChangePasswordInput,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<()>, ApiError> {
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let _turn = self.enter(caller)?;
-        record.must_be_recordable()?;
-        let ctx = self.view_past_barrier(caller, record).await?;
+        record.check_recordable()?;
+        let ctx = self.linearizable_view(caller, record).await?;
         self.throttle.charge(&ctx.principal, caller.arrived)?;
-        let request = asked(None, None, None)?;
+        let request = parse_login_profile(None, None, None)?;
         authorize(&ctx, Action::ChangePassword, &request, &mut record.decision)?;
         let (user, known) = existing(&request, &ctx)?;
-        if !self.is_password(&ctx, Some(known), input.old_password.unwrap_or_else(unfit)).await? {
+        if !self.verify_password(&ctx, Some(known), input.old_password.unwrap_or_else(invalid_password)).await? {
             return Err(ApiError::new(ErrorCode::AccessDenied, WRONG_OLD));
         }
-        let applied_index = self.set_password(&ctx, user, known, input.new_password.unwrap_or_else(unfit)).await?;
-        Ok(Answer { output: (), applied_index, age: None })
+        let applied_index =
+            self.set_password(&ctx, user, known, input.new_password.unwrap_or_else(invalid_password)).await?;
+        Ok(ServiceResponse { output: (), applied_index, age: None })
     }
 
     /// Verifies a password, and replicates the result so that failures are counted cluster-wide. Returns false while
     /// the user is locked out.
-    pub(super) async fn is_password(
+    pub(super) async fn verify_password(
         &self,
         ctx: &RequestContext<'_>,
         known: Option<&Arc<LoginProfile>>,
@@ -287,7 +292,7 @@ impl<R: Replicated> Pipeline<R> {
             .run(Client::of(ctx), move || password::verify(typed.expose_secret(), hash.as_deref()))
             .await?;
         let (user, decided_on) = (known.map(|known| known.user), known.map_or(0, |known| known.changed_at));
-        let itself = ctx.as_if_by(Principal::System, &ctx.namespace);
+        let itself = ctx.as_principal(Principal::System, &ctx.namespace);
         let (outcome, _) =
             self.propose(&itself, Command::NotePassword(NotePassword { user, decided_on, is_right })).await?;
         Ok(is_right && outcome.is_ok())
@@ -314,7 +319,7 @@ impl<R: Replicated> Pipeline<R> {
     }
 }
 
-pub(crate) struct Described(Profile);
+pub(crate) struct LoginProfileOutput(Profile);
 
 struct Profile {
     user: UserName,
@@ -323,7 +328,7 @@ struct Profile {
 }
 
 answers! {
-    Described: |described| {
+    LoginProfileOutput: |described| {
         "LoginProfile": described.0,
     }
     Profile: |profile| {

@@ -15,7 +15,7 @@ use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region, SecretName, Steps, Timestamp};
 
 use crate::pipeline::authorize::Authorized;
-use crate::pipeline::budget::too_much;
+use crate::pipeline::budget::budget_exceeded;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
@@ -46,7 +46,7 @@ impl Default for Searches {
 
 use_case! {
     /// Searches and counts secrets.
-    SearchSecrets(SearchSecretsInput => Search) -> Found = parse, action = ListSecrets;
+    SearchSecrets(SearchSecretsInput => Search) -> SearchResults = parse, action = ListSecrets;
 }
 
 #[derive(Clone)]
@@ -59,7 +59,7 @@ pub(crate) struct Search {
     unread_days: Option<u32>,
     order: Order,
     size: usize,
-    after: Option<Place>,
+    after: Option<SortKey>,
 }
 
 no_resource!(Search);
@@ -73,7 +73,7 @@ enum Order {
 }
 
 /// A secret's sort key: a rank that is lower for newer dates, then the name.
-type Place = (u64, SecretName);
+type SortKey = (u64, SecretName);
 
 fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     let mut constraints = Constraints::default();
@@ -81,7 +81,7 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     let (words, prefix) = (text("words", input.words).unwrap_or_default(), text("namePrefix", input.name_prefix));
     let (tag, key) = (text("tag", input.tag), text("kmsKeyId", input.kms_key_id));
     let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
-    constraints.members("words", Some(words.len()), 0..=WORDS);
+    constraints.list_length("words", Some(words.len()), 0..=WORDS);
     let place = |token: String| {
         let parts = token.split_once(':').and_then(|(rank, name)| rank.parse().ok().zip(SecretName::parse(name).ok()));
         parts.ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, "The next token is not valid for a search."))
@@ -106,9 +106,9 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
 }
 
 impl Read for SearchSecrets {
-    async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<Found, ApiError> {
+    async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<SearchResults, ApiError> {
         let (search, state, home, now) = (Search::clone(&search), ctx.state().clone(), ctx.namespace.clone(), ctx.now);
-        if search.is_plain() {
+        if search.is_unfiltered() {
             return search.find(&state, &home, now, &ctx.work.steps);
         }
         let slot =
@@ -124,7 +124,7 @@ impl Read for SearchSecrets {
 
 impl Search {
     /// Returns whether this is an unfiltered listing sorted by name.
-    fn is_plain(&self) -> bool {
+    fn is_unfiltered(&self) -> bool {
         let Self { words, prefix, tag, key, state, unread_days, order, .. } = self;
         words.is_empty()
             && prefix.is_empty()
@@ -135,11 +135,11 @@ impl Search {
             && *order == Order::Name
     }
 
-    fn find(&self, state: &State, home: &Namespace, now: Timestamp, steps: &Steps) -> Result<Found, ApiError> {
-        let Some(index) = state.namespace(home) else { return Ok(Found::default()) };
+    fn find(&self, state: &State, home: &Namespace, now: Timestamp, steps: &Steps) -> Result<SearchResults, ApiError> {
+        let Some(index) = state.namespace(home) else { return Ok(SearchResults::default()) };
         let (mut first, mut total) = (BTreeMap::<(u64, &SecretName), &Arc<Secret>>::new(), 0);
         let after = self.after.as_ref().map(|(rank, name)| (*rank, name));
-        if self.is_plain() {
+        if self.is_unfiltered() {
             let from = after.map_or(std::ops::Bound::Unbounded, |(_, name)| Excluded(name.clone()));
             let next =
                 index.by_name.range((from, std::ops::Bound::Unbounded)).filter_map(|(_, uid)| state.secret(*uid));
@@ -149,9 +149,9 @@ impl Search {
             // Scan in creation order, in which secrets are adjacent in the state.
             for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
                 steps.take(STEPS_PER_SECRET);
-                let is_wanted = self.wants(secret, state, now, steps);
-                if steps.are_spent() {
-                    return Err(too_much());
+                let is_wanted = self.matches_filters(secret, state, now, steps);
+                if steps.is_exhausted() {
+                    return Err(budget_exceeded());
                 }
                 if !is_wanted {
                     continue;
@@ -169,7 +169,7 @@ impl Search {
             }
         }
         let last = first.keys().nth(self.size - 1).filter(|_| first.len() > self.size);
-        Ok(Found {
+        Ok(SearchResults {
             next_token: last.map(|(rank, name)| format!("{rank}:{name}")),
             secrets: first.values().take(self.size).map(|secret| Row::of(secret, state, now)).collect(),
             total,
@@ -187,7 +187,7 @@ impl Search {
         u64::MAX - date.as_millis()
     }
 
-    fn wants(&self, secret: &Secret, state: &State, now: Timestamp, steps: &Steps) -> bool {
+    fn matches_filters(&self, secret: &Secret, state: &State, now: Timestamp, steps: &Steps) -> bool {
         let has = |text: &str, word: &str| has(text, word, steps);
         let tags = || secret.tags.iter().flatten();
         let has_word = |word: &String| {
@@ -262,7 +262,7 @@ fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
 }
 
 #[derive(Default)]
-pub(crate) struct Found {
+pub(crate) struct SearchResults {
     pub(crate) secrets: Vec<Row>,
     pub(crate) total: usize,
     pub(crate) folders: Vec<String>,
@@ -288,7 +288,7 @@ impl Row {
 }
 
 answers! {
-    Found: |found| {
+    SearchResults: |found| {
         "Secrets": found.secrets,
         "TotalCount": found.total,
         "Folders": found.folders,

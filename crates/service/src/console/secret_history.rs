@@ -7,7 +7,7 @@ use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
 use rotation::{Schedule, Window};
 use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, limits};
 
-use super::ForEverybody;
+use super::AnyCaller;
 use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{SecretTarget, secret_target};
@@ -21,25 +21,25 @@ const WINDOWS: usize = 5;
 
 use_case! {
     /// Lists a secret's versions with their authors, and its recent rotations.
-    DescribeSecretHistory(DescribeSecretHistoryInput => OfSecret) -> History
-        = |input, home| Ok(OfSecret { secret: secret_target(input.secret_id, home)? }), action = ListSecretVersionIds;
+    DescribeSecretHistory(DescribeSecretHistoryInput => SecretQuery) -> History
+        = |input, home| Ok(SecretQuery { secret: secret_target(input.secret_id, home)? }), action = ListSecretVersionIds;
     /// Lists the upcoming windows of a rotation schedule.
-    PreviewSchedule(PreviewScheduleInput => ForEverybody<Schedule>) -> Windows = schedule;
+    PreviewSchedule(PreviewScheduleInput => AnyCaller<Schedule>) -> Windows = schedule;
 }
 
-pub(crate) struct OfSecret {
+pub(crate) struct SecretQuery {
     pub(super) secret: SecretTarget,
 }
 
 on_their_secret! {
-    OfSecret;
+    SecretQuery;
 }
 
 impl Read for DescribeSecretHistory {
-    async fn act(request: Authorized<'_, OfSecret>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
+    async fn act(request: Authorized<'_, SecretQuery>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
         let (state, secret) = (ctx.state(), ctx.secret(&request.secret)?);
         let versions =
-            secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| Numbered {
+            secret.versions.iter().rev().filter(|entry| entry.version.value.is_some()).map(|entry| NumberedVersion {
                 number: entry.version.part + 1,
                 id: entry.version.id.clone(),
                 stages: secret.stages_of(&entry.version.id),
@@ -53,33 +53,30 @@ impl Read for DescribeSecretHistory {
     }
 }
 
-fn schedule(input: PreviewScheduleInput, _: &Namespace) -> Result<ForEverybody<Schedule>, ApiError> {
+fn schedule(input: PreviewScheduleInput, _: &Namespace) -> Result<AnyCaller<Schedule>, ApiError> {
     let mut constraints = Constraints::default();
     let expression =
         constraints.required("scheduleExpression", input.schedule_expression, 1..=limits::SCHEDULE_EXPRESSION_CHARS);
     let duration = constraints.text("duration", input.duration, limits::ROTATION_DURATION_CHARS);
     constraints.finish()?;
     let schedule = Schedule::parse(&expression, duration.as_deref());
-    schedule.map(ForEverybody).map_err(|invalid| ApiError::new(ErrorCode::InvalidParameter, invalid.to_string()))
+    schedule.map(AnyCaller).map_err(|invalid| ApiError::new(ErrorCode::InvalidParameter, invalid.to_string()))
 }
 
 impl Read for PreviewSchedule {
-    async fn act(
-        request: Authorized<'_, ForEverybody<Schedule>>,
-        ctx: &RequestContext<'_>,
-    ) -> Result<Windows, ApiError> {
-        let ForEverybody(schedule) = &*request;
+    async fn act(request: Authorized<'_, AnyCaller<Schedule>>, ctx: &RequestContext<'_>) -> Result<Windows, ApiError> {
+        let AnyCaller(schedule) = &*request;
         let windows = std::iter::successors(schedule.next_window(ctx.now), |window| schedule.next_window(window.start));
-        Ok(Windows(windows.take(WINDOWS).map(Listed).collect()))
+        Ok(Windows(windows.take(WINDOWS).map(WindowFields).collect()))
     }
 }
 
 pub(crate) struct History {
-    pub(crate) versions: Vec<Numbered>,
+    pub(crate) versions: Vec<NumberedVersion>,
     pub(crate) rotations: Vec<RotationProgress>,
 }
 
-pub(crate) struct Numbered {
+pub(crate) struct NumberedVersion {
     pub(crate) number: u64,
     id: VersionId,
     stages: Vec<StagingLabel>,
@@ -88,16 +85,16 @@ pub(crate) struct Numbered {
     pub(crate) author: Option<Arc<str>>,
 }
 
-pub(crate) struct Windows(Vec<Listed>);
+pub(crate) struct Windows(Vec<WindowFields>);
 
-struct Listed(Window);
+struct WindowFields(Window);
 
 answers! {
     History: |history| {
         "Versions": history.versions,
         "Rotations": history.rotations,
     }
-    Numbered: |version| {
+    NumberedVersion: |version| {
         "Number": version.number,
         "VersionId": version.id,
         "VersionStages": version.stages,
@@ -108,7 +105,7 @@ answers! {
     Windows: |windows| {
         "Windows": windows.0,
     }
-    Listed: |window| {
+    WindowFields: |window| {
         "Start": window.0.start,
         "End": window.0.end,
     }

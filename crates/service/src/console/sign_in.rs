@@ -10,10 +10,12 @@ use consensus::Published;
 use state::{Applied, Command, EndSession, Parent, Refusal, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
 
-use super::ForEverybody;
+use super::AnyCaller;
 use crate::pipeline::audit::OpenRecord;
-use crate::pipeline::authenticate::Proved;
-use crate::pipeline::authenticate::session::{Claims, ConsoleTerms, Holder, Origin, Person, Purpose, Session};
+use crate::pipeline::authenticate::Authenticated;
+use crate::pipeline::authenticate::session::{
+    Claims, ConsoleAttributes, Holder, Origin, Purpose, Session, SignedInUser,
+};
 use crate::pipeline::authorize::{Action, Authorized, ConsoleAccess, authorize};
 use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
 use crate::pipeline::macros::use_case;
@@ -24,10 +26,10 @@ use crate::sts::mfa;
 use crate::sts::validate::MfaCode;
 
 /// Lifetime of a sign-in link.
-const LINK_TIME: Duration = Duration::from_secs(60);
+const LINK_LIFETIME: Duration = Duration::from_secs(60);
 /// Age after which a cookie is renewed on the next request.
 const RENEWAL: Duration = Duration::from_secs(5 * 60);
-const WRONG: &str =
+const WRONG_PASSWORD: &str =
     "The account, user name or password is incorrect. After five failed attempts, the user is temporarily locked out.";
 const WRONG_KEY: &str = "The access key ID or secret access key is incorrect.";
 const USED_LINK: &str = "A sign-in link is valid once, for 60 seconds. Run `conclave console` to get a new one.";
@@ -39,22 +41,22 @@ const NO_CONSOLE: &str =
     "The console is not enabled on this node. Add a [console] section to its configuration and restart it.";
 
 /// A node's console endpoint, as reported by `conclave console`.
-pub struct ConsolePlace {
+pub struct ConsoleEndpoint {
     /// `https://HOST:PORT`.
     pub url: String,
     /// Returns the console's current certificate in DER, or `None` without TLS.
     pub certificate: Box<dyn Fn() -> Option<Vec<u8>> + Send + Sync>,
 }
 
-impl fmt::Debug for ConsolePlace {
+impl fmt::Debug for ConsoleEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ConsolePlace({})", self.url)
+        write!(f, "ConsoleEndpoint({})", self.url)
     }
 }
 
 /// Console session timeouts.
 #[derive(Clone, Copy, Debug)]
-pub struct SessionTimes {
+pub struct SessionTimeouts {
     /// Maximum lifetime, measured from sign-in.
     pub whole: Duration,
     /// Idle timeout, measured from the last request.
@@ -108,8 +110,8 @@ pub struct Visitor {
 
 impl Service {
     /// Registers this node's console endpoint, so that `conclave console` can link to it.
-    pub fn show_console(&self, place: ConsolePlace) {
-        self.pipeline.extension::<OnceLock<ConsolePlace>>().get_or_init(|| place);
+    pub fn set_console_endpoint(&self, place: ConsoleEndpoint) {
+        self.pipeline.extension::<OnceLock<ConsoleEndpoint>>().get_or_init(|| place);
     }
 
     /// Starts a console session and returns its cookie. The credential in `caller` is used only for [`SignIn::Role`].
@@ -117,7 +119,7 @@ impl Service {
     /// # Errors
     /// UnrecognizedClient for invalid credentials; MissingParameter or PasswordPolicyViolation if the user must enter
     /// an MFA code or a new password.
-    pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimes) -> Result<Plaintext, ApiError> {
+    pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimeouts) -> Result<Plaintext, ApiError> {
         Box::pin(self.pipeline.sign_in(caller, way, times)).await
     }
 
@@ -134,15 +136,15 @@ impl Service {
     ///
     /// # Errors
     /// Authentication errors.
-    pub async fn visitor(&self, caller: &Caller, times: SessionTimes) -> Result<Visitor, ApiError> {
+    pub async fn visitor(&self, caller: &Caller, times: SessionTimeouts) -> Result<Visitor, ApiError> {
         let pipeline = &self.pipeline;
-        Box::pin(pipeline.prove(None, caller)).await?;
+        Box::pin(pipeline.preauthenticate(None, caller)).await?;
         let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
-        let Proved { principal, session } =
+        let Authenticated { principal, session } =
             pipeline.authenticator.authenticate(&caller.credential, &published.state, now)?;
         let found = session.as_ref().and_then(|session| Some((session, session.console?)));
         let (session, terms) = found.ok_or(ErrorCode::UnrecognizedClient)?;
-        let next = ConsoleTerms { idle_ends: now.plus(times.idle), ..terms };
+        let next = ConsoleAttributes { idle_ends: now.plus(times.idle), ..terms };
         let is_due = next.idle_ends.since(terms.idle_ends) >= RENEWAL.min(times.idle / 4);
         Ok(Visitor {
             principal,
@@ -162,11 +164,11 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         mut caller: Caller,
         way: SignIn,
-        times: SessionTimes,
+        times: SessionTimeouts,
     ) -> Result<Plaintext, ApiError> {
         let typed = match &way {
             SignIn::AccessKey { id, secret, token, .. } | SignIn::Role { id, secret, token } => {
-                TypedKey::credential(id, secret, token)
+                EnteredAccessKey::credential(id, secret, token)
             }
             SignIn::Password { .. } | SignIn::Link(_) => Credential::Nothing,
         };
@@ -186,20 +188,21 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         (caller, cookie): (&Caller, &Credential),
         way: SignIn,
-        times: SessionTimes,
+        times: SessionTimeouts,
         record: &mut OpenRecord<'_>,
     ) -> Result<Plaintext, ApiError> {
         let _turn = self.enter(caller)?;
-        record.must_be_recordable()?;
+        record.check_recordable()?;
         let published = self.state_for_sign_in(caller).await?;
-        let own = self.own_view_at_home(caller, published.clone())?;
+        let own = self.system_view_in_first_account(caller, published.clone())?;
         let by_password = matches!(way, SignIn::Password { .. });
         let mut person = None;
         let (mut claims, origin) = match way {
             SignIn::Link(token) => self.by_link(&own, &token, record).await?,
             SignIn::AccessKey { code, .. } => self.by_key(&own, published, &code, record).await?,
             SignIn::Role { .. } => {
-                let Proved { principal, session } = self.authenticator.authenticate(cookie, own.state(), own.now)?;
+                let Authenticated { principal, session } =
+                    self.authenticator.authenticate(cookie, own.state(), own.now)?;
                 let before = session.ok_or(ErrorCode::UnrecognizedClient)?;
                 record.details.push(("SwitchFrom".to_owned(), audit::Value::Text(principal.arn())));
                 let origin = before.origin.clone().ok_or(ErrorCode::UnrecognizedClient)?;
@@ -211,7 +214,7 @@ impl<R: Replicated> Pipeline<R> {
                 let claim = self.throttle.enter_claim(caller, &(&account, &user))?;
                 let result = self.by_password(&own, (&account, &user), [password, code, new_password], record).await;
                 match &result {
-                    Ok(_) => self.throttle.claim_held(caller, claim),
+                    Ok(_) => self.throttle.claim_verified(caller, claim),
                     Err(_) => self.throttle.claim_failed(caller, claim),
                 }
                 result?
@@ -219,8 +222,8 @@ impl<R: Replicated> Pipeline<R> {
         };
         claims.ends = claims.ends.min(own.now.plus(times.whole));
         claims.secret = origin.encode(own.state())?;
-        let person = person.or_else(|| Person::of(&claims, by_password));
-        let terms = ConsoleTerms { idle_ends: own.now.plus(times.idle), person };
+        let person = person.or_else(|| SignedInUser::of(&claims, by_password));
+        let terms = ConsoleAttributes { idle_ends: own.now.plus(times.idle), person };
         let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
         self.admit(&own, &cookie, record)?;
         Ok(cookie)
@@ -230,7 +233,7 @@ impl<R: Replicated> Pipeline<R> {
     async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
         let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
-        let own = self.own_view_at_home(caller, published.clone())?;
+        let own = self.system_view_in_first_account(caller, published.clone())?;
         must_be_final(own.state())?;
         if own.state().sign_out_list().is_some() {
             return Ok(published);
@@ -241,13 +244,13 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Returns a request context for the system principal in the initial account.
-    fn own_view_at_home<'a>(
+    fn system_view_in_first_account<'a>(
         &'a self,
         caller: &'a Caller,
         published: Arc<Published>,
     ) -> Result<RequestContext<'a>, ApiError> {
         let account = published.state.cluster().ok_or(ErrorCode::ServiceUnavailable)?.account;
-        Ok(self.own_view(caller, published, Namespace { account, region: caller.region.clone() }))
+        Ok(self.system_view(caller, published, Namespace { account, region: caller.region.clone() }))
     }
 
     /// Authorizes the sign-in as a request of the new session, so that conditions see its MFA state, and records the
@@ -255,12 +258,12 @@ impl<R: Replicated> Pipeline<R> {
     fn admit(&self, own: &RequestContext<'_>, cookie: &Plaintext, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
         let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, cookie);
         let session = Arc::new(session.ok_or(ErrorCode::InternalService)?);
-        let Proved { principal, .. } = Proved::in_session(session.clone(), own.state(), own.now)?;
+        let Authenticated { principal, .. } = Authenticated::in_session(session.clone(), own.state(), own.now)?;
         let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
-        let mut ctx = own.as_if_by(principal, &namespace);
+        let mut ctx = own.as_principal(principal, &namespace);
         ctx.session = Some(session.clone());
         authorize(&ctx, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
-        record.answered(&SignedIn(SessionId(session.access_key.clone())), own.index());
+        record.capture_response(&SignedIn(SessionId(session.access_key.clone())), own.index());
         record.session = Some(session);
         Ok(())
     }
@@ -273,13 +276,14 @@ impl<R: Replicated> Pipeline<R> {
         code: &Plaintext,
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
-        let wrong =
-            |error: ApiError| if error.code == ErrorCode::ServiceUnavailable { error } else { unproved(WRONG_KEY) };
+        let wrong = |error: ApiError| {
+            if error.code == ErrorCode::ServiceUnavailable { error } else { unauthenticated_error(WRONG_KEY) }
+        };
         let ctx = self.current_view(own.caller, published, record).map_err(wrong)?;
         self.throttle.charge(&ctx.principal, own.caller.arrived)?;
         // This rejects sessions that may never sign in. `admit` evaluates the policies.
-        authorize(&ctx, Action::ConsoleLogin, &ForEverybody(()), &mut record.decision)?;
-        let mut claims = Claims::continuing(&ctx.principal, ctx.session.as_deref(), ctx.now)?;
+        authorize(&ctx, Action::ConsoleLogin, &AnyCaller(()), &mut record.decision)?;
+        let mut claims = Claims::derived_from(&ctx.principal, ctx.session.as_deref(), ctx.now)?;
         let mut origin = Origin::of_caller(&ctx);
         if !code.is_empty() {
             origin.parents.push(self.use_code(&ctx, code).await?);
@@ -295,15 +299,15 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Claims, Origin), ApiError> {
         let link = Session::of_ticket(self.barrier(), own.state(), Purpose::Link, token);
-        let proved = link.and_then(|link| Proved::in_session(Arc::new(link), own.state(), own.now).ok());
-        let Some(Proved { principal, session: Some(link) }) = proved else {
-            return Err(self.nameless(own.caller.peer, unproved(USED_LINK)));
+        let proved = link.and_then(|link| Authenticated::in_session(Arc::new(link), own.state(), own.now).ok());
+        let Some(Authenticated { principal, session: Some(link) }) = proved else {
+            return Err(self.reject_anonymous(own.caller.peer, unauthenticated_error(USED_LINK)));
         };
         (record.principal, record.session) = (Some(principal.clone()), Some(link.clone()));
-        if !self.end(own, &link, own.now.plus(LINK_TIME)).await? {
-            return Err(unproved(USED_LINK));
+        if !self.revoke_console_session(own, &link, own.now.plus(LINK_LIFETIME)).await? {
+            return Err(unauthenticated_error(USED_LINK));
         }
-        let claims = Claims { begun_on: own.index(), ..Claims::continuing(&principal, Some(&link), own.now)? };
+        let claims = Claims { begun_on: own.index(), ..Claims::derived_from(&principal, Some(&link), own.now)? };
         Ok((claims, link.origin.clone().ok_or(ErrorCode::InternalService)?))
     }
 
@@ -321,19 +325,19 @@ impl<R: Replicated> Pipeline<R> {
         let known = user.and_then(|user| state.login_profile(&user.id));
         // Failed attempts are recorded in the user's own account too.
         record.principal = user.map(|user| user.principal());
-        let (true, Some(user), Some(known)) = (self.is_password(own, known, password).await?, user, known) else {
-            return Err(unproved(WRONG));
+        let (true, Some(user), Some(known)) = (self.verify_password(own, known, password).await?, user, known) else {
+            return Err(unauthenticated_error(WRONG_PASSWORD));
         };
-        let ctx =
-            own.as_if_by(user.principal(), &Namespace { account: user.account, region: own.namespace.region.clone() });
+        let ctx = own
+            .as_principal(user.principal(), &Namespace { account: user.account, region: own.namespace.region.clone() });
         if known.password.must_change && new_password.is_empty() {
             return Err(ApiError::new(ErrorCode::PasswordPolicyViolation, NEEDS_NEW));
         }
         // Reject an invalid new password before consuming the MFA code.
         if known.password.must_change {
-            super::passwords::must_fit(&new_password)?;
+            super::passwords::check_password_length(&new_password)?;
         }
-        let mut claims = Claims { begun_on: own.index(), ..Claims::continuing(&ctx.principal, None, own.now)? };
+        let mut claims = Claims { begun_on: own.index(), ..Claims::derived_from(&ctx.principal, None, own.now)? };
         let mut parents = vec![Parent::User(user.id), Parent::Password(user.id)];
         if state.mfa_devices_of(user.id).next().is_some() {
             parents.push(self.use_code(&ctx, &code).await?);
@@ -353,10 +357,12 @@ impl<R: Replicated> Pipeline<R> {
         let code = digits
             .and_then(|digits| digits.parse().ok())
             .ok_or_else(|| ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE))?;
-        let Principal::User(user) = &ctx.principal else { return Err(unproved("Only IAM users have MFA devices.")) };
+        let Principal::User(user) = &ctx.principal else {
+            return Err(unauthenticated_error("Only IAM users have MFA devices."));
+        };
         let mut plans = Vec::new();
         for device in ctx.state().mfa_devices_of(user.id) {
-            let plan = mfa::use_up::<()>(ctx, &MfaCode { serial: device.serial.clone(), code }, None)?;
+            let plan = mfa::consume_code::<()>(ctx, &MfaCode { serial: device.serial.clone(), code }, None)?;
             let enabled_at = device.enabled.ok_or(ErrorCode::InternalService)?.at;
             plans.push((plan, Parent::MfaDevice { serial: device.serial.clone(), enabled_at }));
         }
@@ -372,7 +378,7 @@ impl<R: Replicated> Pipeline<R> {
                     Err(_) => break,
                 },
                 Plan::Refuse(command, _) => drop(self.propose(ctx, command).await?),
-                Plan::Answer(()) | Plan::Prepare(_) => {}
+                Plan::Respond(()) | Plan::Prepare(_) => {}
             }
         }
         Err(ApiError::new(
@@ -386,16 +392,23 @@ impl<R: Replicated> Pipeline<R> {
         let mut record = self.open_record(Action::ConsoleLogout, caller);
         let result = async {
             let _turn = self.enter(caller)?;
-            let ctx = self.view_past_barrier(caller, &mut record).await?;
+            let ctx = self.linearizable_view(caller, &mut record).await?;
             let session = ctx.session.as_ref().ok_or(ErrorCode::UnrecognizedClient)?;
-            self.end(&ctx.as_if_by(Principal::System, &ctx.namespace), session, session.ends).await.map(drop)
+            self.revoke_console_session(&ctx.as_principal(Principal::System, &ctx.namespace), session, session.ends)
+                .await
+                .map(drop)
         }
         .await;
         record.end(result).await
     }
 
     /// Revokes a session or link. Returns false if it was already revoked.
-    async fn end(&self, own: &RequestContext<'_>, session: &Session, until: Timestamp) -> Result<bool, ApiError> {
+    async fn revoke_console_session(
+        &self,
+        own: &RequestContext<'_>,
+        session: &Session,
+        until: Timestamp,
+    ) -> Result<bool, ApiError> {
         let holder = match (session.console.and_then(|terms| terms.person), &session.holder) {
             (Some(person), _) => Some(person.user),
             (None, Holder::User(id) | Holder::Role { role: id, .. }) => Some(*id),
@@ -410,7 +423,7 @@ impl<R: Replicated> Pipeline<R> {
     }
 }
 
-fn unproved(text: &'static str) -> ApiError {
+fn unauthenticated_error(text: &'static str) -> ApiError {
     ApiError::new(ErrorCode::UnrecognizedClient, text)
 }
 
@@ -431,13 +444,13 @@ fn account_of(given: &str, own: &RequestContext<'_>) -> Option<AccountId> {
 }
 
 /// An access key entered in the sign-in form. There is no signature, so the secret is compared directly.
-struct TypedKey {
+struct EnteredAccessKey {
     id: AccessKeyId,
     secret: Plaintext,
     token: Plaintext,
 }
 
-impl TypedKey {
+impl EnteredAccessKey {
     fn credential(id: &str, secret: &Plaintext, token: &Plaintext) -> Credential {
         let [secret, token] = [secret, token].map(|text| Plaintext::copy_from(text.expose_secret()));
         AccessKeyId::parse(id)
@@ -445,7 +458,7 @@ impl TypedKey {
     }
 }
 
-impl SignatureCheck for TypedKey {
+impl SignatureCheck for EnteredAccessKey {
     fn access_key_id(&self) -> &AccessKeyId {
         &self.id
     }
@@ -474,7 +487,7 @@ impl Write for CreateConsoleLink {
     fn plan(_: &Authorized<'_, ConsoleAccess>, ctx: &RequestContext<'_>) -> Result<Plan<Link>, ApiError> {
         must_be_final(ctx.state())?;
         let console = ctx
-            .extension::<OnceLock<ConsolePlace>>()
+            .extension::<OnceLock<ConsoleEndpoint>>()
             .get()
             .ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NO_CONSOLE))?;
         if ctx.state().sign_out_list().is_none() {
@@ -483,15 +496,15 @@ impl Write for CreateConsoleLink {
         let mut claims = Claims {
             begun_on: ctx.index(),
             secret: Origin::of_caller(ctx).encode(ctx.state())?,
-            ..Claims::continuing(&ctx.principal, ctx.session.as_deref(), ctx.now)?
+            ..Claims::derived_from(&ctx.principal, ctx.session.as_deref(), ctx.now)?
         };
         claims.certificate = ctx.caller.credential.certificate().map(Arc::from).or(claims.certificate);
-        let terms = ConsoleTerms { idle_ends: ctx.now.plus(LINK_TIME), person: None };
+        let terms = ConsoleAttributes { idle_ends: ctx.now.plus(LINK_LIFETIME), person: None };
         let fingerprint = (console.certificate)().map(|der| {
             let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &der);
             digest.as_ref().iter().map(|byte| format!("{byte:02X}")).collect::<Vec<_>>().join(":")
         });
-        Ok(Plan::Answer(Link {
+        Ok(Plan::Respond(Link {
             url: console.url.clone(),
             token: claims.ticket(ctx.barrier, ctx.state(), Purpose::Link, terms)?,
             fingerprint,

@@ -11,7 +11,7 @@ use super::messages::{
 };
 use super::pagination::{Listing, page};
 use super::validate::{
-    AccessKeyAsked, Entity, IdentityRequest, NewAccessKey, Page, create_access_key, delete_access_key,
+    AccessKeyParams, Entity, IdentityRequest, NewAccessKey, Page, create_access_key, delete_access_key,
     get_access_key_last_used, list_access_keys, no_such_key, update_access_key,
 };
 use super::{applied, change, describe, note, owner};
@@ -33,13 +33,13 @@ changes! {
     type Change = IdentityChange;
 
     /// Activates or deactivates an access key.
-    UpdateAccessKey(UpdateAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = update_access_key,
+    UpdateAccessKey(UpdateAccessKeyInput => IdentityRequest<AccessKeyParams>) -> () = update_access_key,
         change = |request, ctx| {
             let id = key_of(&request.entity, &request.id, ctx)?.id.clone();
             Ok(IdentityChange::UpdateAccessKey { id, active: request.active })
         };
     /// Deletes an access key.
-    DeleteAccessKey(DeleteAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = delete_access_key,
+    DeleteAccessKey(DeleteAccessKeyInput => IdentityRequest<AccessKeyParams>) -> () = delete_access_key,
         change = |request, ctx| {
             let id = key_of(&request.entity, &request.id, ctx)?.id.clone();
             Ok(IdentityChange::DeleteAccessKey(id))

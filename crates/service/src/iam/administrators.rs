@@ -10,7 +10,7 @@ use types::{IdentityKind, Principal, UniqueId};
 use crate::pipeline::authorize::Action;
 
 /// Actions that change the cluster or allow privilege escalation.
-const POWERS: [Action; 36] = [
+const ADMIN_ACTIONS: [Action; 36] = [
     Action::AddNode,
     Action::RemoveNode,
     Action::HoldUpgrade,
@@ -51,27 +51,30 @@ const POWERS: [Action; 36] = [
 
 /// Describes the subject of a change that affects root or an administrator, or returns `None` for any other change.
 /// `state` is the state before the change.
-pub(crate) fn concerned(change: &IdentityChange, state: &State) -> Option<String> {
+pub(crate) fn admin_change_subject(change: &IdentityChange, state: &State) -> Option<String> {
     let of = |id: &UniqueId| arn(id, state);
     let with = |id: &UniqueId, policy| Some(format!("{}, {}", of(id)?, state.policy_arn(policy)?));
     match change {
         IdentityChange::AttachPolicy { to: id, policy } | IdentityChange::DetachPolicy { from: id, policy } => {
-            with(id, *policy).filter(|_| state.managed_named(*policy).is_some_and(|named| gives_power(&named.policy)))
+            with(id, *policy)
+                .filter(|_| state.load_managed_policy(*policy).is_some_and(|named| grants_admin(&named.policy)))
         }
         IdentityChange::PutInlinePolicy { of: id, name, document } => {
-            of(id).filter(|_| text_gives_power(document) || inline_gives_power(id, name, state))
+            of(id).filter(|_| document_grants_admin(document) || inline_policy_grants_admin(id, name, state))
         }
-        IdentityChange::DeleteInlinePolicy { of: id, name } => of(id).filter(|_| inline_gives_power(id, name, state)),
+        IdentityChange::DeleteInlinePolicy { of: id, name } => {
+            of(id).filter(|_| inline_policy_grants_admin(id, name, state))
+        }
         IdentityChange::AddUserToGroup { user, group } | IdentityChange::RemoveUserFromGroup { user, group } => {
             let both = format!("{}, {}", of(user)?, of(group)?);
             Some(both).filter(|_| administers(group, state))
         }
         IdentityChange::CreatePolicyVersion { policy, document, set_default: true } => {
-            of(policy).filter(|_| text_gives_power(document) || administers(policy, state))
+            of(policy).filter(|_| document_grants_admin(document) || administers(policy, state))
         }
         IdentityChange::SetDefaultPolicyVersion { policy, version } => {
             let next = state.managed_policy(policy)?.version(*version)?;
-            of(policy).filter(|_| gives_power(&next.document.parsed()) || administers(policy, state))
+            of(policy).filter(|_| grants_admin(&next.document.parsed()) || administers(policy, state))
         }
         IdentityChange::UpdateTrustPolicy { role: id, .. }
         | IdentityChange::SetBoundary { of: id, .. }
@@ -142,35 +145,35 @@ fn of_certificate(name: &CertificateName, holder: &Holder, state: &State) -> Opt
 fn administers(id: &UniqueId, state: &State) -> bool {
     if id.kind() == IdentityKind::Policy {
         let in_force = state.managed_policy(id).and_then(|policy| policy.default_version());
-        return in_force.is_some_and(|version| gives_power(&version.document.parsed()));
+        return in_force.is_some_and(|version| grants_admin(&version.document.parsed()));
     }
     let by_own = state.permissions(id).is_some_and(|permissions| {
-        permissions.inline.iter().any(|inline| gives_power(&inline.document.parsed()))
+        permissions.inline.iter().any(|inline| grants_admin(&inline.document.parsed()))
             || permissions
                 .attached
                 .iter()
-                .filter_map(|attached| state.managed_named(*attached))
-                .any(|named| gives_power(&named.policy))
+                .filter_map(|attached| state.load_managed_policy(*attached))
+                .any(|named| grants_admin(&named.policy))
     });
     by_own || state.user(id).is_some_and(|user| user.groups.iter().any(|group| administers(group, state)))
 }
 
-fn inline_gives_power(of: &UniqueId, name: &types::PolicyName, state: &State) -> bool {
+fn inline_policy_grants_admin(of: &UniqueId, name: &types::PolicyName, state: &State) -> bool {
     let inline = state.permissions(of).and_then(|permissions| permissions.inline_named(name));
-    inline.is_some_and(|inline| gives_power(&inline.document.parsed()))
+    inline.is_some_and(|inline| grants_admin(&inline.document.parsed()))
 }
 
-fn text_gives_power(document: &str) -> bool {
-    Policy::parse(document, Kind::Identity).is_ok_and(|policy| gives_power(&policy))
+fn document_grants_admin(document: &str) -> bool {
+    Policy::parse(document, Kind::Identity).is_ok_and(|policy| grants_admin(&policy))
 }
 
-fn gives_power(policy: &Policy) -> bool {
+fn grants_admin(policy: &Policy) -> bool {
     let allows = |actions: &Actions, power: &Action| match actions {
         Actions::Are(patterns) => patterns.iter().any(|pattern| may_match(pattern, power.name())),
         Actions::AreNot(patterns) => !patterns.iter().any(|pattern| surely_matches(pattern, power.name())),
     };
     let mut allowing = policy.statements().iter().filter(|statement| statement.effect == Effect::Allow);
-    allowing.any(|statement| POWERS.iter().any(|power| allows(&statement.actions, power)))
+    allowing.any(|statement| ADMIN_ACTIONS.iter().any(|power| allows(&statement.actions, power)))
 }
 
 /// Returns whether a pattern matches an action up to its first wildcard.
@@ -220,7 +223,7 @@ mod tests {
         ] {
             let document = format!(r#"{{"Version":"2012-10-17","Statement":{{{statement},"Resource":"*"}}}}"#);
             assert!(Policy::parse(&document, Kind::Identity).is_ok(), "{document}");
-            assert_eq!(text_gives_power(&document), expected, "{document}");
+            assert_eq!(document_grants_admin(&document), expected, "{document}");
         }
     }
 }

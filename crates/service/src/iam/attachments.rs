@@ -14,10 +14,10 @@ use super::messages::{
 };
 use super::pagination::{Listing, page, page_from};
 use super::validate::{
-    AttachedAsked, IdentityRequest, ListedAttachments, ListedHolders, Usage, attach_group_policy, attach_role_policy,
-    attach_user_policy, delete_role_permissions_boundary, delete_user_permissions_boundary, detach_group_policy,
-    detach_role_policy, detach_user_policy, list_attached_group_policies, list_attached_role_policies,
-    list_attached_user_policies, list_entities_for_policy, put_role_permissions_boundary,
+    AttachmentParams, IdentityRequest, ListAttachmentsParams, ListEntitiesParams, Usage, attach_group_policy,
+    attach_role_policy, attach_user_policy, delete_role_permissions_boundary, delete_user_permissions_boundary,
+    detach_group_policy, detach_role_policy, detach_user_policy, list_attached_group_policies,
+    list_attached_role_policies, list_attached_user_policies, list_entities_for_policy, put_role_permissions_boundary,
     put_user_permissions_boundary,
 };
 use super::{describe, id_of, policy_ref};
@@ -27,16 +27,16 @@ use crate::pipeline::{Read, RequestContext};
 
 use_case! {
     /// Lists the managed policies of a user.
-    ListAttachedUserPolicies(ListAttachedUserPoliciesInput => IdentityRequest<ListedAttachments>)
+    ListAttachedUserPolicies(ListAttachedUserPoliciesInput => IdentityRequest<ListAttachmentsParams>)
         -> ListAttachedPoliciesOutput = list_attached_user_policies;
     /// Lists the managed policies of a group.
-    ListAttachedGroupPolicies(ListAttachedGroupPoliciesInput => IdentityRequest<ListedAttachments>)
+    ListAttachedGroupPolicies(ListAttachedGroupPoliciesInput => IdentityRequest<ListAttachmentsParams>)
         -> ListAttachedPoliciesOutput = list_attached_group_policies;
     /// Lists the managed policies of a role.
-    ListAttachedRolePolicies(ListAttachedRolePoliciesInput => IdentityRequest<ListedAttachments>)
+    ListAttachedRolePolicies(ListAttachedRolePoliciesInput => IdentityRequest<ListAttachmentsParams>)
         -> ListAttachedPoliciesOutput = list_attached_role_policies;
     /// Lists the users, groups and roles that use a managed policy.
-    ListEntitiesForPolicy(ListEntitiesForPolicyInput => IdentityRequest<ListedHolders>) -> ListEntitiesForPolicyOutput
+    ListEntitiesForPolicy(ListEntitiesForPolicyInput => IdentityRequest<ListEntitiesParams>) -> ListEntitiesForPolicyOutput
         = list_entities_for_policy;
 }
 
@@ -44,29 +44,29 @@ changes! {
     type Change = IdentityChange;
 
     /// Attaches a managed policy to a user.
-    AttachUserPolicy(AttachUserPolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_user_policy,
+    AttachUserPolicy(AttachUserPolicyInput => IdentityRequest<AttachmentParams>) -> () = attach_user_policy,
         change = attach;
     /// Attaches a managed policy to a group.
-    AttachGroupPolicy(AttachGroupPolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_group_policy,
+    AttachGroupPolicy(AttachGroupPolicyInput => IdentityRequest<AttachmentParams>) -> () = attach_group_policy,
         change = attach;
     /// Attaches a managed policy to a role.
-    AttachRolePolicy(AttachRolePolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_role_policy,
+    AttachRolePolicy(AttachRolePolicyInput => IdentityRequest<AttachmentParams>) -> () = attach_role_policy,
         change = attach;
     /// Detaches a managed policy from a user.
-    DetachUserPolicy(DetachUserPolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_user_policy,
+    DetachUserPolicy(DetachUserPolicyInput => IdentityRequest<AttachmentParams>) -> () = detach_user_policy,
         change = detach;
     /// Detaches a managed policy from a group.
-    DetachGroupPolicy(DetachGroupPolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_group_policy,
+    DetachGroupPolicy(DetachGroupPolicyInput => IdentityRequest<AttachmentParams>) -> () = detach_group_policy,
         change = detach;
     /// Detaches a managed policy from a role.
-    DetachRolePolicy(DetachRolePolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_role_policy,
+    DetachRolePolicy(DetachRolePolicyInput => IdentityRequest<AttachmentParams>) -> () = detach_role_policy,
         change = detach;
     /// Sets a user's permissions boundary.
-    PutUserPermissionsBoundary(PutUserPermissionsBoundaryInput => IdentityRequest<AttachedAsked>) -> ()
-        = put_user_permissions_boundary, change = bound;
+    PutUserPermissionsBoundary(PutUserPermissionsBoundaryInput => IdentityRequest<AttachmentParams>) -> ()
+        = put_user_permissions_boundary, change = set_boundary;
     /// Sets a role's permissions boundary.
-    PutRolePermissionsBoundary(PutRolePermissionsBoundaryInput => IdentityRequest<AttachedAsked>) -> ()
-        = put_role_permissions_boundary, change = bound;
+    PutRolePermissionsBoundary(PutRolePermissionsBoundaryInput => IdentityRequest<AttachmentParams>) -> ()
+        = put_role_permissions_boundary, change = set_boundary;
     /// Removes a user's permissions boundary.
     DeleteUserPermissionsBoundary(DeleteUserPermissionsBoundaryInput => IdentityRequest<()>) -> ()
         = delete_user_permissions_boundary,
@@ -77,12 +77,12 @@ changes! {
         change = |request, ctx| id_of(&request.entity, ctx).map(IdentityChange::DeleteBoundary);
 }
 
-fn attach(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+fn attach(request: &IdentityRequest<AttachmentParams>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
     let to = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::AttachPolicy { to, policy: policy_ref(ctx, &request.policy_arn)? })
 }
 
-fn detach(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+fn detach(request: &IdentityRequest<AttachmentParams>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
     let from = id_of(&request.entity, ctx)?;
     let not_attached = || {
         let text = format!("Policy {} was not found.", request.policy_arn);
@@ -93,14 +93,17 @@ fn detach(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) ->
     if is_attached { Ok(IdentityChange::DetachPolicy { from, policy }) } else { Err(not_attached()) }
 }
 
-fn bound(request: &IdentityRequest<AttachedAsked>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+fn set_boundary(
+    request: &IdentityRequest<AttachmentParams>,
+    ctx: &RequestContext<'_>,
+) -> Result<IdentityChange, ApiError> {
     let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::SetBoundary { of, policy: policy_ref(ctx, &request.policy_arn)? })
 }
 
 fn list(
     action: Action,
-    request: &IdentityRequest<ListedAttachments>,
+    request: &IdentityRequest<ListAttachmentsParams>,
     ctx: &RequestContext<'_>,
 ) -> Result<ListAttachedPoliciesOutput, ApiError> {
     let id = id_of(&request.entity, ctx)?;
@@ -141,7 +144,7 @@ list_attached!(ListAttachedUserPolicies, ListAttachedGroupPolicies, ListAttached
 
 impl Read for ListEntitiesForPolicy {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let asked: &ListedHolders = &request;
+        let asked: &ListEntitiesParams = &request;
         let policy = policy_ref(ctx, arn(&request.entity))?;
         let filter = format!("{:?}{:?}", asked.kind, asked.usage);
         let listing =
@@ -156,7 +159,7 @@ impl Read for ListEntitiesForPolicy {
             let after = after.and_then(|key| UniqueId::parse(key.get(1..)?));
             let (state, account) = (ctx.state(), ctx.namespace.account);
             let ids: Box<dyn Iterator<Item = UniqueId>> = match asked.usage {
-                None => Box::new(state.concerned_by(policy, account, after)),
+                None => Box::new(state.identities_using_policy(policy, account, after)),
                 Some(Usage::Permissions) => Box::new(state.attached_to(policy, account, after)),
                 Some(Usage::Boundary) => Box::new(state.bounded_by(policy, account, after)),
             };

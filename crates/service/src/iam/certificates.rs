@@ -24,11 +24,11 @@ use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
-const OF_ROOT: &str = "Only the account root user can change its own certificate bindings.";
-const LAST_OF_ROOT: &str = "This is the root user's last certificate, without which nobody could administer the cluster. Bind another one \
+const ROOT_BINDING_DENIED: &str = "Only the account root user can change its own certificate bindings.";
+const LAST_ROOT_BINDING: &str = "This is the root user's last certificate, without which nobody could administer the cluster. Bind another one \
      first.";
 
-const OF_THE_ACCOUNT: &str = "The URI must contain the account ID as a path segment:";
+const URI_NEEDS_ACCOUNT_ID: &str = "The URI must contain the account ID as a path segment:";
 
 use_case! {
     /// Binds a client certificate to a user or role, or to the caller by default.
@@ -50,10 +50,10 @@ changes! {
             let binding = ctx.state().binding(&name).filter(|binding| account(binding, ctx).is_some());
             if let Holder::Root(of) = binding.ok_or_else(|| no_such_certificate(uri))?.holder {
                 if ctx.principal != Principal::Root(of) {
-                    return Err(ApiError::new(ErrorCode::AccessDenied, OF_ROOT));
+                    return Err(ApiError::new(ErrorCode::AccessDenied, ROOT_BINDING_DENIED));
                 }
                 if ctx.state().root_bindings(of).nth(1).is_none() {
-                    return Err(ApiError::new(ErrorCode::DeleteConflict, LAST_OF_ROOT));
+                    return Err(ApiError::new(ErrorCode::DeleteConflict, LAST_ROOT_BINDING));
                 }
             }
             Ok(IdentityChange::UnbindCertificate(name))
@@ -62,9 +62,9 @@ changes! {
 
 impl Write for BindCertificate {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        if !may_name(&request.uri, ctx) {
+        if !may_bind_uri(&request.uri, ctx) {
             let account = ctx.namespace.account;
-            return Err(ApiError::new(ErrorCode::InvalidInput, format!("{OF_THE_ACCOUNT} {account}.")));
+            return Err(ApiError::new(ErrorCode::InvalidInput, format!("{URI_NEEDS_ACCOUNT_ID} {account}.")));
         }
         Ok(change(ctx, binding(request, holder(&request.entity, request, ctx)?)))
     }
@@ -94,7 +94,7 @@ impl Read for ListCertificateBindings {
         let (bindings, marker) = page_from(ctx, &listing, &request, |after| {
             let after = after.map(|uri| CertificateName::Uri(uri.into()));
             let bindings = ctx.state().bindings_in(ctx.namespace.account, after);
-            let described = bindings.filter_map(|binding| described(binding, ctx));
+            let described = bindings.filter_map(|binding| describe_binding(binding, ctx));
             described.map(|binding| (binding.certificate_uri.as_ref().to_owned(), binding))
         })?;
         Ok(ListCertificateBindingsOutput { bindings, marker })
@@ -119,13 +119,13 @@ fn holder(entity: &Entity, asked: &BoundCertificate, ctx: &RequestContext<'_>) -
 
 /// Returns whether the account may bind this URI. All accounts trust the same CAs, so an account could otherwise claim
 /// the URI of another account's workload.
-fn may_name(uri: &str, ctx: &RequestContext<'_>) -> bool {
+fn may_bind_uri(uri: &str, ctx: &RequestContext<'_>) -> bool {
     let account = ctx.namespace.account;
     ctx.state().is_first_account(account) || uri.split('/').any(|part| part == account.to_string())
 }
 
 /// Describes a binding, unless it belongs to another account.
-fn described(binding: &Arc<Binding>, ctx: &RequestContext<'_>) -> Option<CertificateBinding> {
+fn describe_binding(binding: &Arc<Binding>, ctx: &RequestContext<'_>) -> Option<CertificateBinding> {
     let CertificateName::Uri(uri) = &binding.name else { return None };
     account(binding, ctx)?;
     Some(CertificateBinding {

@@ -48,7 +48,7 @@ pub(super) fn listed_role(role: &Role, ctx: &RequestContext<'_>) -> RoleDescript
         role_id: role.id,
         arn: role.arn(),
         create_date: role.created,
-        assume_role_policy_document: ctx.state().shown(role.account, &role.trust),
+        assume_role_policy_document: ctx.state().render_policy(role.account, &role.trust),
         description: role.description.clone(),
         max_session_duration: role.max_session_secs,
         permissions_boundary: None,

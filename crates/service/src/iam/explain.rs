@@ -6,7 +6,7 @@ use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName};
 
 use super::messages::{ExplainDecisionInput, ExplainDecisionOutput};
 use super::simulate::no_such_source;
-use super::validate::{AskedObject, DecisionAsked, Entity, IdentityRequest, explain_decision};
+use super::validate::{Entity, ExplainParams, ExplainedResource, IdentityRequest, explain_decision};
 use crate::pipeline::authorize::explain::explain;
 use crate::pipeline::authorize::{Action, Authorized, KeyObject, Object, RoleObject, SecretObject, must_be_allowed};
 use crate::pipeline::macros::use_case;
@@ -20,14 +20,14 @@ const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must b
 use_case! {
     /// Explains the decision for a hypothetical request by a principal.
     // An explanation reveals no more than a simulation, so it needs the same permission.
-    ExplainDecision(ExplainDecisionInput => IdentityRequest<DecisionAsked>) -> ExplainDecisionOutput = explain_decision,
+    ExplainDecision(ExplainDecisionInput => IdentityRequest<ExplainParams>) -> ExplainDecisionOutput = explain_decision,
         action = SimulatePrincipalPolicy;
 }
 
 impl Read for ExplainDecision {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let Entity::Source(arn) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
-        let own = ctx.as_if_by(ctx.principal.clone(), &request.namespace);
+        let own = ctx.as_principal(ctx.principal.clone(), &request.namespace);
         let object = object(&request.object, &own);
         // The response quotes the resource's policy, and permission to simulate does not imply permission to read it.
         let given = request.given.as_deref();
@@ -51,21 +51,21 @@ impl Read for ExplainDecision {
             };
         }
         let principal = principal(arn, ctx).ok_or_else(|| no_such_source(arn))?;
-        explain(&own, &ctx.as_if_by(principal, &request.namespace), request.action, &object, &request.entries)
+        explain(&own, &ctx.as_principal(principal, &request.namespace), request.action, &object, &request.entries)
     }
 }
 
-fn object<'v>(asked: &'v AskedObject, ctx: &'v RequestContext<'_>) -> Object<'v> {
+fn object<'v>(asked: &'v ExplainedResource, ctx: &'v RequestContext<'_>) -> Object<'v> {
     let state = ctx.state();
     match asked {
-        AskedObject::Any => Object::Any,
-        AskedObject::Secret(target) => Object::Secret(SecretObject::of(target, ctx)),
-        AskedObject::Role(arn) => Object::Role(RoleObject::of(arn, ctx)),
-        AskedObject::NewSecret(arn) => {
+        ExplainedResource::Any => Object::Any,
+        ExplainedResource::Secret(target) => Object::Secret(SecretObject::of(target, ctx)),
+        ExplainedResource::Role(arn) => Object::Role(RoleObject::of(arn, ctx)),
+        ExplainedResource::NewSecret(arn) => {
             Object::Secret(SecretObject { arn: Cow::Borrowed(arn.as_str()), secret: None, policy: None })
         }
-        AskedObject::Key(target) => Object::Key(KeyObject::of(target, ctx)),
-        AskedObject::Arn(arn) => {
+        ExplainedResource::Key(target) => Object::Key(KeyObject::of(target, ctx)),
+        ExplainedResource::Arn(arn) => {
             let topic = state.monitoring().topic_by_arn(&ctx.namespace, arn);
             if let Some(topic) = topic.filter(|topic| topic.terms.policy.is_some()) {
                 return Object::Topic { arn, topic };

@@ -12,22 +12,22 @@ use super::messages::{
 };
 use super::pagination::{Listing, page, page_from};
 use super::validate::{
-    Entity, IdentityRequest, ListedUnder, Membership, NewGroupAsked, Page, RenamedGroup, add_user_to_group,
+    Entity, IdentityRequest, ListByPathParams, Membership, NewGroupParams, Page, RenamedGroup, add_user_to_group,
     create_group, delete_group, get_group, list_groups, list_groups_for_user, no_such, remove_user_from_group,
     update_group,
 };
-use super::{applied, change, describe, group, id_of, may_become, user};
+use super::{applied, authorize_rename, change, describe, group, id_of, user};
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
     /// Creates a group.
-    CreateGroup(CreateGroupInput => IdentityRequest<NewGroupAsked>) -> CreateGroupOutput = create_group;
+    CreateGroup(CreateGroupInput => IdentityRequest<NewGroupParams>) -> CreateGroupOutput = create_group;
     /// Returns a group and its members.
     GetGroup(GetGroupInput => IdentityRequest<Page>) -> GetGroupOutput = get_group;
     /// Lists the groups of the account.
-    ListGroups(ListGroupsInput => IdentityRequest<ListedUnder>) -> ListGroupsOutput = list_groups;
+    ListGroups(ListGroupsInput => IdentityRequest<ListByPathParams>) -> ListGroupsOutput = list_groups;
     /// Lists the groups of a user.
     ListGroupsForUser(ListGroupsForUserInput => IdentityRequest<Page>) -> ListGroupsOutput = list_groups_for_user;
 }
@@ -41,7 +41,7 @@ changes! {
         let group = group(ctx, name)?;
         let (name, path) = (request.name.clone(), request.path.clone());
         let future = Entity::NewGroup(path.clone().unwrap_or_else(|| group.path.clone()), name.clone().unwrap_or_else(|| group.name.clone()));
-        may_become(ctx, Action::UpdateGroup, &future, &[])?;
+        authorize_rename(ctx, Action::UpdateGroup, &future, &[])?;
         Ok(IdentityChange::UpdateGroup { group: group.id, name, path })
     };
     /// Deletes a group that has no members or policies.

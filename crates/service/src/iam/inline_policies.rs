@@ -11,18 +11,18 @@ use super::messages::{
 };
 use super::pagination::{Listing, page};
 use super::validate::{
-    Entity, IdentityRequest, InlineNamed, InlinePut, Page, delete_group_policy, delete_role_policy, delete_user_policy,
-    get_group_policy, get_role_policy, get_user_policy, list_group_policies, list_role_policies, list_user_policies,
-    put_group_policy, put_role_policy, put_user_policy,
+    Entity, IdentityRequest, InlinePolicyParams, Page, PutInlinePolicyParams, delete_group_policy, delete_role_policy,
+    delete_user_policy, get_group_policy, get_role_policy, get_user_policy, list_group_policies, list_role_policies,
+    list_user_policies, put_group_policy, put_role_policy, put_user_policy,
 };
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    GetUserPolicy(GetUserPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_user_policy;
-    GetGroupPolicy(GetGroupPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_group_policy;
-    GetRolePolicy(GetRolePolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_role_policy;
+    GetUserPolicy(GetUserPolicyInput => IdentityRequest<InlinePolicyParams>) -> InlinePolicyOutput = get_user_policy;
+    GetGroupPolicy(GetGroupPolicyInput => IdentityRequest<InlinePolicyParams>) -> InlinePolicyOutput = get_group_policy;
+    GetRolePolicy(GetRolePolicyInput => IdentityRequest<InlinePolicyParams>) -> InlinePolicyOutput = get_role_policy;
     ListUserPolicies(ListUserPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_user_policies;
     ListGroupPolicies(ListGroupPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput
         = list_group_policies;
@@ -33,30 +33,33 @@ changes! {
     type Change = IdentityChange;
 
     /// Adds an inline policy to a user, replacing any policy of the same name.
-    PutUserPolicy(PutUserPolicyInput => IdentityRequest<InlinePut>) -> () = put_user_policy, change = put;
+    PutUserPolicy(PutUserPolicyInput => IdentityRequest<PutInlinePolicyParams>) -> () = put_user_policy, change = put;
     /// Adds an inline policy to a group, replacing any policy of the same name.
-    PutGroupPolicy(PutGroupPolicyInput => IdentityRequest<InlinePut>) -> () = put_group_policy, change = put;
+    PutGroupPolicy(PutGroupPolicyInput => IdentityRequest<PutInlinePolicyParams>) -> () = put_group_policy, change = put;
     /// Adds an inline policy to a role, replacing any policy of the same name.
-    PutRolePolicy(PutRolePolicyInput => IdentityRequest<InlinePut>) -> () = put_role_policy, change = put;
-    DeleteUserPolicy(DeleteUserPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_user_policy, change = delete;
-    DeleteGroupPolicy(DeleteGroupPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_group_policy,
+    PutRolePolicy(PutRolePolicyInput => IdentityRequest<PutInlinePolicyParams>) -> () = put_role_policy, change = put;
+    DeleteUserPolicy(DeleteUserPolicyInput => IdentityRequest<InlinePolicyParams>) -> () = delete_user_policy, change = delete;
+    DeleteGroupPolicy(DeleteGroupPolicyInput => IdentityRequest<InlinePolicyParams>) -> () = delete_group_policy,
         change = delete;
-    DeleteRolePolicy(DeleteRolePolicyInput => IdentityRequest<InlineNamed>) -> () = delete_role_policy, change = delete;
+    DeleteRolePolicy(DeleteRolePolicyInput => IdentityRequest<InlinePolicyParams>) -> () = delete_role_policy, change = delete;
 }
 
-fn put(request: &IdentityRequest<InlinePut>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+fn put(request: &IdentityRequest<PutInlinePolicyParams>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
     let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::PutInlinePolicy { of, name: request.name.clone(), document: request.document.clone() })
 }
 
-fn delete(request: &IdentityRequest<InlineNamed>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
+fn delete(request: &IdentityRequest<InlinePolicyParams>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
     // Look the policy up first so that the error names it if it is missing.
     get(request, ctx)?;
     let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::DeleteInlinePolicy { of, name: request.name.clone() })
 }
 
-fn get(request: &IdentityRequest<InlineNamed>, ctx: &RequestContext<'_>) -> Result<InlinePolicyOutput, ApiError> {
+fn get(
+    request: &IdentityRequest<InlinePolicyParams>,
+    ctx: &RequestContext<'_>,
+) -> Result<InlinePolicyOutput, ApiError> {
     let id = id_of(&request.entity, ctx)?;
     let (owner, kind) = match &request.entity {
         Entity::Group(name) => (IdentityName::Group(name.clone()), "group"),

@@ -11,9 +11,9 @@ use super::messages::{
 };
 use super::pagination::{Listing, page, page_from};
 use super::validate::{
-    Entity, IdentityRequest, ListedPolicies, NewPolicyAsked, NewVersion, Page, Usage, VersionAsked, create_policy,
-    create_policy_version, delete_policy, delete_policy_version, get_policy, get_policy_version, list_policies,
-    list_policy_versions, no_such_version, set_default_policy_version,
+    Entity, IdentityRequest, ListPoliciesParams, NewPolicyParams, NewVersion, Page, PolicyVersionParams, Usage,
+    create_policy, create_policy_version, delete_policy, delete_policy_version, get_policy, get_policy_version,
+    list_policies, list_policy_versions, no_such_version, set_default_policy_version,
 };
 use super::{applied, change, describe, id_of, note, own_policy, policy_ref};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
@@ -21,13 +21,13 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    CreatePolicy(CreatePolicyInput => IdentityRequest<NewPolicyAsked>) -> PolicyOutput = create_policy;
+    CreatePolicy(CreatePolicyInput => IdentityRequest<NewPolicyParams>) -> PolicyOutput = create_policy;
     GetPolicy(GetPolicyInput => IdentityRequest<()>) -> PolicyOutput = get_policy;
     /// Lists the account's customer managed policies and the built-in policies.
-    ListPolicies(ListPoliciesInput => IdentityRequest<ListedPolicies>) -> ListPoliciesOutput = list_policies;
+    ListPolicies(ListPoliciesInput => IdentityRequest<ListPoliciesParams>) -> ListPoliciesOutput = list_policies;
     CreatePolicyVersion(CreatePolicyVersionInput => IdentityRequest<NewVersion>) -> PolicyVersionOutput
         = create_policy_version;
-    GetPolicyVersion(GetPolicyVersionInput => IdentityRequest<VersionAsked>) -> PolicyVersionOutput
+    GetPolicyVersion(GetPolicyVersionInput => IdentityRequest<PolicyVersionParams>) -> PolicyVersionOutput
         = get_policy_version;
     /// Lists the versions of a managed policy, newest first.
     ListPolicyVersions(ListPolicyVersionsInput => IdentityRequest<Page>) -> ListPolicyVersionsOutput
@@ -42,12 +42,12 @@ changes! {
         id_of(&request.entity, ctx).map(IdentityChange::DeletePolicy)
     };
     /// Deletes a non-default version of a managed policy.
-    DeletePolicyVersion(DeletePolicyVersionInput => IdentityRequest<VersionAsked>) -> () = delete_policy_version,
+    DeletePolicyVersion(DeletePolicyVersionInput => IdentityRequest<PolicyVersionParams>) -> () = delete_policy_version,
         change = |request, ctx| {
             let (policy, version) = version_of(request, ctx)?;
             Ok(IdentityChange::DeletePolicyVersion { policy, version })
         };
-    SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => IdentityRequest<VersionAsked>) -> ()
+    SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => IdentityRequest<PolicyVersionParams>) -> ()
         = set_default_policy_version, change = |request, ctx| {
             let (policy, version) = version_of(request, ctx)?;
             Ok(IdentityChange::SetDefaultPolicyVersion { policy, version })
@@ -126,7 +126,7 @@ impl Read for GetPolicy {
 
 impl Read for ListPolicies {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let asked: &ListedPolicies = &request;
+        let asked: &ListPoliciesParams = &request;
         let scope = format!("{}{}{}{:?}", asked.built_in, asked.customer, asked.only_attached, asked.usage);
         let listing = Listing { action: Action::ListPolicies, of: &[&scope, &asked.path_prefix] };
         let (state, account) = (ctx.state(), ctx.namespace.account);
@@ -209,7 +209,7 @@ fn new_version(request: &IdentityRequest<NewVersion>, ctx: &RequestContext<'_>) 
 
 /// Resolves the policy ID and version number, with an error that names the version if it does not exist.
 fn version_of(
-    request: &IdentityRequest<VersionAsked>,
+    request: &IdentityRequest<PolicyVersionParams>,
     ctx: &RequestContext<'_>,
 ) -> Result<(types::UniqueId, u32), ApiError> {
     let arn = arn(&request.entity);

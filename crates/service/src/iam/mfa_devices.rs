@@ -16,7 +16,7 @@ use super::messages::{
 };
 use super::pagination::{Listing, page, page_from};
 use super::validate::{
-    Entity, IdentityRequest, ListedMfaDevices, MfaDeviceAsked, NewMfaDeviceAsked, Page, TwoCodes,
+    Entity, IdentityRequest, ListMfaDevicesParams, MfaDeviceSerial, NewMfaDeviceParams, Page, TwoCodes,
     create_virtual_mfa_device, deactivate_mfa_device, delete_virtual_mfa_device, enable_mfa_device,
     list_mfa_device_tags, list_mfa_devices, list_virtual_mfa_devices, no_such_device, resync_mfa_device,
     tag_mfa_device, untag_mfa_device,
@@ -31,12 +31,12 @@ const NOT_CONSECUTIVE: &str = "Authentication code for device is not valid.";
 
 use_case! {
     /// Creates an unassigned MFA device.
-    CreateVirtualMFADevice(CreateVirtualMFADeviceInput => IdentityRequest<NewMfaDeviceAsked>)
+    CreateVirtualMFADevice(CreateVirtualMFADeviceInput => IdentityRequest<NewMfaDeviceParams>)
         -> CreateVirtualMFADeviceOutput = create_virtual_mfa_device;
     /// Lists the MFA devices of a user, by default the caller.
     ListMFADevices(ListMFADevicesInput => IdentityRequest<Page>) -> ListMFADevicesOutput = list_mfa_devices;
     /// Lists the MFA devices in the account.
-    ListVirtualMFADevices(ListVirtualMFADevicesInput => IdentityRequest<ListedMfaDevices>)
+    ListVirtualMFADevices(ListVirtualMFADevicesInput => IdentityRequest<ListMfaDevicesParams>)
         -> ListVirtualMFADevicesOutput = list_virtual_mfa_devices;
     ListMFADeviceTags(ListMFADeviceTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_mfa_device_tags;
 }
@@ -45,7 +45,7 @@ changes! {
     type Change = IdentityChange;
 
     /// Deletes an unassigned MFA device.
-    DeleteVirtualMFADevice(DeleteVirtualMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> ()
+    DeleteVirtualMFADevice(DeleteVirtualMFADeviceInput => IdentityRequest<MfaDeviceSerial>) -> ()
         = delete_virtual_mfa_device, change = |request, ctx| {
             device(&request.0, ctx).map(|device| IdentityChange::DeleteMfaDevice(device.serial.clone()))
         };
@@ -58,14 +58,14 @@ changes! {
                 // Check this before the codes, so that the caller cannot probe the codes of an assigned device.
                 return Err(refusal(IdentityRefusal::MfaDeviceInUse, &request.entity));
             }
-            let (drift, step) = follow(device, request, ctx)?;
-            Ok(changed(device, MfaChange::Enable { user, drift, step }))
+            let (drift, step) = verify_consecutive_codes(device, request, ctx)?;
+            Ok(device_change(device, MfaChange::Enable { user, drift, step }))
         };
     /// Unassigns an MFA device from its user.
-    DeactivateMFADevice(DeactivateMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> () = deactivate_mfa_device,
+    DeactivateMFADevice(DeactivateMFADeviceInput => IdentityRequest<MfaDeviceSerial>) -> () = deactivate_mfa_device,
         change = |request, ctx| {
             let user = id_of(&request.entity, ctx)?;
-            Ok(changed(device_of(user, &request.0, ctx)?, MfaChange::Deactivate))
+            Ok(device_change(device_of(user, &request.0, ctx)?, MfaChange::Deactivate))
         };
     TagMFADevice(TagMFADeviceInput => IdentityRequest<Vec<Tag>>) -> () = tag_mfa_device, change = |request, ctx| {
         let device = subject(&request.entity, ctx)?;
@@ -84,8 +84,8 @@ changes! {
     ResyncMFADevice(ResyncMFADeviceInput => IdentityRequest<TwoCodes>) -> () = resync_mfa_device,
         change = |request, ctx| {
             let device = device_of(id_of(&request.entity, ctx)?, &request.serial, ctx)?;
-            let (drift, step) = follow(device, request, ctx)?;
-            Ok(changed(device, MfaChange::Resync { drift, step }))
+            let (drift, step) = verify_consecutive_codes(device, request, ctx)?;
+            Ok(device_change(device, MfaChange::Resync { drift, step }))
         };
 }
 
@@ -106,12 +106,16 @@ fn device_of<'v>(user: UniqueId, serial: &str, ctx: &'v RequestContext<'_>) -> R
     device(serial, ctx).ok().filter(is_of).ok_or_else(|| ApiError::new(ErrorCode::NoSuchEntity, text))
 }
 
-fn follow(device: &MfaDevice, codes: &TwoCodes, ctx: &RequestContext<'_>) -> Result<(i64, u64), ApiError> {
-    let followed = mfa::Codes::of(device, ctx.barrier)?.follow(codes.first, codes.second, ctx.now);
+fn verify_consecutive_codes(
+    device: &MfaDevice,
+    codes: &TwoCodes,
+    ctx: &RequestContext<'_>,
+) -> Result<(i64, u64), ApiError> {
+    let followed = mfa::Codes::of(device, ctx.barrier)?.resync(codes.first, codes.second, ctx.now);
     followed.ok_or_else(|| ApiError::new(ErrorCode::InvalidAuthenticationCode, NOT_CONSECUTIVE))
 }
 
-fn changed(device: &MfaDevice, change: MfaChange) -> IdentityChange {
+fn device_change(device: &MfaDevice, change: MfaChange) -> IdentityChange {
     IdentityChange::ChangeMfaDevice { serial: device.serial.clone(), change }
 }
 
@@ -124,7 +128,7 @@ impl Write for CreateVirtualMFADevice {
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let base32 = mfa::base32(&request.seed);
-        let address = qr_code::address(&request.name, ctx.namespace.account, &base32);
+        let address = qr_code::otpauth_uri(&request.name, ctx.namespace.account, &base32);
         Some(CreateVirtualMFADeviceOutput {
             serial_number: request.serial.as_ref().to_owned(),
             // The QR code is optional: the user can type the seed instead.

@@ -88,7 +88,7 @@ pub(crate) use users::{CreateUser, DeleteUser, GetUser, ListUsers, UpdateUser};
 
 /// Root and sessions have no user name to default to.
 const NO_USER: &str = "Must specify userName when calling with non-User credentials";
-const OTHERS_POLICY: &str = "Policy is outside your own account.";
+const POLICY_OUTSIDE_ACCOUNT: &str = "Policy is outside your own account.";
 
 fn user<'v>(ctx: &'v RequestContext<'_>, name: &UserName) -> Result<&'v Arc<User>, ApiError> {
     ctx.state().user_named(ctx.namespace.account, name).ok_or_else(|| no_such("user", name))
@@ -116,7 +116,7 @@ pub(crate) fn policy_ref(ctx: &RequestContext<'_>, arn: &str) -> Result<PolicyRe
 /// Resolves the ARN of one of the account's managed policies. Built-in policies are read-only and yield `AccessDenied`.
 fn own_policy<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<ManagedPolicy>, ApiError> {
     match policy_ref(ctx, arn)? {
-        PolicyRef::BuiltIn(_) => Err(ApiError::new(ErrorCode::AccessDenied, OTHERS_POLICY)),
+        PolicyRef::BuiltIn(_) => Err(ApiError::new(ErrorCode::AccessDenied, POLICY_OUTSIDE_ACCOUNT)),
         PolicyRef::Customer(id) => ctx.state().managed_policy(&id).ok_or_else(|| no_such_policy(arn)),
     }
 }
@@ -138,7 +138,7 @@ pub(crate) fn id_of(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueI
 /// policy by moving the identity.
 ///
 /// Source: "UpdateUser" and "UpdateGroup" in the IAM API reference require the permission on both ARNs.
-fn may_become(ctx: &RequestContext<'_>, action: Action, future: &Entity, tags: &[Tag]) -> Result<(), ApiError> {
+fn authorize_rename(ctx: &RequestContext<'_>, action: Action, future: &Entity, tags: &[Tag]) -> Result<(), ApiError> {
     let arn = future.future_arn(ctx.namespace.account).ok_or(ErrorCode::InternalService)?;
     let object = Object::Named { arn: arn.as_str().into(), tags };
     must_be_allowed(ctx, action, &object, Some(&arn)).map(drop)
@@ -166,7 +166,7 @@ fn change<T>(ctx: &RequestContext<'_>, change: IdentityChange) -> Plan<T> {
 /// Logs an applied change if it affects root or an administrator. `view` must be the request context that the change
 /// was planned on.
 fn note(action: Action, change: &IdentityChange, ctx: &RequestContext<'_>) {
-    if let Some(subject) = administrators::concerned(change, ctx.state()) {
+    if let Some(subject) = administrators::admin_change_subject(change, ctx.state()) {
         audit::administration(action, ctx, &subject);
     }
 }

@@ -16,7 +16,7 @@ use super::messages::{
     UpdateOpenIDConnectProviderTokenReviewInput,
 };
 use super::validate::{
-    ApiServerAsked, ClientId, Entity, IdentityRequest, KeySource, NewProviderAsked, Page, Thumbprints,
+    ApiServerParams, ClientId, Entity, IdentityRequest, KeySource, NewProviderParams, Page, Thumbprints,
     add_client_id_to_open_id_connect_provider, create_open_id_connect_provider, delete_open_id_connect_provider,
     get_open_id_connect_provider, list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
     remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
@@ -29,7 +29,7 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderAsked>)
+    CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderParams>)
         -> CreateOpenIDConnectProviderOutput = create_open_id_connect_provider;
     GetOpenIDConnectProvider(GetOpenIDConnectProviderInput => IdentityRequest<()>) -> GetOpenIDConnectProviderOutput
         = get_open_id_connect_provider;
@@ -81,10 +81,10 @@ changes! {
             Ok(IdentityChange::ChangeOidcProvider(with_source(known.facts.clone(), request)))
         };
     /// Sets or clears the Kubernetes API server that reviews an identity provider's tokens.
-    UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerAsked>>)
+    UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerParams>>)
         -> () = update_open_id_connect_provider_token_review, change = |request, ctx| {
             let provider = provider(&request.entity, ctx)?.facts.arn.clone();
-            let asked: &Option<ApiServerAsked> = request;
+            let asked: &Option<ApiServerParams> = request;
             let review = asked.as_ref().map(|asked| TokenReview {
                 server: asked.server.clone(),
                 credential: seal_credential(ctx.barrier, &provider, &asked.credential),
@@ -118,7 +118,7 @@ fn seal_credential(barrier: &Barrier, arn: &str, credential: &Plaintext) -> Arc<
     barrier.seal(SealedKind::ReviewCredential, arn.as_bytes(), credential.expose_secret()).into()
 }
 
-fn new_provider(request: &NewProviderAsked) -> IdentityChange {
+fn new_provider(request: &NewProviderParams) -> IdentityChange {
     let facts = ProviderFacts {
         arn: request.arn.clone(),
         url: request.url.clone(),

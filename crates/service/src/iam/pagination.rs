@@ -41,19 +41,19 @@ pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
     page: &Page,
     entries: impl FnOnce(Option<&str>) -> E,
 ) -> Result<(Vec<T>, Option<String>), ApiError> {
-    page_with_room(ctx, listing, page, |_| 0, entries)
+    page_with_byte_limit(ctx, listing, page, |_| 0, entries)
 }
 
 /// Like [`page_from`], for entries that may be large. Ends the page before the total `size` of its entries exceeds the
 /// page size limit, but never before the first entry.
-pub(super) fn page_with_room<T, E: Iterator<Item = (String, T)>>(
+pub(super) fn page_with_byte_limit<T, E: Iterator<Item = (String, T)>>(
     ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
     page: &Page,
     size: impl Fn(&T) -> usize,
     entries: impl FnOnce(Option<&str>) -> E,
 ) -> Result<(Vec<T>, Option<String>), ApiError> {
-    let bound_to = bound_to(ctx, listing);
+    let bound_to = marker_binding(ctx, listing);
     let after = page.marker.as_ref().map(|marker| open(ctx, &bound_to, marker)).transpose()?;
     // Compare keys, because the last entry of the previous page may have been deleted since.
     let is_behind = |key: &String| after.as_ref().is_none_or(|after| key > after);
@@ -81,7 +81,7 @@ fn open(ctx: &RequestContext<'_>, bound_to: &[u8], marker: &str) -> Result<Strin
 
 /// Returns a marker's associated data, which unambiguously encodes the caller and the listing. The page size is not
 /// included.
-fn bound_to(ctx: &RequestContext<'_>, listing: &Listing<'_>) -> Vec<u8> {
+fn marker_binding(ctx: &RequestContext<'_>, listing: &Listing<'_>) -> Vec<u8> {
     let account = ctx.namespace.account.to_string();
     let principal = ctx.principal.arn();
     let mut bytes = vec![MARKER];

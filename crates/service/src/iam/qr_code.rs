@@ -10,7 +10,7 @@ const MARGIN: usize = 4;
 const WHITE: u8 = 255;
 
 /// Builds the `otpauth://` URI that authenticator apps expect in the QR code.
-pub(crate) fn address(device: &str, account: AccountId, base32: &Plaintext) -> Plaintext {
+pub(crate) fn otpauth_uri(device: &str, account: AccountId, base32: &Plaintext) -> Plaintext {
     let seed = String::from_utf8_lossy(base32.expose_secret());
     // Escape the few characters allowed in a device name that are reserved in a URI.
     let device = device.replace('+', "%2B").replace('=', "%3D").replace(',', "%2C").replace('@', "%40");
@@ -54,7 +54,8 @@ mod tests {
 
     #[test]
     fn seed_renders_as_png() {
-        let text = address("anna@home", "123456789012".parse().unwrap(), &Plaintext::copy_from(b"JBSWY3DPEHPK3PXP"));
+        let text =
+            otpauth_uri("anna@home", "123456789012".parse().unwrap(), &Plaintext::copy_from(b"JBSWY3DPEHPK3PXP"));
         let shown = String::from_utf8(text.expose_secret().to_vec()).unwrap();
         assert_eq!(shown, "otpauth://totp/Conclave:anna%40home%40123456789012?secret=JBSWY3DPEHPK3PXP&issuer=Conclave");
         let picture = png(&text).unwrap();

@@ -11,10 +11,10 @@ use super::messages::{
     CreateRoleInput, DeleteRoleInput, GetRoleInput, GetRoleOutput, ListRolesInput, ListRolesOutput, RoleDescription,
     RoleOutput, UpdateAssumeRolePolicyInput, UpdateRoleDescriptionInput, UpdateRoleInput, UpdateRoleOutput,
 };
-use super::pagination::{Listing, page_with_room};
+use super::pagination::{Listing, page_with_byte_limit};
 use super::validate::{
-    ChangedRole, Entity, IdentityRequest, ListedUnder, NewRoleAsked, create_role, delete_role, get_role, list_roles,
-    no_such, update_assume_role_policy, update_role, update_role_description,
+    Entity, IdentityRequest, ListByPathParams, NewRoleParams, UpdateRoleParams, create_role, delete_role, get_role,
+    list_roles, no_such, update_assume_role_policy, update_role, update_role_description,
 };
 use super::{applied, change, describe, id_of, policy_ref, role};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
@@ -22,13 +22,13 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
-    CreateRole(CreateRoleInput => IdentityRequest<NewRoleAsked>) -> RoleOutput = create_role;
+    CreateRole(CreateRoleInput => IdentityRequest<NewRoleParams>) -> RoleOutput = create_role;
     GetRole(GetRoleInput => IdentityRequest<()>) -> GetRoleOutput = get_role;
-    ListRoles(ListRolesInput => IdentityRequest<ListedUnder>) -> ListRolesOutput = list_roles;
+    ListRoles(ListRolesInput => IdentityRequest<ListByPathParams>) -> ListRolesOutput = list_roles;
     /// Updates a role's description or maximum session duration.
-    UpdateRole(UpdateRoleInput => IdentityRequest<ChangedRole>) -> UpdateRoleOutput = update_role;
+    UpdateRole(UpdateRoleInput => IdentityRequest<UpdateRoleParams>) -> UpdateRoleOutput = update_role;
     /// Updates a role's description and returns the role.
-    UpdateRoleDescription(UpdateRoleDescriptionInput => IdentityRequest<ChangedRole>) -> RoleOutput
+    UpdateRoleDescription(UpdateRoleDescriptionInput => IdentityRequest<UpdateRoleParams>) -> RoleOutput
         = update_role_description;
 }
 
@@ -54,7 +54,7 @@ changes! {
 fn check_trust_policy(trust: &str, role: &Entity, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let malformed = |text: String| ApiError::new(ErrorCode::MalformedPolicyDocument, text);
     let policy = Policy::parse(trust, Kind::Trust).map_err(|error| malformed(error.to_string()))?;
-    if let Some(id) = ctx.state().gone_principal(&policy) {
+    if let Some(id) = ctx.state().unknown_principal_id(&policy) {
         return Err(malformed(format!("Invalid principal in policy: \"AWS\":\"{id}\"")));
     }
     // The state machine enforces this quota too. Checking it first bounds the analysis below, which is quadratic.
@@ -106,7 +106,7 @@ impl Write for CreateRole {
     }
 }
 
-fn updated<T>(request: &IdentityRequest<ChangedRole>, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
+fn updated<T>(request: &IdentityRequest<UpdateRoleParams>, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
     let role = id_of(&request.entity, ctx)?;
     let (description, max_session_secs) = (request.description.clone(), request.max_session_secs);
     Ok(change(ctx, IdentityChange::UpdateRole { role, description, max_session_secs }))
@@ -159,7 +159,7 @@ impl Read for ListRoles {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = Listing { action: Action::ListRoles, of: &[&request.path_prefix] };
         // Trust policies may be long.
-        let (roles, marker) = page_with_room(
+        let (roles, marker) = page_with_byte_limit(
             ctx,
             &listing,
             &request.page,

@@ -15,17 +15,17 @@ use super::messages::{
 };
 use super::pagination::{Listing, page};
 use super::validate::{
-    Entity, GivenPolicies, IdentityRequest, Page, Simulated, get_context_keys_for_custom_policy,
-    get_context_keys_for_principal_policy, read_simulated, simulate_custom_policy, simulate_principal_policy,
+    ContextKeysParams, Entity, IdentityRequest, Page, SimulationParams, get_context_keys_for_custom_policy,
+    get_context_keys_for_principal_policy, parse_simulated_policy, simulate_custom_policy, simulate_principal_policy,
 };
 use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
 /// AWS's source type for a policy supplied in the request.
-const GIVEN: &str = "IAM Policy";
-const GIVEN_BOUNDARY: &str = "IAM Permissions Boundary Policy";
-const GIVEN_OF_RESOURCE: &str = "Resource Policy";
+const INPUT_POLICY_TYPE: &str = "IAM Policy";
+const INPUT_BOUNDARY_TYPE: &str = "IAM Permissions Boundary Policy";
+const RESOURCE_POLICY_TYPE: &str = "Resource Policy";
 /// Work budget charged per byte of policy parsed.
 const STEPS_PER_BYTE_READ: u64 = 64;
 /// Work budget charged for matching one statement against an action and a resource.
@@ -37,16 +37,16 @@ const TOO_LONG: &str = "The simulation takes too long. Use MaxItems to request f
 
 use_case! {
     /// Evaluates the policies in the request.
-    SimulateCustomPolicy(SimulateCustomPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
+    SimulateCustomPolicy(SimulateCustomPolicyInput => IdentityRequest<SimulationParams>) -> SimulatePolicyOutput
         = simulate_custom_policy;
     /// Evaluates the policies of a user, group or role together with those in the request.
-    SimulatePrincipalPolicy(SimulatePrincipalPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
+    SimulatePrincipalPolicy(SimulatePrincipalPolicyInput => IdentityRequest<SimulationParams>) -> SimulatePolicyOutput
         = simulate_principal_policy;
     /// Lists the condition keys used by the policies in the request.
-    GetContextKeysForCustomPolicy(GetContextKeysForCustomPolicyInput => IdentityRequest<GivenPolicies>)
+    GetContextKeysForCustomPolicy(GetContextKeysForCustomPolicyInput => IdentityRequest<ContextKeysParams>)
         -> ContextKeysOutput = get_context_keys_for_custom_policy;
     /// Lists the condition keys used by the policies of a user, group or role and by those in the request.
-    GetContextKeysForPrincipalPolicy(GetContextKeysForPrincipalPolicyInput => IdentityRequest<GivenPolicies>)
+    GetContextKeysForPrincipalPolicy(GetContextKeysForPrincipalPolicyInput => IdentityRequest<ContextKeysParams>)
         -> ContextKeysOutput = get_context_keys_for_principal_policy;
 }
 
@@ -102,15 +102,15 @@ async fn read(
 ) -> Result<Vec<Arc<Policy>>, ApiError> {
     let mut policies = Vec::new();
     for text in texts {
-        policies.push(Arc::new(read_simulated(text, kind)?));
+        policies.push(Arc::new(parse_simulated_policy(text, kind)?));
         ctx.work.steps.take(STEPS_PER_BYTE_READ * text.len() as u64);
-        ctx.work.pause().await?;
+        ctx.work.yield_if_needed().await?;
     }
     Ok(policies)
 }
 
 async fn simulate(
-    asked: &Simulated,
+    asked: &SimulationParams,
     mut sources: Vec<Named>,
     boundary: Option<Named>,
     caller: Option<&str>,
@@ -121,13 +121,13 @@ async fn simulate(
     let given_boundary = read(&asked.boundary, Kind::Identity, ctx).await?;
     let given_of_resource = read(&asked.resource_policy, Kind::Resource, ctx).await?;
     let given = given.into_iter().enumerate();
-    sources.extend(given.map(|(at, policy)| (format!("PolicyInputList.{}", at + 1), GIVEN, policy)));
+    sources.extend(given.map(|(at, policy)| (format!("PolicyInputList.{}", at + 1), INPUT_POLICY_TYPE, policy)));
     let boundary = match given_boundary.into_iter().next() {
-        Some(policy) => Some(("PermissionsBoundaryPolicyInputList.1".to_owned(), GIVEN_BOUNDARY, policy)),
+        Some(policy) => Some(("PermissionsBoundaryPolicyInputList.1".to_owned(), INPUT_BOUNDARY_TYPE, policy)),
         None => boundary,
     };
     let resource_policy =
-        given_of_resource.first().map(|policy| Source { id: "ResourcePolicy", kind: GIVEN_OF_RESOURCE, policy });
+        given_of_resource.first().map(|policy| Source { id: "ResourcePolicy", kind: RESOURCE_POLICY_TYPE, policy });
     let policies: Vec<Source<'_>> = sources.iter().map(source).collect();
     let actions: Vec<&str> = asked.actions.iter().map(String::as_str).collect();
     let resources: Vec<&str> = asked.resources.iter().map(String::as_str).collect();
@@ -157,7 +157,7 @@ async fn simulate(
         }
         evaluation_results.push(described(&result));
         ctx.work.steps.take(steps + size as u64);
-        ctx.work.pause().await?;
+        ctx.work.yield_if_needed().await?;
         // One result can involve thousands of statements, so let other tasks run.
         tokio::task::yield_now().await;
         if Instant::now() > ctx.deadline {
@@ -230,7 +230,7 @@ fn managed(policy: PolicyRef, state: &State) -> Option<Named> {
         PolicyRef::BuiltIn(_) => "aws-managed",
         PolicyRef::Customer(_) => "user-managed",
     };
-    state.managed_named(policy).map(|named| (named.name.to_owned(), kind, named.policy))
+    state.load_managed_policy(policy).map(|named| (named.name.to_owned(), kind, named.policy))
 }
 
 fn boundary(id: UniqueId, state: &State) -> Option<Named> {

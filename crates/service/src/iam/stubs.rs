@@ -1,11 +1,11 @@
 //! Compatibility stubs for IAM operations on resources that Conclave never has. One table-driven use case handles them
 //! all.
 
-use api::{Absent, AbsentInput, NoneThere, Operation, Output, Value, Writer};
+use api::{Absent, AbsentInput, Operation, Output, StubResponse, Value, Writer};
 use futures_util::future::BoxFuture;
 use types::{ApiError, ErrorCode, Namespace, Principal};
 
-use super::validate::{AbsentAsked, Entity, IdentityRequest, on_absent};
+use super::validate::{AbsentResourceParams, Entity, IdentityRequest, absent_resource};
 use super::{role, user};
 use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authorize::{Action, Decision, Target, authorize};
@@ -15,7 +15,7 @@ use crate::pipeline::{DynRead, DynUseCase, RequestContext};
 pub(crate) struct OnAbsent {
     absent: Absent,
     pub(crate) input: AbsentInput,
-    request: Option<IdentityRequest<AbsentAsked>>,
+    request: Option<IdentityRequest<AbsentResourceParams>>,
 }
 
 impl OnAbsent {
@@ -32,9 +32,9 @@ impl DynUseCase for OnAbsent {
     fn parse(&mut self, namespace: &Namespace, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
         let name = self.absent.action.split_once(':');
         if let Some(operation) = name.and_then(|(service, name)| Operation::of_aws(service, name)) {
-            record.asked(operation, &mut self.input);
+            record.capture_request(operation, &mut self.input);
         }
-        self.request = Some(on_absent(&self.absent, std::mem::take(&mut self.input), namespace)?);
+        self.request = Some(absent_resource(&self.absent, std::mem::take(&mut self.input), namespace)?);
         Ok(())
     }
 
@@ -67,12 +67,12 @@ impl DynRead for OnAbsent {
                 _ => {}
             }
             match self.absent.answer {
-                NoneThere::List { .. } => Ok(()),
-                NoneThere::NoSuchEntity { text, .. } => {
+                StubResponse::List { .. } => Ok(()),
+                StubResponse::NoSuchEntity { text, .. } => {
                     let name = request.name.clone().unwrap_or_else(|| subject(&request.entity, ctx));
                     Err(ApiError::new(ErrorCode::NoSuchEntity, text.replace("{}", &name)))
                 }
-                NoneThere::Unsupported(text) => Err(ApiError::new(ErrorCode::UnsupportedOperation, text)),
+                StubResponse::Unsupported(text) => Err(ApiError::new(ErrorCode::UnsupportedOperation, text)),
             }
         })
     }
@@ -89,10 +89,10 @@ fn subject(entity: &Entity, ctx: &RequestContext<'_>) -> String {
 
 impl Output for OnAbsent {
     fn members(&self, to: &mut dyn Writer) {
-        if let NoneThere::List { name, has_pages } = self.absent.answer {
+        if let StubResponse::List { name, has_pages } = self.absent.answer {
             to.member(name, Value::List(&Vec::<String>::new()));
             if has_pages {
-                to.member("IsTruncated", Value::Flag(false));
+                to.member("IsTruncated", Value::Bool(false));
             }
         }
     }

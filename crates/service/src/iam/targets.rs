@@ -7,14 +7,14 @@ use state::{CertificateName, Holder, State};
 use types::{AccountId, Principal, Tag};
 
 use super::policy_ref;
-use super::validate::{Entity, Facts, IdentityRequest};
+use super::validate::{Entity, IdentityRequest, RequestConditionKeys};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::Object;
 use crate::pipeline::authorize::{Conditions, Target};
 
-impl<T: Facts> Target for IdentityRequest<T> {
+impl<T: RequestConditionKeys> Target for IdentityRequest<T> {
     fn resource(&self) -> Option<&str> {
-        self.shown()
+        self.display_name()
     }
 
     fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
@@ -26,9 +26,9 @@ impl<T: Facts> Target for IdentityRequest<T> {
         if !self.tag_keys().is_empty() {
             keys.set_many("aws:TagKeys", self.tag_keys().iter().map(|key| &**key));
         }
-        keys.set_some("iam:PolicyARN", self.policy_arn().map(|arn| spelt(arn, ctx)));
+        keys.set_some("iam:PolicyARN", self.policy_arn().map(|arn| canonical_policy_arn(arn, ctx)));
         match self.boundary() {
-            Some(boundary) => keys.set("iam:PermissionsBoundary", spelt(boundary, ctx)),
+            Some(boundary) => keys.set("iam:PermissionsBoundary", canonical_policy_arn(boundary, ctx)),
             None => keys.set_some("iam:PermissionsBoundary", boundary_of(&self.entity, ctx)),
         }
     }
@@ -36,7 +36,7 @@ impl<T: Facts> Target for IdentityRequest<T> {
 
 /// Returns the canonical ARN of a managed policy, since name lookup is case-insensitive. The ARN of another account's
 /// policy is returned unchanged.
-fn spelt<'v>(arn: &'v str, ctx: &RequestContext<'_>) -> Cow<'v, str> {
+fn canonical_policy_arn<'v>(arn: &'v str, ctx: &RequestContext<'_>) -> Cow<'v, str> {
     let known = policy_ref(ctx, arn).ok().and_then(|policy| ctx.state().policy_arn(policy));
     known.map_or(Cow::Borrowed(arn), |known| Cow::Owned(known.as_ref().to_owned()))
 }
@@ -70,9 +70,9 @@ fn object<'v>(entity: &'v Entity, ctx: &'v RequestContext<'_>) -> Object<'v> {
         },
         Entity::Policy(arn) => match policy_ref(ctx, arn) {
             Ok(state::PolicyRef::Customer(id)) => {
-                named(spelt(arn, ctx), state.managed_policy(&id).map_or(&[], |policy| &policy.tags))
+                named(canonical_policy_arn(arn, ctx), state.managed_policy(&id).map_or(&[], |policy| &policy.tags))
             }
-            Ok(state::PolicyRef::BuiltIn(_)) | Err(_) => named(spelt(arn, ctx), &[]),
+            Ok(state::PolicyRef::BuiltIn(_)) | Err(_) => named(canonical_policy_arn(arn, ctx), &[]),
         },
         Entity::Source(arn) | Entity::Absent(arn) => named(arn.as_str(), &[]),
         Entity::MfaDevice(arn) => {

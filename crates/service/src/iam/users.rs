@@ -10,19 +10,19 @@ use super::messages::{
 };
 use super::pagination::{Listing, page_from};
 use super::validate::{
-    Entity, IdentityRequest, ListedUnder, NewUserAsked, RenamedUser, create_user, delete_user, get_user, list_users,
-    no_such, update_user,
+    Entity, IdentityRequest, ListByPathParams, NewUserParams, RenamedUser, create_user, delete_user, get_user,
+    list_users, no_such, update_user,
 };
-use super::{applied, caller, change, describe, id_of, may_become, policy_ref, user};
+use super::{applied, authorize_rename, caller, change, describe, id_of, policy_ref, user};
 use crate::pipeline::authorize::{Action, Authorized, may_tag};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
-    CreateUser(CreateUserInput => IdentityRequest<NewUserAsked>) -> CreateUserOutput = create_user;
+    CreateUser(CreateUserInput => IdentityRequest<NewUserParams>) -> CreateUserOutput = create_user;
     /// Returns a user, by default the caller.
     GetUser(GetUserInput => IdentityRequest<()>) -> GetUserOutput = get_user;
-    ListUsers(ListUsersInput => IdentityRequest<ListedUnder>) -> ListUsersOutput = list_users;
+    ListUsers(ListUsersInput => IdentityRequest<ListByPathParams>) -> ListUsersOutput = list_users;
 }
 
 changes! {
@@ -34,7 +34,7 @@ changes! {
         let user = user(ctx, name)?;
         let (name, path) = (request.name.clone(), request.path.clone());
         let future = Entity::NewUser(path.clone().unwrap_or_else(|| user.path.clone()), name.clone().unwrap_or_else(|| user.name.clone()));
-        may_become(ctx, Action::UpdateUser, &future, &user.tags)?;
+        authorize_rename(ctx, Action::UpdateUser, &future, &user.tags)?;
         Ok(IdentityChange::UpdateUser { user: user.id, name, path })
     };
     /// Deletes a user. Its access keys, policies, group memberships and other dependent resources must be removed

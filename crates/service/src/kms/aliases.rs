@@ -22,7 +22,7 @@ use_case! {
 impl Write for CreateAlias {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = find(&request.key, ctx)?;
-        may_be_named(key, Self::ACTION, ctx)?;
+        authorize_alias_target(key, Self::ACTION, ctx)?;
         let (namespace, name, key) = (ctx.namespace.clone(), request.name.clone(), key.id);
         Ok(Plan::Propose(Command::CreateAlias(state::CreateAlias { namespace, name, key })))
     }
@@ -43,10 +43,10 @@ use_case! {
 
 impl Write for UpdateAlias {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        must_be_there(&request.name, Self::ACTION, ctx)?;
+        check_alias_exists(&request.name, Self::ACTION, ctx)?;
         let key = find(&request.key, ctx)?;
-        may_be_named(key, Self::ACTION, ctx)?;
-        of_alias(&request.name, ctx).map_or(Ok(()), |before| may_be_named(before, Self::ACTION, ctx))?;
+        authorize_alias_target(key, Self::ACTION, ctx)?;
+        of_alias(&request.name, ctx).map_or(Ok(()), |before| authorize_alias_target(before, Self::ACTION, ctx))?;
         let (namespace, name, key) = (ctx.namespace.clone(), request.name.clone(), key.id);
         Ok(Plan::Propose(Command::UpdateAlias(state::UpdateAlias { namespace, name, key })))
     }
@@ -66,8 +66,8 @@ use_case! {
 
 impl Write for DeleteAlias {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        must_be_there(&request.name, Self::ACTION, ctx)?;
-        of_alias(&request.name, ctx).map_or(Ok(()), |key| may_be_named(key, Self::ACTION, ctx))?;
+        check_alias_exists(&request.name, Self::ACTION, ctx)?;
+        of_alias(&request.name, ctx).map_or(Ok(()), |key| authorize_alias_target(key, Self::ACTION, ctx))?;
         let (namespace, name) = (ctx.namespace.clone(), request.name.clone());
         Ok(Plan::Propose(Command::DeleteAlias(state::DeleteAlias { namespace, name })))
     }
@@ -83,7 +83,7 @@ impl Write for DeleteAlias {
 }
 
 /// Checks that the caller may change the key's aliases. AWS requires the permission on both the key and the alias.
-fn may_be_named(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn authorize_alias_target(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let object = KeyObject::found(key, ctx);
     let arn = object.arn.clone();
     must_be_allowed(ctx, action, &Object::Key(object), Some(&arn)).map(drop)
@@ -99,7 +99,7 @@ impl Read for ListAliases {
         let key = request.key.as_ref().map(|key| find(key, ctx)).transpose()?.map(|key| key.id);
         let of = [key.as_ref().map_or(&[][..], |key| &key.0[..])];
         let after = match &request.page.marker {
-            Some(marker) => Some(place(&pagination::open(ctx, Listing::Aliases, &of, marker)?)?),
+            Some(marker) => Some(alias_from_marker(&pagination::open(ctx, Listing::Aliases, &of, marker)?)?),
             None => None,
         };
         let namespace = &ctx.namespace;
@@ -153,13 +153,13 @@ fn default_entry(key: &EncryptionKey, namespace: &Namespace) -> AliasListEntry {
     }
 }
 
-fn place(position: &[u8]) -> Result<AliasName, ApiError> {
+fn alias_from_marker(position: &[u8]) -> Result<AliasName, ApiError> {
     let name = str::from_utf8(position).ok().and_then(|name| AliasName::parse(name).ok());
     name.ok_or_else(pagination::invalid)
 }
 
 /// Checks that the alias exists and is not reserved. AWS managed aliases cannot be changed.
-fn must_be_there(name: &AliasName, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn check_alias_exists(name: &AliasName, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if name.is_reserved() {
         return Err(refusal(KeyRefusal::AliasReserved, KeyId::default(), action, ctx));
     }

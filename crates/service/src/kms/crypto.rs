@@ -17,13 +17,13 @@ use super::targets::Source;
 use super::validate::{
     self as shape, DecryptRequest, EncryptRequest, GenerateDataKeyRequest, GenerateRandomRequest, ReEncryptRequest,
 };
-use super::{SYMMETRIC_DEFAULT, arn_of, material_id, must_be_usable, usable};
+use super::{SYMMETRIC_DEFAULT, arn_of, check_usable, material_id, usable};
 use crate::pipeline::authorize::{Action, Authorized, authorize};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::{KeyTarget, find};
 use crate::pipeline::{Read, RequestContext, UseCase};
 
-const NO_KEY_HERE: &str = "The ciphertext refers to a customer master key that does not exist, does not exist in this \
+const KEY_IN_OTHER_REGION: &str = "The ciphertext refers to a customer master key that does not exist, does not exist in this \
                            region, or you are not allowed to access.";
 const OTHER_KEY: &str = "The key ID in the request does not identify a CMK that can perform this operation.";
 
@@ -35,7 +35,7 @@ use_case! {
 impl Read for Encrypt {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let key = usable(&request.key, Self::ACTION, ctx)?;
-        not_if_dry(request.dry_run)?;
+        stop_if_dry_run(request.dry_run)?;
         let (_, material) = newest(key, ctx)?;
         Ok(EncryptOutput {
             ciphertext_blob: encrypt(&material, &request.context.canonical, &request.plaintext)?,
@@ -54,7 +54,7 @@ impl Read for Decrypt {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let DecryptRequest { key, ciphertext, context, dry_run } = &*request;
         let opened = decrypt(key.as_ref(), ciphertext, &context.canonical, Self::ACTION, ctx)?;
-        not_if_dry(*dry_run)?;
+        stop_if_dry_run(*dry_run)?;
         Ok(DecryptOutput {
             key_id: arn_of(opened.key.id, &ctx.namespace),
             plaintext: opened.plaintext,
@@ -74,14 +74,14 @@ use_case! {
 impl Read for ReEncrypt {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         // The two keys may belong to different accounts.
-        let home = ctx.at_home();
-        let from = home.abroad(Action::ReEncryptFrom, &Source(&request)).unwrap_or(home);
+        let home = ctx.in_own_account();
+        let from = home.cross_account(Action::ReEncryptFrom, &Source(&request)).unwrap_or(home);
         authorize(&from, Action::ReEncryptFrom, &Source(&request), &mut None)?;
         let source = request.source.as_ref();
         let opened =
             decrypt(source, &request.ciphertext, &request.source_context.canonical, Action::ReEncryptFrom, &from)?;
         let to = usable(&request.destination, Self::ACTION, ctx)?;
-        not_if_dry(request.dry_run)?;
+        stop_if_dry_run(request.dry_run)?;
         let (number, material) = newest(to, ctx)?;
         Ok(ReEncryptOutput {
             ciphertext_blob: encrypt(&material, &request.destination_context.canonical, &opened.plaintext)?,
@@ -152,7 +152,7 @@ struct Decrypted<'a> {
 /// # Errors
 /// * `NotFound` if `given` does not exist, or `IncorrectKey` if it is a different key.
 /// * `AccessDenied` if the ciphertext names one of the caller's keys in another region.
-/// * `KeyUnavailable`, or any error from [`must_be_usable`].
+/// * `KeyUnavailable`, or any error from [`check_usable`].
 /// * `InvalidCiphertext`, which does not reveal whether the key, the context or the bytes were wrong.
 fn decrypt<'a>(
     given: Option<&KeyTarget>,
@@ -162,34 +162,34 @@ fn decrypt<'a>(
     ctx: &'a RequestContext<'_>,
 ) -> Result<Decrypted<'a>, ApiError> {
     let given = given.map(|given| find(given, ctx)).transpose()?;
-    let header = BlobHeader::parse(ciphertext).map_err(|_| refused())?;
+    let header = BlobHeader::parse(ciphertext).map_err(|_| invalid_ciphertext())?;
     let named = ctx.state().encryption_key(&header.key);
     // Data keys wrapped under service-managed keys cannot be decrypted through this API.
     let is_here = |key: &&Arc<EncryptionKey>| {
-        key.account == header.account && key.is_found_in(&ctx.namespace) && key.manager == KeyManager::Customer
+        key.account == header.account && key.is_visible_in(&ctx.namespace) && key.manager == KeyManager::Customer
     };
     // A caller that owns the key in another region may have called the wrong region. Other callers must not learn that
     // the key exists.
     let is_own =
         |key: &&Arc<EncryptionKey>| key.account == header.account && Some(key.account) == ctx.principal.account();
     let elsewhere = || match named.filter(is_own) {
-        Some(_) => ApiError::new(ErrorCode::AccessDenied, NO_KEY_HERE),
-        None => refused(),
+        Some(_) => ApiError::new(ErrorCode::AccessDenied, KEY_IN_OTHER_REGION),
+        None => invalid_ciphertext(),
     };
     let key = named.filter(is_here).ok_or_else(elsewhere)?;
     if given.is_some_and(|given| given.id != key.id) {
         return Err(ApiError::new(ErrorCode::IncorrectKey, OTHER_KEY));
     }
-    must_be_usable(key, action, ctx)?;
-    if key.material_numbered(header.material).is_none() {
-        return Err(refused());
+    check_usable(key, action, ctx)?;
+    if key.material_version(header.material).is_none() {
+        return Err(invalid_ciphertext());
     }
     let material = ctx.vault.material(key, header.material).ok_or(ErrorCode::KeyUnavailable)?;
-    let plaintext = material.decrypt(context, ciphertext).map_err(|_| refused())?;
+    let plaintext = material.decrypt(context, ciphertext).map_err(|_| invalid_ciphertext())?;
     Ok(Decrypted { key, material: header.material, plaintext })
 }
 
-struct MadeDataKey<'a> {
+struct GeneratedDataKey<'a> {
     key: &'a Arc<EncryptionKey>,
     material: u32,
     plaintext: Plaintext,
@@ -200,13 +200,13 @@ fn data_key<'a>(
     request: &GenerateDataKeyRequest,
     action: Action,
     ctx: &'a RequestContext<'_>,
-) -> Result<MadeDataKey<'a>, ApiError> {
+) -> Result<GeneratedDataKey<'a>, ApiError> {
     let key = usable(&request.key, action, ctx)?;
-    not_if_dry(request.dry_run)?;
+    stop_if_dry_run(request.dry_run)?;
     let (number, material) = newest(key, ctx)?;
     let plaintext = random_plaintext(request.bytes);
     let ciphertext = encrypt(&material, &request.context.canonical, &plaintext)?;
-    Ok(MadeDataKey { key, material: number, plaintext, ciphertext })
+    Ok(GeneratedDataKey { key, material: number, plaintext, ciphertext })
 }
 
 /// Encrypts `plaintext`. Request validation has already ensured that it is short enough.
@@ -215,14 +215,14 @@ fn encrypt(material: &KeyMaterial, context: &EncryptionContext, plaintext: &Plai
 }
 
 fn newest(key: &EncryptionKey, ctx: &RequestContext<'_>) -> Result<(u32, Arc<KeyMaterial>), ApiError> {
-    ctx.vault.usable(key).ok_or(ErrorCode::KeyUnavailable.into())
+    ctx.vault.newest_usable_material(key).ok_or(ErrorCode::KeyUnavailable.into())
 }
 
 /// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
-fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
+fn stop_if_dry_run(dry_run: bool) -> Result<(), ApiError> {
     if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
-fn refused() -> ApiError {
+fn invalid_ciphertext() -> ApiError {
     ErrorCode::InvalidCiphertext.into()
 }

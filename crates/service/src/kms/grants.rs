@@ -36,8 +36,8 @@ impl Write for CreateGrant {
         [Some(&terms.grantee), terms.retiring.as_ref()]
             .into_iter()
             .flatten()
-            .try_for_each(|arn| must_be_there(arn, ctx))?;
-        not_if_dry(request.dry_run)?;
+            .try_for_each(|arn| check_principal_exists(arn, ctx))?;
+        stop_if_dry_run(request.dry_run)?;
         let grant =
             NewGrant { id: GrantId(key_service::random()), terms: request.terms.clone(), keeps_principals: true };
         Ok(change(key, KeyChange::Grant(grant)))
@@ -97,7 +97,7 @@ fn described<'a>(
     ctx: &RequestContext<'_>,
 ) -> (Vec<GrantListEntry>, Option<&'a Arc<Grant>>) {
     let mut entries: Vec<_> = grants.iter().map(|grant| entry(grant, ctx)).collect();
-    let fitting = api::fitting(&entries, limits::PAGE_BYTES);
+    let fitting = api::count_fitting(&entries, limits::PAGE_BYTES);
     let last = if fitting < entries.len() { fitting.checked_sub(1).map(|last| grants[last]) } else { last };
     entries.truncate(fitting);
     (entries, last)
@@ -132,7 +132,7 @@ impl Write for RevokeGrant {
         let key = find(&request.key, ctx)?;
         let grant = *request.grant.as_ref().map_err(ApiError::clone)?;
         ctx.state().grant(&key.id, &grant).ok_or_else(|| no_grant(grant))?;
-        not_if_dry(request.dry_run)?;
+        stop_if_dry_run(request.dry_run)?;
         Ok(change(key, KeyChange::Revoke(grant)))
     }
 
@@ -152,7 +152,7 @@ use_case! {
 impl Write for RetireGrant {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let (key, grant) = retired(request, ctx)?;
-        not_if_dry(request.dry_run)?;
+        stop_if_dry_run(request.dry_run)?;
         let key = ctx.state().encryption_key(&key).ok_or_else(|| no_grant(grant))?;
         Ok(change(key, KeyChange::Retire(grant)))
     }
@@ -191,7 +191,7 @@ pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, ctx: &'a RequestCo
 ///
 /// # Errors
 /// `InvalidArn`, which AWS also returns until a new principal has propagated.
-fn must_be_there(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn check_principal_exists(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let mut parts = principal.splitn(6, ':').skip(4);
     let (account, name) = (parts.next().and_then(|account| account.parse().ok()), parts.next().unwrap_or_default());
     let is_identity = ["user/", "role/", "assumed-role/"].iter().any(|kind| name.starts_with(kind));
@@ -202,13 +202,13 @@ fn must_be_there(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiErr
 }
 
 /// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
-fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
+fn stop_if_dry_run(dry_run: bool) -> Result<(), ApiError> {
     if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }
 
 fn entry(grant: &Grant, ctx: &RequestContext<'_>) -> GrantListEntry {
     let (terms, namespace) = (&grant.terms, &ctx.namespace);
-    let principal = |arn: &Arc<str>| ctx.state().shown_principal(grant, arn).to_owned();
+    let principal = |arn: &Arc<str>| ctx.state().render_grant_principal(grant, arn).to_owned();
     let issuer = grant.issuer.account().unwrap_or(namespace.account);
     let texts = |pairs: &BTreeMap<Arc<str>, Arc<str>>| {
         pairs.iter().map(|(key, value)| (key.as_ref().to_owned(), value.as_ref().to_owned())).collect()

@@ -28,16 +28,16 @@ use_case! {
 }
 
 impl Write for CreateKey {
-    const ANSWERS_FROM_STATE: bool = true;
+    const RESPONDS_FROM_STATE: bool = true;
 
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = KeyId(new_uuid());
         may_tag(ctx, Action::TagKey, &request.tags, &NewKey { request, id: key })?;
         let policy = match &request.policy {
             Some(read) => {
-                policies::must_be_there(&read.policy, ctx)?;
+                policies::check_no_deleted_principals(&read.policy, ctx)?;
                 if !request.bypass_lockout_check {
-                    lockout::must_not_lock_out(&read.policy, &arn_of(key, &ctx.namespace), &ctx.principal)?;
+                    lockout::check_lockout(&read.policy, &arn_of(key, &ctx.namespace), &ctx.principal)?;
                 }
                 if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
                     return Err(shape::malformed(&missing));

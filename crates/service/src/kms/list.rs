@@ -83,7 +83,7 @@ impl Read for ListKeyRotations {
         let after = request.page.marker.as_ref().map(open).transpose()?;
         let materials =
             (1..=key.newest_material()).filter(|number| after.is_none_or(|after| u64::from(*number) > after));
-        let first_rotated = key.rotated().next().map(|(number, _)| number);
+        let first_rotated = key.rotation_history().next().map(|(number, _)| number);
         let is_listed = |number: &u32| request.all_material || first_rotated.is_some_and(|first| *number >= first);
         let (numbers, last) = page(materials.filter(is_listed), request.page.limit);
         let next_marker =
@@ -94,7 +94,7 @@ impl Read for ListKeyRotations {
 }
 
 fn rotation(key: &EncryptionKey, number: u32, namespace: &Namespace) -> RotationsListEntry {
-    let rotation = key.rotated().find(|(rotated, _)| *rotated == number).map(|(_, rotation)| rotation);
+    let rotation = key.rotation_history().find(|(rotated, _)| *rotated == number).map(|(_, rotation)| rotation);
     let state = if number == key.newest_material() { "CURRENT" } else { "NON_CURRENT" };
     RotationsListEntry {
         key_id: arn_of(key.id, namespace),

@@ -18,7 +18,7 @@ const NEEDED: (&str, &str) = ("kms", "PutKeyPolicy");
 ///
 /// # Errors
 /// `MalformedPolicyDocument`, as in AWS.
-pub(super) fn must_not_lock_out(policy: &Policy, key_arn: &str, principal: &Principal) -> Result<(), ApiError> {
+pub(super) fn check_lockout(policy: &Policy, key_arn: &str, principal: &Principal) -> Result<(), ApiError> {
     let says = |effect| {
         let concerned = |statement: &&Statement| concerns(statement, key_arn, principal);
         policy.statements().iter().filter(concerned).any(|statement| statement.effect == effect)
@@ -105,7 +105,7 @@ mod tests {
     fn locks_out(statements: &str) -> bool {
         let text = format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#);
         let policy = Policy::parse(&text, Kind::Resource).unwrap();
-        must_not_lock_out(&policy, ARN, &Principal::Root("123456789012".parse().unwrap())).is_err()
+        check_lockout(&policy, ARN, &Principal::Root("123456789012".parse().unwrap())).is_err()
     }
 
     fn statement(effect: &str, principal: &str, action: &str, resource: &str, condition: &str) -> String {
@@ -167,7 +167,7 @@ mod tests {
         let puts = |by: &str| {
             let allowed = statement("Allow", &format!(r#"{{"AWS":"{by}"}}"#), "kms:*", "*", "");
             let text = format!(r#"{{"Version":"2012-10-17","Statement":[{allowed}]}}"#);
-            must_not_lock_out(&Policy::parse(&text, Kind::Resource).unwrap(), ARN, &session).is_ok()
+            check_lockout(&Policy::parse(&text, Kind::Resource).unwrap(), ARN, &session).is_ok()
         };
         assert!(puts("arn:aws:iam::123456789012:role/team/app"));
         assert!(puts("arn:aws:sts::123456789012:assumed-role/app/pod-1"));

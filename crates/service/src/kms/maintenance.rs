@@ -22,14 +22,14 @@ use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 use super::rotation::new_material;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::vault::{Unopened, Vault, Wrapped};
+use crate::pipeline::vault::{UnwrapError, Vault, WrappedDataKey};
 use crate::secrets::{DateOrders, missing_wraps};
 
 /// Interval at which an idle leader checks for work, and the maximum backoff after failures.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Delay between consecutive steps. Together with [`limits::REWRAPS_PER_COMMAND`], it bounds the log bandwidth and CPU
 /// that a rewrap uses.
-const PAUSE: Duration = Duration::from_millis(100);
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of secrets that one rewrap step scans.
 const SECRETS_PER_STEP: usize = limits::LIST_SCAN_ENTRIES;
 /// Maximum number of replicas with missing wraps that one turn scans. Replicas whose keys are unusable stay in that
@@ -51,22 +51,22 @@ pub(crate) async fn run(pipeline: Weak<Pipeline<Replica>>) {
 }
 
 async fn lead(pipeline: Weak<Pipeline<Replica>>) {
-    let mut pause = LOOK_EVERY;
-    let mut work = Work::default();
+    let mut pause = IDLE_POLL_INTERVAL;
+    let mut work = KeyMaintenance::default();
     loop {
         tokio::time::sleep(pause).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let leads = pipeline.replicated.status().leader == Some(pipeline.replicated.id());
         let turn = if leads { work.turn(&pipeline).await } else { work.rest() };
-        pause = pause_after(turn, pause);
+        pause = delay_after(turn, pause);
     }
 }
 
-fn pause_after(turn: Turn, before: Duration) -> Duration {
+fn delay_after(turn: Turn, before: Duration) -> Duration {
     match turn {
-        Turn::Step => PAUSE,
-        Turn::Nothing => LOOK_EVERY,
-        Turn::Failed => (before * 2).clamp(PAUSE, LOOK_EVERY),
+        Turn::Step => STEP_INTERVAL,
+        Turn::Nothing => IDLE_POLL_INTERVAL,
+        Turn::Failed => (before * 2).clamp(STEP_INTERVAL, IDLE_POLL_INTERVAL),
     }
 }
 
@@ -81,20 +81,20 @@ async fn forget(pipeline: Weak<Pipeline<Replica>>) {
             Err(_) => changes.current(),
         };
         let Some(pipeline) = pipeline.upgrade() else { return };
-        pipeline.forget_unusable(&published.state);
-        pipeline.extension::<DateOrders>().forget_unused();
+        pipeline.evict_unusable(&published.state);
+        pipeline.extension::<DateOrders>().evict_unused();
     }
 }
 
 /// State carried between turns, so that blocked replicas do not starve others.
 #[derive(Debug, Default)]
-pub(crate) struct Work {
+pub(crate) struct KeyMaintenance {
     next_replica: SecretUid,
     /// The key whose data keys this leader is rewrapping.
     rewraps: Option<KeyId>,
 }
 
-impl Work {
+impl KeyMaintenance {
     /// Takes a turn on a node that is not the leader.
     const fn rest(&mut self) -> Turn {
         self.rewraps = None;
@@ -112,7 +112,7 @@ impl Work {
 
     /// Like [`Self::turn`], but plans on the calling thread.
     #[cfg(test)]
-    pub(crate) async fn turn_here<R: Replicated>(&mut self, pipeline: &Pipeline<R>) -> Turn {
+    pub(crate) async fn turn_inline<R: Replicated>(&mut self, pipeline: &Pipeline<R>) -> Turn {
         let published = pipeline.replicated.local_state();
         let planned =
             plan(&published.state, pipeline.clock.now(), pipeline.vault(), pipeline.barrier(), self.next_replica);
@@ -152,7 +152,7 @@ impl Work {
     }
 }
 
-impl Work {
+impl KeyMaintenance {
     /// Logs this leader's first step of a rewrap, and the rewrap's completion.
     fn note(&mut self, key: &KeyId, state: &State) {
         let Some(job) = state.encryption_key(key).and_then(|key| state.rewrap_job(key)) else { return };
@@ -206,7 +206,7 @@ fn next_wraps(state: &State, vault: &Vault, first: SecretUid) -> Planned {
 fn next_rewrap(state: &State, vault: &Vault) -> Option<Command> {
     state.rewrap_jobs().filter(|job| job.finished.is_none()).find_map(|job| {
         let key = state.encryption_key(&job.key).filter(|key| key.newest_material() == job.material)?;
-        vault.usable(key)?;
+        vault.newest_usable_material(key)?;
         Some(Command::RewrapDataKeys(step(state, vault, job, key)))
     })
 }
@@ -216,7 +216,7 @@ fn step(state: &State, vault: &Vault, job: &RewrapJob, key: &EncryptionKey) -> R
     let mut step = RewrapDataKeys { to, cursor: job.cursor, next: None, secrets: 0, failed: 0, rewraps: Vec::new() };
     let (mut tried, mut first_failure) = (0, None);
     for (looked_at, secret) in state.secrets_from(job.cursor).enumerate() {
-        let older = under_older(state, secret, to);
+        let older = stale_wraps(state, secret, to);
         // A single secret may exceed the limit, because its versions in all regions are rewrapped together.
         let is_full = tried > 0 && tried + older.len() > limits::REWRAPS_PER_COMMAND;
         if looked_at >= SECRETS_PER_STEP || is_full {
@@ -240,22 +240,22 @@ fn step(state: &State, vault: &Vault, job: &RewrapJob, key: &EncryptionKey) -> R
     }
     // Log only the first failure of each step. The job counts all of them.
     if let Some((by, unopened)) = first_failure {
-        Unopened::log(&unopened, by);
+        UnwrapError::log(&unopened, by);
     }
     step
 }
 
 /// A secret version whose data key is wrapped under old key material.
-struct Older<'a> {
+struct StaleWrap<'a> {
     /// The primary secret or one of its replicas.
     secret: SecretUid,
     part: u64,
-    wrapped: Wrapped<'a>,
+    wrapped: WrappedDataKey<'a>,
 }
 
 /// Returns the data keys of a secret and its replicas that are wrapped under material older than `to`.
-fn under_older<'a>(state: &'a State, primary: &'a Secret, to: KeyVersion) -> Vec<Older<'a>> {
-    let replicas = state.replicas_shown(primary).map(AsRef::as_ref);
+fn stale_wraps<'a>(state: &'a State, primary: &'a Secret, to: KeyVersion) -> Vec<StaleWrap<'a>> {
+    let replicas = state.materialized_replicas(primary).map(AsRef::as_ref);
     let of_one = |secret: &'a Secret| {
         let older = move |entry: &'a VersionEntry| {
             let version = entry.version.as_ref();
@@ -263,10 +263,10 @@ fn under_older<'a>(state: &'a State, primary: &'a Secret, to: KeyVersion) -> Vec
             // A replica's borrowed wrap belongs to the primary.
             let is_own = secret.uid == primary.uid || !wrap.is_borrowed;
             let is_older = wrap.by.key == to.key && wrap.by.material < to.material;
-            (is_own && is_older).then(|| Older {
+            (is_own && is_older).then(|| StaleWrap {
                 secret: secret.uid,
                 part: version.part,
-                wrapped: Wrapped {
+                wrapped: WrappedDataKey {
                     arn: state.sealed_under(secret, version),
                     version: &version.id,
                     by: wrap.by,
@@ -285,16 +285,16 @@ mod tests {
 
     #[test]
     fn failures_back_off_exponentially() {
-        let mut pause = pause_after(Turn::Step, LOOK_EVERY);
-        assert_eq!(pause, PAUSE);
+        let mut pause = delay_after(Turn::Step, IDLE_POLL_INTERVAL);
+        assert_eq!(pause, STEP_INTERVAL);
         let mut pauses = Vec::new();
-        while pause < LOOK_EVERY {
-            pause = pause_after(Turn::Failed, pause);
+        while pause < IDLE_POLL_INTERVAL {
+            pause = delay_after(Turn::Failed, pause);
             pauses.push(pause);
         }
         assert!(pauses.is_sorted_by(|one, next| one < next), "{pauses:?}");
-        assert_eq!(pause_after(Turn::Failed, LOOK_EVERY), LOOK_EVERY);
-        assert_eq!(pause_after(Turn::Step, pause), PAUSE);
-        assert_eq!(pause_after(Turn::Nothing, PAUSE), LOOK_EVERY);
+        assert_eq!(delay_after(Turn::Failed, IDLE_POLL_INTERVAL), IDLE_POLL_INTERVAL);
+        assert_eq!(delay_after(Turn::Step, pause), STEP_INTERVAL);
+        assert_eq!(delay_after(Turn::Nothing, STEP_INTERVAL), IDLE_POLL_INTERVAL);
     }
 }

@@ -57,14 +57,14 @@ fn usable<'a>(
     ctx: &'a RequestContext<'_>,
 ) -> Result<&'a Arc<EncryptionKey>, ApiError> {
     let key = find(target, ctx)?;
-    must_be_usable(key, action, ctx)?;
+    check_usable(key, action, ctx)?;
     Ok(key)
 }
 
 /// Like [`usable`], for a key that is already resolved.
-fn must_be_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn check_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if key.manager == KeyManager::Service {
-        return Err(of_the_service(key.id, action, ctx));
+        return Err(service_key_denied(key.id, action, ctx));
     }
     match key.state {
         KeyState::Enabled => Ok(()),
@@ -82,7 +82,7 @@ fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext
         KeyRefusal::NotPendingDeletion => {
             ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is not pending deletion."))
         }
-        KeyRefusal::OfTheService => of_the_service(key, action, ctx),
+        KeyRefusal::OfTheService => service_key_denied(key, action, ctx),
         KeyRefusal::AliasExists => ApiError::new(ErrorCode::AlreadyExists, "An alias with that name already exists"),
         KeyRefusal::AliasReserved => {
             ApiError::new(ErrorCode::InvalidAliasName, "Names that begin with alias/aws/ are reserved for AWS use.")
@@ -111,7 +111,7 @@ fn limit(message: &'static str) -> ApiError {
 }
 
 /// Returns the error for an attempt to change or directly use a service-managed key.
-fn of_the_service(key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
+fn service_key_denied(key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     let (principal, arn) = (&ctx.principal, key_arn(&ctx.namespace, key));
     let action = action.name();
     let message = format!(

@@ -28,7 +28,7 @@ const GRANT_TOKEN: u8 = 32;
 
 /// Encrypts `position` into a marker. `of` contains the parameters that scope the listing, one per element.
 pub(super) fn seal(ctx: &RequestContext<'_>, listing: Listing, of: &[&[u8]], position: &[u8]) -> String {
-    sealed(ctx, &bound_to(ctx, listing as u8, of), position)
+    sealed(ctx, &marker_binding(ctx, listing as u8, of), position)
 }
 
 /// Decrypts a marker and returns its position.
@@ -41,7 +41,7 @@ pub(super) fn open(
     of: &[&[u8]],
     marker: &str,
 ) -> Result<Zeroizing<Vec<u8>>, ApiError> {
-    opened(ctx, &bound_to(ctx, listing as u8, of), marker).ok_or_else(invalid)
+    opened(ctx, &marker_binding(ctx, listing as u8, of), marker).ok_or_else(invalid)
 }
 
 /// Decrypts a marker whose position is a number.
@@ -61,26 +61,26 @@ pub(super) fn invalid() -> ApiError {
 
 pub(super) fn grant_token(ctx: &RequestContext<'_>, key: KeyId, grant: GrantId) -> String {
     let names = [&key.0[..], &grant.0].concat();
-    sealed(ctx, &token_bound_to(ctx), &names)
+    sealed(ctx, &grant_token_binding(ctx), &names)
 }
 
 /// Resolves a grant token, regardless of the caller. Returns `None` unless it was issued in this account and region.
 pub(super) fn grant_of_token(ctx: &RequestContext<'_>, token: &str) -> Option<(KeyId, GrantId)> {
-    let names = opened(ctx, &token_bound_to(ctx), token)?;
+    let names = opened(ctx, &grant_token_binding(ctx), token)?;
     let (key, grant) = names.split_first_chunk::<16>()?;
     Some((KeyId(*key), GrantId(grant.try_into().ok()?)))
 }
 
 /// Returns a marker's associated data, which unambiguously encodes the caller and the listing. The page size is not
 /// included.
-fn bound_to(ctx: &RequestContext<'_>, kind: u8, of: &[&[u8]]) -> Vec<u8> {
+fn marker_binding(ctx: &RequestContext<'_>, kind: u8, of: &[&[u8]]) -> Vec<u8> {
     let mut bytes = token_binding(ctx, kind);
     put(&mut bytes, ctx.principal.arn().as_bytes());
     of.iter().for_each(|part| put(&mut bytes, part));
     bytes
 }
 
-fn token_bound_to(ctx: &RequestContext<'_>) -> Vec<u8> {
+fn grant_token_binding(ctx: &RequestContext<'_>) -> Vec<u8> {
     token_binding(ctx, GRANT_TOKEN)
 }
 

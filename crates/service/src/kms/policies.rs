@@ -24,9 +24,9 @@ impl Write for PutKeyPolicy {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let key = find(&request.key, ctx)?;
         let read = request.policy.as_ref().map_err(ApiError::clone)?;
-        must_be_there(&read.policy, ctx)?;
+        check_no_deleted_principals(&read.policy, ctx)?;
         if !request.bypass_lockout_check {
-            lockout::must_not_lock_out(&read.policy, &arn_of(key.id, &ctx.namespace), &ctx.principal)?;
+            lockout::check_lockout(&read.policy, &arn_of(key.id, &ctx.namespace), &ctx.principal)?;
         }
         if let Some(missing) = missing_principal(&read.text, &read.policy, ctx) {
             return Err(shape::malformed(&missing));
@@ -44,8 +44,8 @@ impl Write for PutKeyPolicy {
 }
 
 /// Rejects a policy that names a deleted user or role by its unique ID, with `MalformedPolicyDocument`.
-pub(super) fn must_be_there(policy: &Policy, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
-    let Some(id) = ctx.state().gone_principal(policy) else { return Ok(()) };
+pub(super) fn check_no_deleted_principals(policy: &Policy, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+    let Some(id) = ctx.state().unknown_principal_id(policy) else { return Ok(()) };
     let text = format!("Policy contains a statement with one or more invalid principals. {id} no longer exists.");
     Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
 }
@@ -61,8 +61,8 @@ impl Read for GetKeyPolicy {
             return Err(ApiError::new(ErrorCode::NotFound, "No such policy exists"));
         }
         let policy = match &key.policy {
-            Some(policy) => ctx.state().shown(key.account, policy).as_ref().to_owned(),
-            None => policy_of_the_service(&ctx.namespace),
+            Some(policy) => ctx.state().render_policy(key.account, policy).as_ref().to_owned(),
+            None => service_key_policy(&ctx.namespace),
         };
         Ok(GetKeyPolicyOutput { policy, policy_name: DEFAULT_NAME })
     }
@@ -89,7 +89,7 @@ pub(super) fn default_policy(account: AccountId) -> String {
 }
 
 /// Returns the policy of a service-managed key, in the format that AWS uses.
-fn policy_of_the_service(namespace: &Namespace) -> String {
+fn service_key_policy(namespace: &Namespace) -> String {
     let Namespace { account, region } = namespace;
     format!(
         r#"{{
@@ -133,7 +133,7 @@ mod tests {
     fn generated_policies_parse() {
         let namespace =
             Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
-        for text in [default_policy(namespace.account), policy_of_the_service(&namespace)] {
+        for text in [default_policy(namespace.account), service_key_policy(&namespace)] {
             assert!(Policy::parse(&text, Kind::Resource).is_ok(), "{text}");
         }
     }

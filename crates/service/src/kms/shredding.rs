@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 
 use api::cluster::ShredStatusInput;
-use api::{Told, Value, answers};
+use api::{ToValue, Value, answers};
 use consensus::{Holdings, Replica};
 use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp};
 
 use super::validate::key_id;
 use crate::admin::use_case::Administration;
 use crate::pipeline::authorize::Authorized;
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::service::Service;
 
@@ -22,14 +22,14 @@ use crate::service::Service;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShredStatus {
     pub key: KeyId,
-    pub fate: KeyFate,
+    pub fate: KeyLifecycle,
     /// For each member, which of its files may contain the key, or why that is unknown.
     pub nodes: BTreeMap<NodeId, Result<KeyRemains, String>>,
 }
 
 /// Whether a key still exists or has been destroyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyFate {
+pub enum KeyLifecycle {
     Present {
         /// When the key will be deleted, if deletion is scheduled.
         deletion_date: Option<Timestamp>,
@@ -67,23 +67,23 @@ impl ShredStatus {
     /// Returns the log time of the key's destruction, and the last log index whose entry may contain the material.
     const fn destroyed(&self) -> Option<(Timestamp, u64)> {
         match self.fate {
-            KeyFate::Destroyed { at, index } => Some((at, index)),
-            KeyFate::Present { .. } => None,
+            KeyLifecycle::Destroyed { at, index } => Some((at, index)),
+            KeyLifecycle::Present { .. } => None,
         }
     }
 
     /// Returns the scheduled deletion date of a key that still exists.
     const fn deletion_date(&self) -> Option<Timestamp> {
         match self.fate {
-            KeyFate::Present { deletion_date } => deletion_date,
-            KeyFate::Destroyed { .. } => None,
+            KeyLifecycle::Present { deletion_date } => deletion_date,
+            KeyLifecycle::Destroyed { .. } => None,
         }
     }
 
     /// Returns whether the material is gone from every member's files, or `None` if that depends on members that did
     /// not respond.
     pub fn is_gone(&self) -> Option<bool> {
-        if matches!(self.fate, KeyFate::Present { .. }) {
+        if matches!(self.fate, KeyLifecycle::Present { .. }) {
             return Some(false);
         }
         let told = self.nodes.values().filter_map(|node| node.as_ref().ok());
@@ -111,7 +111,7 @@ answers! {
     }
     NodeRemains<'_>: |node| {
         "Id": node.id,
-        "Remains": node.result.as_ref().map_or(Value::Absent, Told::told),
+        "Remains": node.result.as_ref().map_or(Value::Absent, ToValue::to_value),
         "Unknown": node.result.as_ref().err().map(String::as_str),
     }
     KeyRemains: |remains| {
@@ -128,7 +128,7 @@ impl Service {
         &self,
         caller: &Caller,
         input: ShredStatusInput,
-    ) -> Result<Answer<ShredStatus>, ApiError> {
+    ) -> Result<ServiceResponse<ShredStatus>, ApiError> {
         match input.compact {
             Some(true) => self.administer::<CompactCluster>(caller, input).await,
             Some(false) | None => self.administer::<DescribeShredding>(caller, input).await,
@@ -182,24 +182,24 @@ impl Administration for CompactCluster {
         _: &Principal,
     ) -> Result<ShredStatus, ApiError> {
         let replica = service.replica();
-        fate(replica, request.key)?;
+        key_lifecycle(replica, request.key)?;
         let compacted = replica.compact_all().await;
         status(replica, request.key, &compacted).await
     }
 }
 
 /// Looks up the key in this node's state, which the request pipeline has already brought up to date.
-fn fate(replica: &Replica, key: KeyId) -> Result<KeyFate, ApiError> {
+fn key_lifecycle(replica: &Replica, key: KeyId) -> Result<KeyLifecycle, ApiError> {
     let published = replica.local_state();
     let state = &published.state;
     if let Some(present) = state.encryption_key(&key) {
-        return Ok(KeyFate::Present { deletion_date: present.deletion_date() });
+        return Ok(KeyLifecycle::Present { deletion_date: present.deletion_date() });
     }
     let Some(destroyed) = state.destroyed_key(&key) else {
         let message = format!("Key '{key}' does not exist and is not among the recently destroyed keys.");
         return Err(ApiError::new(ErrorCode::NotFound, message));
     };
-    Ok(KeyFate::Destroyed { at: destroyed.at, index: destroyed.index })
+    Ok(KeyLifecycle::Destroyed { at: destroyed.at, index: destroyed.index })
 }
 
 async fn status(
@@ -207,7 +207,7 @@ async fn status(
     key: KeyId,
     compacted: &BTreeMap<NodeId, Result<(), String>>,
 ) -> Result<ShredStatus, ApiError> {
-    let fate = fate(replica, key)?;
+    let fate = key_lifecycle(replica, key)?;
     let mut nodes = BTreeMap::new();
     for (id, said) in replica.holdings().await {
         let remains = match (said, compacted.get(&id)) {
@@ -220,8 +220,8 @@ async fn status(
     Ok(ShredStatus { key, fate, nodes })
 }
 
-fn remains_of(fate: KeyFate, said: &Holdings) -> KeyRemains {
-    let KeyFate::Destroyed { index, .. } = fate else {
+fn remains_of(fate: KeyLifecycle, said: &Holdings) -> KeyRemains {
+    let KeyLifecycle::Destroyed { index, .. } = fate else {
         return KeyRemains { log: true, checkpoints: true, snapshot: said.is_receiving, set_aside: said.set_aside };
     };
     KeyRemains {
@@ -236,7 +236,7 @@ fn remains_of(fate: KeyFate, said: &Holdings) -> KeyRemains {
 mod tests {
     use super::*;
 
-    const DESTROYED: KeyFate = KeyFate::Destroyed { at: Timestamp::from_millis(5), index: 100 };
+    const DESTROYED: KeyLifecycle = KeyLifecycle::Destroyed { at: Timestamp::from_millis(5), index: 100 };
 
     fn holdings(log_from: u64, state_from: u64) -> Holdings {
         Holdings {
@@ -269,7 +269,7 @@ mod tests {
         let aside = Holdings { set_aside: 1, ..holdings(101, 100) };
         assert!(remains_of(DESTROYED, &receiving).snapshot && !receiving.is_free_of(100));
         assert!(remains_of(DESTROYED, &aside).set_aside == 1 && !aside.is_free_of(100));
-        let present = KeyFate::Present { deletion_date: None };
+        let present = KeyLifecycle::Present { deletion_date: None };
         assert!(!remains_of(present, &holdings(1_000, 1_000)).is_none());
     }
 
@@ -279,7 +279,8 @@ mod tests {
         assert_eq!(status([free.clone(), free.clone()]).is_gone(), Some(true));
         assert_eq!(status([free.clone(), silent.clone()]).is_gone(), None);
         assert_eq!(status([holds, silent]).is_gone(), Some(false));
-        let present = ShredStatus { fate: KeyFate::Present { deletion_date: None }, ..status([free.clone(), free]) };
+        let present =
+            ShredStatus { fate: KeyLifecycle::Present { deletion_date: None }, ..status([free.clone(), free]) };
         assert_eq!(present.is_gone(), Some(false));
     }
 

@@ -194,7 +194,7 @@ fn of_ciphertext<'v>(
     ctx: &'v RequestContext<'_>,
 ) -> Object<'v> {
     let named = BlobHeader::parse(ciphertext).ok().and_then(|header| ctx.state().encryption_key(&header.key));
-    let here = named.filter(|key| key.is_found_in(&ctx.namespace));
+    let here = named.filter(|key| key.is_visible_in(&ctx.namespace));
     match (here, given) {
         (Some(key), _) => Object::Key(KeyObject::found(key, ctx).with_context(context)),
         (None, Some(given)) => Object::Key(KeyObject::of(given, ctx).with_context(context)),

@@ -7,7 +7,7 @@ use types::ApiError;
 
 use crate::admin::use_case::Administration;
 use crate::iam::OnAbsent;
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::{Call, Read, UseCase, Write};
 use crate::service::Service;
 
@@ -20,7 +20,7 @@ pub(super) trait Handler: Output {
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()>;
 }
 
-type ResponseFuture<'a, T> = BoxFuture<'a, Result<Answer<T>, ApiError>>;
+type ResponseFuture<'a, T> = BoxFuture<'a, Result<ServiceResponse<T>, ApiError>>;
 type CustomFn<I, O> = for<'a> fn(&'a Service, &'a Caller, I) -> ResponseFuture<'a, O>;
 
 pub(super) fn read<U: Read<Input: RequestInput>>() -> Box<dyn Handler> {
@@ -101,9 +101,9 @@ impl<I: RequestInput, O: Output + 'static> Handler for CustomHandler<I, O> {
     fn run<'a>(&'a mut self, service: &'a Service, caller: &'a Caller) -> ResponseFuture<'a, ()> {
         Box::pin(async move {
             let input = std::mem::take(&mut self.input);
-            let Answer { output, applied_index, age } = (self.run)(service, caller, input).await?;
+            let ServiceResponse { output, applied_index, age } = (self.run)(service, caller, input).await?;
             self.output = Some(output);
-            Ok(Answer { output: (), applied_index, age })
+            Ok(ServiceResponse { output: (), applied_index, age })
         })
     }
 }

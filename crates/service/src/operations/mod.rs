@@ -10,9 +10,9 @@ use std::net::IpAddr;
 use api::{Input, Operation, Output};
 use types::{ApiError, Region, Timestamp};
 
-use crate::pipeline::audit::TurnedAway;
+use crate::pipeline::audit::Rejected;
 use crate::pipeline::authorize::Action;
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::intake::Intake;
 use crate::service::Service;
 use handler::Handler;
@@ -34,17 +34,17 @@ pub trait UseCases: Clone + Send + Sync + 'static {
     /// Counts a request that a frontend rejects with `error` because it carries no usable credential.
     ///
     /// Returns `error`, or Throttling if the address has failed too often.
-    fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError;
+    fn reject_anonymous(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError;
 
     /// Audits a request that a frontend rejects with `error` before it reaches a use case.
-    fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError);
+    fn record_rejected(&self, request: &Rejected<'_>, error: &ApiError);
 
     /// Authenticates the caller before a frontend decodes a large body. A rejection is audited if the operation is
     /// already known.
     ///
     /// # Errors
     /// Authentication errors, or ServiceUnavailable if this node cannot authenticate anyone.
-    fn prove(
+    fn preauthenticate(
         &self,
         operation: Option<&'static Operation>,
         caller: &Caller,
@@ -71,7 +71,7 @@ pub trait UseCases: Clone + Send + Sync + 'static {
         &self,
         caller: &Caller,
         request: Request,
-    ) -> impl Future<Output = Result<Answer<Box<dyn Output>>, ApiError>> + Send;
+    ) -> impl Future<Output = Result<ServiceResponse<Box<dyn Output>>, ApiError>> + Send;
 }
 
 impl UseCases for Service {
@@ -87,17 +87,17 @@ impl UseCases for Service {
         &self.intake
     }
 
-    fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
-        self.pipeline.nameless(peer, error)
+    fn reject_anonymous(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
+        self.pipeline.reject_anonymous(peer, error)
     }
 
-    fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError) {
+    fn record_rejected(&self, request: &Rejected<'_>, error: &ApiError) {
         let action = request.operation.map(action_of);
-        self.pipeline.recording.turned_away(request, action, error);
+        self.pipeline.recording.record_rejected(request, action, error);
     }
 
-    async fn prove(&self, operation: Option<&'static Operation>, caller: &Caller) -> Result<(), ApiError> {
-        self.pipeline.prove(operation.map(|operation| (operation, action_of(operation))), caller).await
+    async fn preauthenticate(&self, operation: Option<&'static Operation>, caller: &Caller) -> Result<(), ApiError> {
+        self.pipeline.preauthenticate(operation.map(|operation| (operation, action_of(operation))), caller).await
     }
 
     async fn refuse<T: Send>(
@@ -109,11 +109,11 @@ impl UseCases for Service {
         self.pipeline.refuse(operation, action_of(operation), caller, error).await
     }
 
-    async fn call(&self, caller: &Caller, request: Request) -> Result<Answer<Box<dyn Output>>, ApiError> {
+    async fn call(&self, caller: &Caller, request: Request) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
         let mut handler = request.handler;
-        let Answer { applied_index, age, .. } = handler.run(self, caller).await?;
+        let ServiceResponse { applied_index, age, .. } = handler.run(self, caller).await?;
         let output: Box<dyn Output> = handler;
-        Ok(Answer { output, applied_index, age })
+        Ok(ServiceResponse { output, applied_index, age })
     }
 }
 
@@ -160,11 +160,11 @@ mod tests {
                 let fits = match request.input().slot(place).unwrap() {
                     Slot::Text(_) | Slot::Texts(_) if field.kind == Kind::Text => true,
                     Slot::Secret(_) => matches!(field.kind, Kind::Text | Kind::Blob),
-                    Slot::Flag(_) => field.kind == Kind::Flag,
-                    Slot::Whole(_) => matches!(field.kind, Kind::Whole | Kind::Whole32),
+                    Slot::Bool(_) => field.kind == Kind::Bool,
+                    Slot::Integer(_) => matches!(field.kind, Kind::Integer | Kind::Integer32),
                     Slot::Number(_) | Slot::Numbers(_) => field.kind == Kind::Number,
                     Slot::Blob(_) => field.kind == Kind::Blob,
-                    Slot::Moment(_) => field.kind == Kind::Moment,
+                    Slot::Timestamp(_) => field.kind == Kind::Timestamp,
                     Slot::Texts(_) => field.wrapped().is_some(),
                     Slot::Text(_) => matches!(field.kind, Kind::Enumeration(_)),
                     Slot::Map(_) | Slot::One(_) | Slot::Many(_) => field.message.is_some(),

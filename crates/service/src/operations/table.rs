@@ -15,7 +15,7 @@ use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, 
 use crate::admin::cluster::{AddNode, CheckpointCluster, DescribeCluster, DigestCluster, RemoveNode, TransferLeader};
 use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
-use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, unseal_open_node};
+use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
 use crate::admin::upgrade::{DescribeUpgrade, FinalizeUpgrade, HoldUpgrade, RevertUpgrade};
 use crate::cloudtrail::verify::{ListTrailAnchors, VerifyTrail};
 use crate::cloudtrail::{
@@ -179,7 +179,7 @@ const CUSTOM: &[Entry] = &[
     Entry {
         operation: UnsealInput::OPERATION,
         action: Action::DescribeCluster,
-        handler: || custom(|_, _, input| Box::pin(ready(Ok(unseal_open_node(input))))),
+        handler: || custom(|_, _, input| Box::pin(ready(Ok(already_unsealed(input))))),
     },
 ];
 

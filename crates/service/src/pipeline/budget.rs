@@ -1,6 +1,6 @@
 //! The per-request budget: a step limit, a deadline and cooperative yielding.
 //!
-//! Code that iterates over caller-created data takes steps from [`Steps`] and calls [`Work::pause`], which yields to
+//! Code that iterates over caller-created data takes steps from [`Steps`] and calls [`RequestBudget::yield_if_needed`], which yields to
 //! other requests, checks the deadline, and rejects a request that has spent its budget. The budget counts steps
 //! instead of time, so that a request has the same outcome on every machine.
 //!
@@ -13,20 +13,20 @@ use types::{ApiError, ErrorCode, Steps};
 
 use super::authorize::Decision;
 
-const TOO_MUCH: &str =
+const BUDGET_EXCEEDED: &str =
     "The request exceeds the work limit for one request. Use fewer filters, fewer words in them, or simpler policies.";
 
 /// One request's budget, and the authorization decisions for the secrets of a batch. All contexts of the request share
 /// it.
 #[derive(Debug)]
-pub(crate) struct Work {
+pub(crate) struct RequestBudget {
     pub(crate) steps: Steps,
     deadline: Instant,
     /// Decisions for the per-secret audit records, keyed by the secret ID as given in the request.
     decisions: Mutex<Vec<(String, Decision)>>,
 }
 
-impl Work {
+impl RequestBudget {
     /// Creates the full budget of a request.
     pub(crate) fn until(deadline: Instant) -> Arc<Self> {
         Arc::new(Self::new(Steps::default(), deadline))
@@ -37,7 +37,7 @@ impl Work {
     }
 
     /// Stores the decision for one secret of a batch.
-    pub(crate) fn keep_decision(&self, secret: &str, decision: Decision) {
+    pub(crate) fn store_decision(&self, secret: &str, decision: Decision) {
         self.decisions.lock().unwrap_or_else(PoisonError::into_inner).push((secret.to_owned(), decision));
     }
 
@@ -55,12 +55,12 @@ impl Work {
     ///
     /// # Errors
     /// Validation if the step budget is spent, and ServiceUnavailable after the deadline.
-    pub(crate) async fn pause(&self) -> Result<(), ApiError> {
+    pub(crate) async fn yield_if_needed(&self) -> Result<(), ApiError> {
         if !self.steps.end_turn() {
             return Ok(());
         }
-        if self.steps.are_spent() {
-            return Err(too_much());
+        if self.steps.is_exhausted() {
+            return Err(budget_exceeded());
         }
         if Instant::now() >= self.deadline {
             return Err(ErrorCode::ServiceUnavailable.into());
@@ -70,6 +70,6 @@ impl Work {
     }
 }
 
-pub(crate) fn too_much() -> ApiError {
-    ApiError::new(ErrorCode::Validation, TOO_MUCH)
+pub(crate) fn budget_exceeded() -> ApiError {
+    ApiError::new(ErrorCode::Validation, BUDGET_EXCEEDED)
 }

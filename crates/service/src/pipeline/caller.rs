@@ -121,7 +121,7 @@ pub struct Caller {
 
 impl Caller {
     /// Returns a copy with a fresh deadline, for a short phase of a request that follows a long one.
-    pub(crate) fn arriving_now(&self) -> Self {
+    pub(crate) fn with_fresh_deadline(&self) -> Self {
         Self {
             credential: self.credential.copied(),
             region: self.region.clone(),
@@ -155,7 +155,7 @@ impl Caller {
 
 /// A use case's output, with the log index of the state that it reflects.
 #[derive(Debug)]
-pub struct Answer<T> {
+pub struct ServiceResponse<T> {
     pub output: T,
     /// The output reflects this log index or a later one.
     pub applied_index: u64,

@@ -55,16 +55,16 @@ impl RelaxedReads {
         match consistency(caller)? {
             Consistency::Linearizable => Ok(None),
             Consistency::Lease if self.lease => Ok(Some(Relaxation::Lease)),
-            Consistency::Lease => Err(switched_off("lease", "lease")),
+            Consistency::Lease => Err(reads_disabled("lease", "lease")),
             Consistency::Stale { max_age } => {
-                let most = self.stale_max_age.ok_or_else(|| switched_off("stale", "stale_max_age_ms"))?;
+                let most = self.stale_max_age.ok_or_else(|| reads_disabled("stale", "stale_max_age_ms"))?;
                 Ok(Some(Relaxation::Stale { max_age: max_age.map_or(most, |asked| asked.min(most)) }))
             }
         }
     }
 }
 
-fn switched_off(kind: &str, key: &str) -> ApiError {
+fn reads_disabled(kind: &str, key: &str) -> ApiError {
     let text = format!(
         "{CONSISTENCY_HEADER}: {kind} reads are disabled on this node. An operator can enable them with {key} in \
          the [reads] section of its configuration."

@@ -12,7 +12,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal, Region, Timestamp, limits
 use super::Extensions;
 use super::audit::Recording;
 use super::authenticate::session::Session;
-use super::budget::Work;
+use super::budget::RequestBudget;
 use super::caller::Caller;
 use super::replicated::Members;
 use super::resource_id::SecretTarget;
@@ -30,7 +30,7 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) namespace: Namespace,
     pub(crate) deadline: Instant,
     /// The request's remaining step and time budget.
-    pub(crate) work: Arc<Work>,
+    pub(crate) work: Arc<RequestBudget>,
     /// This node's clock. Use it only for values that are not replicated.
     pub(crate) now: Timestamp,
     pub(crate) vault: &'a Vault,
@@ -54,7 +54,7 @@ impl<'a> RequestContext<'a> {
 
     /// Returns this context as another principal would see it in `namespace`. Use it to evaluate decisions, never to
     /// act for that principal.
-    pub(crate) fn as_if_by(&self, principal: Principal, namespace: &Namespace) -> RequestContext<'_> {
+    pub(crate) fn as_principal(&self, principal: Principal, namespace: &Namespace) -> RequestContext<'_> {
         let (published, namespace, work) = (self.published.clone(), namespace.clone(), self.work.clone());
         RequestContext { published, principal, session: None, namespace, work, ..*self }
     }
@@ -66,9 +66,12 @@ impl<'a> RequestContext<'a> {
 
     /// Returns whether a session policy of the caller depends on the tags of secrets or keys, or on other metadata that
     /// changes in the same way.
-    pub(crate) fn session_rests_on_tags(&self) -> bool {
+    pub(crate) fn session_depends_on_tags(&self) -> bool {
         let policies = self.session.as_ref().and_then(|session| session.policies(self.state()));
-        policies.into_iter().flatten().any(|named| named.policy.asks_of_secrets() || named.policy.asks_of_keys())
+        policies
+            .into_iter()
+            .flatten()
+            .any(|named| named.policy.uses_secret_attributes() || named.policy.uses_key_attributes())
     }
 
     /// Returns the log index of the snapshot.
@@ -102,7 +105,7 @@ impl<'a> RequestContext<'a> {
     /// ResourceNotFound, InvalidRequest, InvalidParameter.
     pub(crate) fn live_primary(&self, target: &SecretTarget) -> Result<&Arc<Secret>, ApiError> {
         let secret = self.live_secret(target)?;
-        self.must_be_no_replica(secret)?;
+        self.must_not_be_replica(secret)?;
         Ok(secret)
     }
 
@@ -110,7 +113,7 @@ impl<'a> RequestContext<'a> {
     ///
     /// # Errors
     /// InvalidParameter.
-    pub(crate) fn must_be_no_replica(&self, secret: &Secret) -> Result<(), ApiError> {
+    pub(crate) fn must_not_be_replica(&self, secret: &Secret) -> Result<(), ApiError> {
         if self.state().is_replica(secret) { Err(not_on_a_replica()) } else { Ok(()) }
     }
 }

@@ -12,13 +12,13 @@ use std::time::Duration;
 use consensus::Member;
 use futures_util::future::join_all;
 use ipnet::IpNet;
-use rotators::{Callees, Choosing};
+use rotators::{AllowedAddresses, RotatorEgress};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
-use types::address::{is_of_nobody, plain};
+use types::address::{canonical_destination, is_forbidden_destination};
 
 /// Timeout for DNS lookups.
-pub(crate) const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The operator's allowlist of networks and hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,12 +62,12 @@ impl Destinations {
     }
 
     /// Returns an empty allowlist, which denies everything.
-    pub(crate) fn nowhere() -> Self {
+    pub(crate) fn deny_all() -> Self {
         Self { listed: Some(Default::default()) }
     }
 
     /// Returns whether `host` is listed or could resolve to a listed address.
-    pub(crate) fn may_have(&self, host: &str) -> bool {
+    pub(crate) fn may_allow_host(&self, host: &str) -> bool {
         self.listed.as_ref().is_none_or(|(networks, _)| !networks.is_empty()) || self.has(host, IpAddr::from([0; 4]))
     }
 
@@ -84,7 +84,7 @@ impl Destinations {
 
 /// Decides which addresses a node may connect to.
 #[derive(Default)]
-pub(crate) struct Reach {
+pub(crate) struct EgressPolicy {
     destinations: Destinations,
     /// Ports that this node listens on besides those in its membership entry.
     ports: Vec<u16>,
@@ -98,7 +98,7 @@ pub(crate) struct Nodes {
     ports: Vec<u16>,
 }
 
-impl Reach {
+impl EgressPolicy {
     /// Allows `destinations`, except for the addresses of the cluster's `members` and this node's other `ports`.
     pub(crate) fn outside_cluster(
         destinations: Destinations,
@@ -122,7 +122,7 @@ impl Reach {
         let port = |address: &String| address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
         let ports = of_nodes.iter().filter_map(port).chain(self.ports.iter().copied()).collect();
         let found = join_all(of_nodes.iter().map(|address| async move {
-            let found = timeout(LOOK_UP_TIMEOUT, lookup_host(address)).await;
+            let found = timeout(DNS_TIMEOUT, lookup_host(address)).await;
             found.ok().and_then(Result::ok).into_iter().flatten().map(|found| found.ip().to_canonical()).collect()
         }));
         let addresses: Vec<Vec<IpAddr>> = found.await;
@@ -132,21 +132,24 @@ impl Reach {
     /// Returns whether the node may connect to `address`, which `host` resolved to. `may_be_here` permits loopback
     /// addresses.
     pub(crate) fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, may_be_here: bool) -> bool {
-        let ip = plain(address.ip());
+        let ip = canonical_destination(address.ip());
         let is_node = (ip.is_loopback() || nodes.addresses.contains(&ip)) && nodes.ports.contains(&address.port());
-        !is_of_nobody(ip) && !is_node && (may_be_here || !ip.is_loopback()) && self.destinations.has(host, ip)
+        !is_forbidden_destination(ip)
+            && !is_node
+            && (may_be_here || !ip.is_loopback())
+            && self.destinations.has(host, ip)
     }
 }
 
-impl fmt::Debug for Reach {
+impl fmt::Debug for EgressPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reach").field("destinations", &self.destinations).finish_non_exhaustive()
+        f.debug_struct("EgressPolicy").field("destinations", &self.destinations).finish_non_exhaustive()
     }
 }
 
-impl Callees for Reach {
+impl RotatorEgress for EgressPolicy {
     /// Rotators are registered by the first account, which may use loopback addresses.
-    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> Choosing<'a> {
+    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a> {
         Box::pin(async move {
             let nodes = self.nodes().await;
             found.into_iter().filter(|address| self.allows(host, *address, &nodes, true)).collect()
@@ -164,14 +167,14 @@ mod tests {
     }
 
     /// Returns whether the address is allowed for a tenant's provider and for the first account's, respectively.
-    fn allowed(reach: &Reach, host: &str, address: &str) -> [bool; 2] {
+    fn allowed(reach: &EgressPolicy, host: &str, address: &str) -> [bool; 2] {
         let nodes = Nodes { addresses: vec!["10.0.0.1".parse().unwrap()], ports: vec![7400, 7401] };
         [false, true].map(|may_be_here| reach.allows(host, address.parse().unwrap(), &nodes, may_be_here))
     }
 
     #[test]
     fn default_blocks_local_and_node_addresses() {
-        let reach = Reach::default();
+        let reach = EgressPolicy::default();
         for (address, expected) in [
             ("10.0.0.2:443", [true, true]),
             ("[2001:db8::1]:443", [true, true]),
@@ -203,7 +206,7 @@ mod tests {
     fn allowlist_never_overrides_blocked_addresses() {
         let listed =
             destinations(&["10.1.0.0/16", "2001:db8::/32", "192.0.2.7"], &["Login.example.com", "*.corp.example"]);
-        let reach = Reach { destinations: listed.unwrap(), ..Reach::default() };
+        let reach = EgressPolicy { destinations: listed.unwrap(), ..EgressPolicy::default() };
         for (host, address, expected) in [
             ("anything", "10.1.2.3:443", true),
             ("anything", "[::ffff:10.1.2.3]:443", true),
@@ -225,7 +228,7 @@ mod tests {
         }
         assert_eq!(allowed(&reach, "login.example.com", "127.0.0.1:8443"), [false, true]);
 
-        let nothing = Reach { destinations: destinations(&[], &[]).unwrap(), ..Reach::default() };
+        let nothing = EgressPolicy { destinations: destinations(&[], &[]).unwrap(), ..EgressPolicy::default() };
         assert_eq!(allowed(&nothing, "login.example.com", "192.0.2.8:443"), [false; 2]);
     }
 
@@ -251,7 +254,7 @@ mod tests {
     async fn rotators_reach_loopback_except_node_ports() {
         let member = Member { peer_address: "127.0.0.1:7401".to_owned(), client_address: "127.0.0.1:7400".to_owned() };
         let members: Box<dyn Fn() -> Vec<Member> + Send + Sync> = Box::new(move || vec![member.clone()]);
-        let reach = Reach { members: Some(members), ..Reach::default() };
+        let reach = EgressPolicy { members: Some(members), ..EgressPolicy::default() };
         let found = ["127.0.0.1:9000", "127.0.0.1:7400", "169.254.169.254:80", "10.0.0.2:7400"];
         let found = found.map(|address| address.parse::<SocketAddr>().unwrap());
         assert_eq!(reach.allowed("lambda", found.to_vec()).await, [found[0], found[3]]);
@@ -264,7 +267,7 @@ mod tests {
             client_address: format!("127.0.0.1:{}", port + 1),
         };
         let members = move || vec![member(17_400), member(17_402)];
-        let reach = Reach { ports: vec![9_400], members: Some(Box::new(members)), ..Reach::default() };
+        let reach = EgressPolicy { ports: vec![9_400], members: Some(Box::new(members)), ..EgressPolicy::default() };
         let nodes = reach.nodes().await;
         assert_eq!(nodes.ports, [17_400, 17_401, 17_402, 17_403, 9_400]);
         assert!(nodes.addresses.contains(&std::net::Ipv4Addr::LOCALHOST.into()));

@@ -35,7 +35,7 @@ impl Intake {
     ///
     /// # Errors
     /// `ServiceUnavailable` if the memory or the peer's share is exhausted. The body should not be read in that case.
-    pub fn begin(&self, peer: Option<IpAddr>, announced: u64) -> Result<Held, ApiError> {
+    pub fn begin(&self, peer: Option<IpAddr>, announced: u64) -> Result<IntakePermit, ApiError> {
         let source = peer.map(Source::from);
         let announced = usize::try_from(announced).unwrap_or(usize::MAX).min(limits::REQUEST_BODY_BYTES);
         // The announced size is only checked here. Bytes are charged as they arrive.
@@ -45,7 +45,7 @@ impl Intake {
             drop(self.large.try_acquire(source, limits::REQUEST_OVERHEAD_BYTES + announced).map_err(full)?);
         }
         let charge = Charge { source, body_bytes: 0, all, large_pool: self.large.clone(), large: None };
-        Ok(Held(Arc::new(Mutex::new(charge))))
+        Ok(IntakePermit(Arc::new(Mutex::new(charge))))
     }
 
     /// Returns the number of bytes in use.
@@ -56,7 +56,7 @@ impl Intake {
 
 /// The memory charged to one request. It is released when the last clone is dropped.
 #[derive(Clone)]
-pub struct Held(Arc<Mutex<Charge>>);
+pub struct IntakePermit(Arc<Mutex<Charge>>);
 
 struct Charge {
     source: Option<Source>,
@@ -67,7 +67,7 @@ struct Charge {
     large: Option<Permit<Option<Source>>>,
 }
 
-impl Held {
+impl IntakePermit {
     /// Charges more bytes of the body, before they are stored.
     ///
     /// # Errors
@@ -101,9 +101,9 @@ impl Charge {
     }
 }
 
-impl fmt::Debug for Held {
+impl fmt::Debug for IntakePermit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Held({})", self.lock().body_bytes)
+        write!(f, "IntakePermit({})", self.lock().body_bytes)
     }
 }
 
@@ -118,12 +118,12 @@ mod tests {
     const OVERHEAD: usize = limits::REQUEST_OVERHEAD_BYTES;
     const LARGE: usize = limits::REQUEST_BODY_BYTES;
 
-    fn receive(intake: &Intake, host: u8, bytes: usize) -> Result<Held, ApiError> {
+    fn receive(intake: &Intake, host: u8, bytes: usize) -> Result<IntakePermit, ApiError> {
         let held = intake.begin(Some([192, 0, 2, host].into()), bytes as u64)?;
         held.grow(bytes).map(|()| held)
     }
 
-    fn fill(intake: &Intake, host: u8, bytes: usize) -> Vec<Held> {
+    fn fill(intake: &Intake, host: u8, bytes: usize) -> Vec<IntakePermit> {
         std::iter::from_fn(|| receive(intake, host, bytes).ok()).collect()
     }
 
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn announced_size_is_not_charged() {
         let intake = Intake::default();
-        let many: Vec<Held> = (0..1_000).map(|_| intake.begin(None, 1 << 20).unwrap()).collect();
+        let many: Vec<IntakePermit> = (0..1_000).map(|_| intake.begin(None, 1 << 20).unwrap()).collect();
         assert_eq!(intake.held(), many.len() * OVERHEAD);
     }
 }

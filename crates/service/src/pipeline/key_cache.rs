@@ -14,7 +14,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 ///
 /// An entry matches only the index at which it was decrypted, so every state that includes a change sees it. A replaced
 /// or evicted value is dropped, and zeroized by its own type, when the last request releases it.
-pub(crate) struct Opened<K, V> {
+pub(crate) struct KeyCache<K, V> {
     entries: RwLock<HashMap<K, Entry<V>>>,
     capacity: usize,
 }
@@ -24,7 +24,7 @@ struct Entry<V> {
     value: Arc<V>,
 }
 
-impl<K: Clone + Eq + Hash, V> Opened<K, V> {
+impl<K: Clone + Eq + Hash, V> KeyCache<K, V> {
     pub(crate) fn new(capacity: usize) -> Self {
         Self { entries: RwLock::default(), capacity }
     }
@@ -46,7 +46,7 @@ impl<K: Clone + Eq + Hash, V> Opened<K, V> {
             return Ok(entry.value.clone());
         }
         let value = Arc::new(open()?);
-        self.keep(name.to_owned(), Entry { changed_at, value: value.clone() });
+        self.insert_entry(name.to_owned(), Entry { changed_at, value: value.clone() });
         Ok(value)
     }
 
@@ -59,7 +59,7 @@ impl<K: Clone + Eq + Hash, V> Opened<K, V> {
         self.entries.read().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    fn keep(&self, name: K, entry: Entry<V>) {
+    fn insert_entry(&self, name: K, entry: Entry<V>) {
         let mut entries = self.entries.write().unwrap_or_else(PoisonError::into_inner);
         // A request on an older state must not evict a newer entry.
         if entries.get(&name).is_some_and(|kept| kept.changed_at > entry.changed_at) {
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn older_state_keeps_newer_entry_cached() {
-        let opened = Opened::<String, u32>::new(8);
+        let opened = KeyCache::<String, u32>::new(8);
         assert_eq!(*opened.get_or_open("a", 1, open(10)).unwrap(), 10);
         assert_eq!(*opened.get_or_open("a", 1, open(99)).unwrap(), 10);
         assert_eq!(*opened.get_or_open("a", 2, open(20)).unwrap(), 20);
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn evicted_value_drops_with_last_reference() {
-        let opened = Opened::<u32, u32>::new(8);
+        let opened = KeyCache::<u32, u32>::new(8);
         let held = opened.get_or_open(&1, 1, open(10)).unwrap();
         let other = Arc::downgrade(&opened.get_or_open(&2, 1, open(20)).unwrap());
         opened.retain(|name, _| *name == 1);
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn cache_never_exceeds_capacity() {
-        let opened = Opened::<u32, u32>::new(3);
+        let opened = KeyCache::<u32, u32>::new(3);
         for name in 0..10 {
             opened.get_or_open(&name, 1, open(name)).unwrap();
             assert!(opened.entries.read().unwrap().len() <= 3);

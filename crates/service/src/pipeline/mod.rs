@@ -35,21 +35,21 @@ use types::{ApiError, ErrorCode, Namespace, Principal, ProposalId, Region, Times
 
 use audit::{IS_AUDITED, OpenRecord, Recorder, Recording};
 use authenticate::access_key_usage::KeyUses;
-use authenticate::{Authenticator, Proved};
-use authorize::{Action, authorize_any, must_be_admitted, rests_on_tags};
-use budget::Work;
-use caller::{Answer, Caller, Credential};
+use authenticate::{Authenticated, Authenticator};
+use authorize::{Action, authorize_any, depends_on_tags, must_be_admitted};
+use budget::RequestBudget;
+use caller::{Caller, Credential, ServiceResponse};
 use consistency::{Relaxation, RelaxedReads, consistency};
 pub(crate) use context::{RequestContext, deadline, not_on_a_replica};
 pub(crate) use extensions::Extensions;
 use replicated::Replicated;
 pub(crate) use simple_write::{Change, SimpleWrite};
-use throttle::{ServiceLimits, Throttle, Turn};
+use throttle::{InFlightGuard, ServiceLimits, Throttle};
 pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCase, Write};
 use vault::Vault;
 
 const SEALED: &str = "The node is sealed.";
-const KEEPS_CHANGING: &str = "The request conflicted with concurrent changes. Nothing was changed. Retry it.";
+const CONCURRENT_CHANGES: &str = "The request conflicted with concurrent changes. Nothing was changed. Retry it.";
 
 /// The request pipeline: everything between a frontend and the replicated state.
 pub(crate) struct Pipeline<R> {
@@ -125,9 +125,9 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Evicts cached key material of KMS keys and access keys that may no longer be used.
-    pub(crate) fn forget_unusable(&self, state: &State) {
-        self.vault.forget_unusable(state);
-        self.authenticator.forget_unusable(state);
+    pub(crate) fn evict_unusable(&self, state: &State) {
+        self.vault.evict_unusable(state);
+        self.authenticator.evict_unusable(state);
     }
 
     /// Admits a request. It counts as in flight until the returned permit is dropped.
@@ -135,33 +135,33 @@ impl<R: Replicated> Pipeline<R> {
     /// # Errors
     /// Throttling after too many authentication failures; ServiceUnavailable if too many requests are in flight or the
     /// node is sealed.
-    pub(crate) fn enter(&self, caller: &Caller) -> Result<Turn<'_>, ApiError> {
+    pub(crate) fn enter(&self, caller: &Caller) -> Result<InFlightGuard<'_>, ApiError> {
         if (self.is_sealed)() {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
         }
-        self.throttle.enter(caller, || self.knows(caller))
+        self.throttle.enter(caller, || self.recognizes(caller))
     }
 
     /// Returns whether this node's local state recognizes the credential. Does not authenticate the caller.
-    fn knows(&self, caller: &Caller) -> bool {
-        self.authenticator.knows(&caller.credential, &self.replicated.local_state().state)
+    fn recognizes(&self, caller: &Caller) -> bool {
+        self.authenticator.recognizes(&caller.credential, &self.replicated.local_state().state)
     }
 
     /// Writes an audit intent record before authentication, if this node recognizes the credential.
-    fn begin(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
-        if !IS_AUDITED || !self.recording.trail.has_beginnings() {
+    fn record_intent(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
+        if !IS_AUDITED || !self.recording.trail.intents_enabled() {
             return;
         }
         let published = self.replicated.local_state();
-        if self.authenticator.knows(&caller.credential, &published.state) {
+        if self.authenticator.recognizes(&caller.credential, &published.state) {
             call.show(record);
             record.begin(self.authenticator.claimed(&caller.credential, &published.state));
         }
     }
 
     /// Counts a request without a credential. Returns `error`, or Throttling if its address has failed too often.
-    pub(crate) fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
-        self.throttle.nameless(peer, error)
+    pub(crate) fn reject_anonymous(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
+        self.throttle.reject_anonymous(peer, error)
     }
 
     pub(crate) fn open_record<'a>(&'a self, action: Action, caller: &'a Caller) -> OpenRecord<'a> {
@@ -170,10 +170,14 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Runs a read use case directly, for tests.
     #[cfg(test)]
-    pub(crate) async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<Answer<U::Output>, ApiError> {
+    pub(crate) async fn read<U: Read>(
+        &self,
+        caller: &Caller,
+        input: U::Input,
+    ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
         let answer = self.run_read(caller, &mut call).await?;
-        call.answered(answer)
+        call.into_response(answer)
     }
 
     /// Runs a write use case.
@@ -181,21 +185,25 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         caller: &Caller,
         input: U::Input,
-    ) -> Result<Answer<U::Output>, ApiError> {
+    ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
         let answer = self.run_write(caller, &mut call).await?;
-        call.answered(answer)
+        call.into_response(answer)
     }
 
     /// Runs a read on one snapshot taken after the read barrier. Only data covered by a relaxed read may be older.
     ///
     /// # Correctness
     /// A relaxed read is authenticated and authorized against state that is as fresh as for any other read.
-    pub(crate) async fn run_read(&self, caller: &Caller, call: &mut dyn DynRead) -> Result<Answer<()>, ApiError> {
+    pub(crate) async fn run_read(
+        &self,
+        caller: &Caller,
+        call: &mut dyn DynRead,
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
         let result = self.read_recorded(caller, call, &mut record).await;
         if let (Ok(answer), Some(output)) = (&result, call.output()) {
-            record.answered(output, answer.applied_index);
+            record.capture_response(output, answer.applied_index);
         }
         record.end(result).await
     }
@@ -206,10 +214,10 @@ impl<R: Replicated> Pipeline<R> {
         caller: &Caller,
         call: &mut dyn DynRead,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<()>, ApiError> {
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let _turn = self.enter(caller)?;
-        if record.may_give_secrets() {
-            self.begin(caller, call, record);
+        if record.may_return_secrets() {
+            self.record_intent(caller, call, record);
         }
         let relaxation = match call.may_be_relaxed() {
             true => self.relaxed_reads.relaxation(caller),
@@ -222,24 +230,24 @@ impl<R: Replicated> Pipeline<R> {
             }
             // A lease saves nothing, because authentication needs the read barrier anyway. An invalid consistency value
             // is reported only after authentication.
-            Ok(Some(Relaxation::Lease) | None) | Err(_) => (self.view_past_barrier(caller, record).await?, None),
+            Ok(Some(Relaxation::Lease) | None) | Err(_) => (self.linearizable_view(caller, record).await?, None),
         };
         self.throttle.charge(&ctx.principal, caller.arrived)?;
         let relaxation = relaxation?;
         let action = call.action();
         call.parse(&ctx.namespace, record)?;
-        let mut ctx = ctx.abroad(action, call.target()?).unwrap_or(ctx);
+        let mut ctx = ctx.cross_account(action, call.target()?).unwrap_or(ctx);
         let mut age = age;
-        if age.is_some() && rests_on_tags(&ctx, call.target()?) {
+        if age.is_some() && depends_on_tags(&ctx, call.target()?) {
             // Tags are normally data that may be stale, but here authorization depends on them.
-            let newer = self.view_past_barrier(caller, record).await?;
-            (ctx, age) = (newer.abroad(action, call.target()?).unwrap_or(newer), None);
+            let newer = self.linearizable_view(caller, record).await?;
+            (ctx, age) = (newer.cross_account(action, call.target()?).unwrap_or(newer), None);
         }
         if let Some(relaxation) = relaxation {
             authorize_any(&ctx, relaxation.action(), call.target()?, &mut record.decision)?;
         }
         call.act(&ctx, &mut record.decision).await?;
-        Ok(Answer { output: (), applied_index: ctx.published.applied_index, age })
+        Ok(ServiceResponse { output: (), applied_index: ctx.published.applied_index, age })
     }
 
     /// Runs a write.
@@ -248,11 +256,15 @@ impl<R: Replicated> Pipeline<R> {
     /// The write is planned on this node's local state, which may be stale. That is safe because `apply` rejects a
     /// command whose preconditions have changed since `decided_at`, and because an error, or a response without a
     /// command, is returned only from a snapshot taken after the read barrier.
-    pub(crate) async fn run_write(&self, caller: &Caller, call: &mut dyn DynWrite) -> Result<Answer<()>, ApiError> {
+    pub(crate) async fn run_write(
+        &self,
+        caller: &Caller,
+        call: &mut dyn DynWrite,
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
         let result = self.write_recorded(caller, call, &mut record).await;
         if let (Ok(answer), Some(output)) = (&result, call.output()) {
-            record.answered(output, answer.applied_index);
+            record.capture_response(output, answer.applied_index);
         }
         record.end(result).await
     }
@@ -263,11 +275,11 @@ impl<R: Replicated> Pipeline<R> {
         caller: &Caller,
         input: U::Input,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<U::Output>, ApiError> {
+    ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
         let answer = self.write_recorded(caller, &mut call, record).await?;
-        let answer = call.answered(answer)?;
-        record.answered(&answer.output, answer.applied_index);
+        let answer = call.into_response(answer)?;
+        record.capture_response(&answer.output, answer.applied_index);
         Ok(answer)
     }
 
@@ -277,19 +289,19 @@ impl<R: Replicated> Pipeline<R> {
         caller: &Caller,
         call: &mut dyn DynWrite,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<()>, ApiError> {
+    ) -> Result<ServiceResponse<()>, ApiError> {
         let _turn = self.enter(caller)?;
-        record.must_be_recordable()?;
-        self.begin(caller, call, record);
-        record.hasten().await;
+        record.check_recordable()?;
+        self.record_intent(caller, call, record);
+        record.flush_soon().await;
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
             // `apply` knows which policies depend on tags, except for session policies. It does not know about console
             // sign-outs either.
-            Ok(ctx) if !ctx.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
+            Ok(ctx) if !ctx.session_depends_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
                 (ctx, false)
             }
             // Also, the caller may be too new for this node's local state.
-            Ok(_) | Err(_) => (self.view_past_barrier(caller, record).await?, true),
+            Ok(_) | Err(_) => (self.linearizable_view(caller, record).await?, true),
         };
         self.throttle.charge(&ctx.principal, caller.arrived)?;
         // Writes ignore the consistency header but reject an invalid value.
@@ -297,17 +309,17 @@ impl<R: Replicated> Pipeline<R> {
         call.parse(&ctx.namespace, record)?;
 
         for _ in 0..limits::DECISIONS_PER_REQUEST {
-            let abroad = ctx.abroad(call.action(), call.target()?);
+            let abroad = ctx.cross_account(call.action(), call.target()?);
             let here = abroad.as_ref().unwrap_or(&ctx);
             let refusal = match call.plan(here, &mut record.decision) {
                 Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
                     (Ok(applied), applied_index) => {
-                        let newer = match call.answers_from_state() {
-                            true => Some(self.view_of_change(caller, record).await?),
+                        let newer = match call.responds_from_state() {
+                            true => Some(self.view_after_write(caller, record).await?),
                             false => None,
                         };
                         call.applied(applied, newer.as_ref().unwrap_or(here))?;
-                        return Ok(Answer { output: (), applied_index, age: None });
+                        return Ok(ServiceResponse { output: (), applied_index, age: None });
                     }
                     (Err(refusal), _) => Some(refusal),
                 },
@@ -317,17 +329,17 @@ impl<R: Replicated> Pipeline<R> {
                     Ok(_) | Err(Refusal::Api(_)) => return Err(error),
                     Err(refusal) => Some(refusal),
                 },
-                Ok(Plan::Answer(())) if past_barrier => {
-                    return Ok(Answer { output: (), applied_index: ctx.published.applied_index, age: None });
+                Ok(Plan::Respond(())) if past_barrier => {
+                    return Ok(ServiceResponse { output: (), applied_index: ctx.published.applied_index, age: None });
                 }
                 Err(error) if past_barrier => return Err(error),
                 // This node's state may be stale.
-                Ok(Plan::Answer(())) | Err(_) => None,
+                Ok(Plan::Respond(())) | Err(_) => None,
             };
             if let Some(error) = refusal.and_then(|refusal| call.refused(refusal, here)) {
                 return Err(error);
             }
-            let newer = self.view_past_barrier(caller, record).await?;
+            let newer = self.linearizable_view(caller, record).await?;
             if newer.namespace != ctx.namespace {
                 // The caller's account has changed since the request was parsed.
                 break;
@@ -335,7 +347,7 @@ impl<R: Replicated> Pipeline<R> {
             ctx = newer;
             past_barrier = true;
         }
-        Err(ApiError::new(ErrorCode::ServiceUnavailable, KEEPS_CHANGING))
+        Err(ApiError::new(ErrorCode::ServiceUnavailable, CONCURRENT_CHANGES))
     }
 
     /// Authenticates the caller before any large request body is decoded.
@@ -346,12 +358,12 @@ impl<R: Replicated> Pipeline<R> {
     /// # Errors
     /// Errors from [`Self::enter`] and authentication; ServiceUnavailable if this node does not know the caller and has
     /// no quorum.
-    pub(crate) async fn prove(
+    pub(crate) async fn preauthenticate(
         &self,
         operation: Option<(&'static Operation, Action)>,
         caller: &Caller,
     ) -> Result<(), ApiError> {
-        let result = self.prove_unrecorded(caller).await;
+        let result = self.preauthenticate_unrecorded(caller).await;
         match operation {
             Some((operation, action)) if result.is_err() => {
                 self.open_record(action, caller).of_operation(Some(operation)).end(result).await
@@ -360,7 +372,7 @@ impl<R: Replicated> Pipeline<R> {
         }
     }
 
-    async fn prove_unrecorded(&self, caller: &Caller) -> Result<(), ApiError> {
+    async fn preauthenticate_unrecorded(&self, caller: &Caller) -> Result<(), ApiError> {
         let _turn = self.enter(caller)?;
         let authenticate =
             |state: &State| self.authenticator.authenticate(&caller.credential, state, self.clock.now()).map(drop);
@@ -372,8 +384,8 @@ impl<R: Replicated> Pipeline<R> {
         let published = published.map_err(no_quorum)?;
         let result = authenticate(&published.state);
         if result.as_ref().is_err_and(is_failed_authentication) {
-            self.throttle.failed(caller);
-            self.authenticator.tell_unbound(caller, &published.state);
+            self.throttle.record_auth_failure(caller);
+            self.authenticator.warn_if_unbound(caller, &published.state);
         }
         result
     }
@@ -399,7 +411,7 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<T, ApiError> {
         let _turn = self.enter(caller)?;
-        let ctx = self.view_past_barrier(caller, record).await?;
+        let ctx = self.linearizable_view(caller, record).await?;
         self.throttle.charge(&ctx.principal, caller.arrived)?;
         Err(error)
     }
@@ -420,16 +432,16 @@ impl<R: Replicated> Pipeline<R> {
     ///
     /// # Errors
     /// OutcomeUnknown: the write was applied, but the resulting state could not be read.
-    async fn view_of_change<'a>(
+    async fn view_after_write<'a>(
         &'a self,
         caller: &'a Caller,
         record: &mut OpenRecord<'_>,
     ) -> Result<RequestContext<'a>, ApiError> {
-        self.view_past_barrier(caller, record).await.map_err(|_| ErrorCode::OutcomeUnknown.into())
+        self.linearizable_view(caller, record).await.map_err(|_| ErrorCode::OutcomeUnknown.into())
     }
 
     /// Authenticates the caller on a snapshot that includes every write acknowledged so far.
-    pub(crate) async fn view_past_barrier<'a>(
+    pub(crate) async fn linearizable_view<'a>(
         &'a self,
         caller: &'a Caller,
         record: &mut OpenRecord<'_>,
@@ -461,7 +473,7 @@ impl<R: Replicated> Pipeline<R> {
         let ctx = self.context(caller, published, record);
         // Count failures only here: a stale snapshot would also reject valid callers that it does not know yet.
         if record.principal.is_none() && ctx.as_ref().is_err_and(is_failed_authentication) {
-            self.throttle.failed(caller);
+            self.throttle.record_auth_failure(caller);
         }
         ctx
     }
@@ -483,7 +495,7 @@ impl<R: Replicated> Pipeline<R> {
             self.key_uses.note(signature.as_ref(), &caller.region, now, &published);
         }
         if !self.regions.contains(&caller.region) {
-            return Err(self.not_served(caller));
+            return Err(self.region_not_served(caller));
         }
         let account = proved.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
         let account = account.ok_or(ErrorCode::ServiceUnavailable)?;
@@ -494,24 +506,24 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Returns a request context for the system principal, without authentication or authorization.
-    pub(crate) fn own_view<'a>(
+    pub(crate) fn system_view<'a>(
         &'a self,
         caller: &'a Caller,
         published: Arc<Published>,
         namespace: Namespace,
     ) -> RequestContext<'a> {
-        let itself = Proved { principal: Principal::System, session: None };
-        self.view_of(caller, itself, namespace, self.clock.now(), published, Work::until(deadline(caller)))
+        let itself = Authenticated { principal: Principal::System, session: None };
+        self.view_of(caller, itself, namespace, self.clock.now(), published, RequestBudget::until(deadline(caller)))
     }
 
     fn view_of<'a>(
         &'a self,
         caller: &'a Caller,
-        Proved { principal, session }: Proved,
+        Authenticated { principal, session }: Authenticated,
         namespace: Namespace,
         now: Timestamp,
         published: Arc<Published>,
-        work: Arc<Work>,
+        work: Arc<RequestBudget>,
     ) -> RequestContext<'a> {
         RequestContext {
             caller,
@@ -531,7 +543,7 @@ impl<R: Replicated> Pipeline<R> {
         }
     }
 
-    fn not_served(&self, caller: &Caller) -> ApiError {
+    fn region_not_served(&self, caller: &Caller) -> ApiError {
         match &caller.credential {
             Credential::Signature(_) => {
                 ApiError::new(ErrorCode::InvalidSignature, "Credential should be scoped to a valid region.")

@@ -23,7 +23,7 @@ impl SecretTarget {
     pub(crate) fn owner(&self) -> Option<AccountId> {
         match &self.id {
             SecretId::Arn(arn) => arn.account(),
-            SecretId::Name(_) | SecretId::Nowhere => None,
+            SecretId::Name(_) | SecretId::Unresolvable => None,
         }
     }
 }
@@ -108,7 +108,7 @@ pub(crate) fn find<'a>(target: &KeyTarget, ctx: &'a RequestContext<'_>) -> Resul
     let namespace = || target.namespace(&ctx.namespace.region);
     match &target.name {
         KeyName::Id(id) => {
-            let key = ctx.state().encryption_key(id).filter(|key| is_here && key.is_found_in(&ctx.namespace));
+            let key = ctx.state().encryption_key(id).filter(|key| is_here && key.is_visible_in(&ctx.namespace));
             key.ok_or_else(|| no_key(&namespace(), id))
         }
         KeyName::Alias(name) => {
@@ -131,5 +131,5 @@ pub(crate) fn unnamed_default<'a>(ctx: &'a RequestContext<'_>) -> Option<&'a Arc
         return None;
     }
     let key = ctx.state().encryption_key(&ctx.state().cluster()?.default_key)?;
-    Some(key).filter(|key| key.is_found_in(&ctx.namespace))
+    Some(key).filter(|key| key.is_visible_in(&ctx.namespace))
 }

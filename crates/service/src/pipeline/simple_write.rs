@@ -63,7 +63,7 @@ impl<U: SimpleWrite> Write for U {
 /// Any command whose result carries no data, or `None` if there is nothing to change.
 impl<R> Change<R> for Option<Command> {
     fn plan<T: Default>(self, _: &R, _: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
-        Ok(self.map_or_else(|| Plan::Answer(T::default()), Plan::Propose))
+        Ok(self.map_or_else(|| Plan::Respond(T::default()), Plan::Propose))
     }
 
     fn matches(applied: &Applied) -> bool {

@@ -35,7 +35,7 @@ use super::caller::{Caller, Credential};
 
 const BUSY: &str = "The node has too many requests in flight. Nothing was changed. Retry the request.";
 /// The cost of one request, in units of progress.
-const TURN: u64 = 1 << 20;
+const REQUEST_COST: u64 = 1 << 20;
 /// Number of lock shards for the buckets.
 const SHARDS: usize = 64;
 
@@ -62,22 +62,22 @@ pub(crate) struct Throttle {
     begun: Instant,
     pub(crate) in_flight: Arc<AtomicUsize>,
     progress: AtomicU64,
-    active: Active,
+    active: ActivePrincipals,
     principals: Buckets<Share>,
     failures: Buckets<Bucket>,
     /// Web identity claims that have been verified before.
-    vouched: Buckets<Vouched>,
+    vouched: Buckets<VerifiedClaims>,
 }
 
 /// Hash of a web identity token's claims and its source address.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Claim(u64);
+pub(crate) struct ClaimsHash(u64);
 
 /// Counts a request as in flight until dropped.
 #[derive(Debug)]
-pub(crate) struct Turn<'a>(&'a AtomicUsize);
+pub(crate) struct InFlightGuard<'a>(&'a AtomicUsize);
 
-impl Drop for Turn<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -90,7 +90,7 @@ impl Throttle {
             begun: Instant::now(),
             in_flight: Arc::default(),
             progress: AtomicU64::new(0),
-            active: Active::default(),
+            active: ActivePrincipals::default(),
             principals: Buckets::new(limits::PRINCIPAL_BUCKETS),
             failures: Buckets::new(limits::FAILURE_BUCKETS),
             vouched: Buckets::new(limits::FAILURE_BUCKETS),
@@ -98,15 +98,19 @@ impl Throttle {
     }
 
     /// Admits a request before any other check. `is_known` reports whether this node knows the credential. A request
-    /// without a credential is not rejected here for other callers' failures: see [`Throttle::nameless`].
+    /// without a credential is not rejected here for other callers' failures: see [`Throttle::reject_anonymous`].
     ///
     /// # Errors
     /// Throttling after too many failed authentications, and ServiceUnavailable if too many requests are in flight.
-    pub(crate) fn enter(&self, caller: &Caller, is_known: impl FnOnce() -> bool) -> Result<Turn<'_>, ApiError> {
+    pub(crate) fn enter(
+        &self,
+        caller: &Caller,
+        is_known: impl FnOnce() -> bool,
+    ) -> Result<InFlightGuard<'_>, ApiError> {
         if !matches!(caller.credential, Credential::Nothing) {
-            self.must_not_guess(caller, || self.credential(caller), is_known)?;
+            self.check_failure_budget(caller, || self.credential(caller), is_known)?;
         }
-        let turn = Turn(&self.in_flight);
+        let turn = InFlightGuard(&self.in_flight);
         if self.in_flight.fetch_add(1, Ordering::Relaxed) >= limits::REQUESTS_IN_FLIGHT {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, BUSY));
         }
@@ -115,15 +119,15 @@ impl Throttle {
 
     /// Rejects a credential that has failed too often from this address, and any unknown credential from an address
     /// with too many failures.
-    fn must_not_guess(
+    fn check_failure_budget(
         &self,
         caller: &Caller,
         name: impl FnOnce() -> u64,
         is_known: impl FnOnce() -> bool,
     ) -> Result<(), ApiError> {
-        let Some(rate) = self.limits.failures.filter(|_| !self.failures.are_empty()) else { return Ok(()) };
+        let Some(rate) = self.limits.failures.filter(|_| !self.failures.is_empty()) else { return Ok(()) };
         let now = self.clock(caller.arrived);
-        let spent = |source: u64, meter: Meter| self.failures.look(source, |bucket| bucket.is_empty(now, meter));
+        let spent = |source: u64, meter: Meter| self.failures.check_entry(source, |bucket| bucket.is_empty(now, meter));
         if spent(name(), Meter::of(rate)) || spent(self.address(caller.peer), Meter::of_address(rate)) && !is_known() {
             return Err(ErrorCode::Throttling.into());
         }
@@ -134,19 +138,19 @@ impl Throttle {
     ///
     /// # Errors
     /// Throttling after too many failures.
-    pub(crate) fn enter_claim(&self, caller: &Caller, claimed: &impl Hash) -> Result<Claim, ApiError> {
+    pub(crate) fn enter_claim(&self, caller: &Caller, claimed: &impl Hash) -> Result<ClaimsHash, ApiError> {
         let name = self.failures.name(&(caller.peer.map(Source::from), claimed));
-        self.must_not_guess(caller, || name, || self.vouched.look(name, |_| true))?;
-        Ok(Claim(name))
+        self.check_failure_budget(caller, || name, || self.vouched.check_entry(name, |_| true))?;
+        Ok(ClaimsHash(name))
     }
 
     /// Counts a token that failed verification.
-    pub(crate) fn claim_failed(&self, caller: &Caller, Claim(name): Claim) {
+    pub(crate) fn claim_failed(&self, caller: &Caller, ClaimsHash(name): ClaimsHash) {
         self.count_failure(caller, name);
     }
 
     /// Remembers verified claims, so that other callers' failures from the same address do not lock them out.
-    pub(crate) fn claim_held(&self, caller: &Caller, Claim(name): Claim) {
+    pub(crate) fn claim_verified(&self, caller: &Caller, ClaimsHash(name): ClaimsHash) {
         let now = self.clock(caller.arrived);
         self.vouched.with(name, |vouched| vouched.at = now);
     }
@@ -158,7 +162,7 @@ impl Throttle {
     pub(crate) fn charge(&self, principal: &Principal, arrived: Instant) -> Result<(), ApiError> {
         let now = self.clock(arrived);
         let contended = self.in_flight.load(Ordering::Relaxed) > limits::CONTENDED_REQUESTS;
-        let fair = Meter { cost: TURN, depth: u64::from(limits::SHARE_BURST) * TURN };
+        let fair = Meter { cost: REQUEST_COST, depth: u64::from(limits::SHARE_BURST) * REQUEST_COST };
         let name = match principal {
             // Callers choose their own session names, so all sessions of a role share one bucket.
             Principal::Session(session) => self.principals.name(&session.role),
@@ -173,28 +177,28 @@ impl Throttle {
             if self.limits.requests.is_some_and(|rate| !share.ceiling.take(now, Meter::of(rate))) {
                 return false;
             }
-            share.turns.take_what_is_there(progress, fair);
-            self.progress.fetch_add(TURN / active, Ordering::Relaxed);
+            share.turns.take_saturating(progress, fair);
+            self.progress.fetch_add(REQUEST_COST / active, Ordering::Relaxed);
             true
         });
         if admitted { Ok(()) } else { Err(ErrorCode::Throttling.into()) }
     }
 
     /// Counts a failed authentication.
-    pub(crate) fn failed(&self, caller: &Caller) {
+    pub(crate) fn record_auth_failure(&self, caller: &Caller) {
         self.count_failure(caller, self.credential(caller));
     }
 
     fn count_failure(&self, caller: &Caller, name: u64) {
         let Some(rate) = self.limits.failures else { return };
         let now = self.clock(caller.arrived);
-        self.failures.with(name, |bucket| bucket.take_what_is_there(now, Meter::of(rate)));
-        self.failures.with(self.address(caller.peer), |bucket| bucket.take_what_is_there(now, Meter::of_address(rate)));
+        self.failures.with(name, |bucket| bucket.take_saturating(now, Meter::of(rate)));
+        self.failures.with(self.address(caller.peer), |bucket| bucket.take_saturating(now, Meter::of_address(rate)));
     }
 
     /// Counts a request without a credential as a failure. Returns `error`, or Throttling if the address has failed too
     /// often.
-    pub(crate) fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
+    pub(crate) fn reject_anonymous(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
         let Some(rate) = self.limits.failures else { return error };
         let now = self.clock(Instant::now());
         let meter = Meter::of_address(rate);
@@ -263,7 +267,7 @@ impl Bucket {
     }
 
     /// Takes a token, or whatever remains of one. This is for events that can no longer be rejected.
-    fn take_what_is_there(&mut self, now: u64, meter: Meter) {
+    fn take_saturating(&mut self, now: u64, meter: Meter) {
         self.full_at = self.after_one(now, meter).min(now.saturating_add(meter.depth));
     }
 
@@ -279,23 +283,23 @@ struct Share {
     turns: Bucket,
     /// Refilled by the clock.
     ceiling: Bucket,
-    seen: Seen,
+    seen: LastActivePeriod,
 }
 
 /// The last period in which a principal was counted, or 0 if there is none.
-type Seen = u64;
+type LastActivePeriod = u64;
 
 /// Counts the principals that sent requests in the current and the previous period.
 #[derive(Debug, Default)]
-struct Active {
+struct ActivePrincipals {
     period: AtomicU64,
     now: AtomicU64,
     before: AtomicU64,
 }
 
-impl Active {
+impl ActivePrincipals {
     /// Marks a principal as active and returns the number of active principals, including it.
-    fn with(&self, seen: &mut Seen, clock: u64) -> u64 {
+    fn with(&self, seen: &mut LastActivePeriod, clock: u64) -> u64 {
         let nanos = u64::try_from(limits::SHARE_PERIOD.as_nanos()).unwrap_or(u64::MAX);
         let period = clock / nanos + 1;
         let last = self.period.load(Ordering::Relaxed);
@@ -312,30 +316,30 @@ impl Active {
 }
 
 /// Orders entries for eviction: the entry with the lowest value is evicted first.
-trait Taken {
-    fn taken(&self) -> u64;
+trait EvictionRank {
+    fn eviction_rank(&self) -> u64;
 }
 
-impl Taken for Bucket {
-    fn taken(&self) -> u64 {
+impl EvictionRank for Bucket {
+    fn eviction_rank(&self) -> u64 {
         self.full_at
     }
 }
 
-impl Taken for Share {
-    fn taken(&self) -> u64 {
+impl EvictionRank for Share {
+    fn eviction_rank(&self) -> u64 {
         self.turns.full_at
     }
 }
 
 /// When the claims were last verified.
 #[derive(Clone, Copy, Debug, Default)]
-struct Vouched {
+struct VerifiedClaims {
     at: u64,
 }
 
-impl Taken for Vouched {
-    fn taken(&self) -> u64 {
+impl EvictionRank for VerifiedClaims {
+    fn eviction_rank(&self) -> u64 {
         self.at
     }
 }
@@ -348,7 +352,7 @@ struct Buckets<V> {
     entries: AtomicUsize,
 }
 
-impl<V: Taken + Default> Buckets<V> {
+impl<V: EvictionRank + Default> Buckets<V> {
     fn new(capacity: usize) -> Self {
         Self {
             hasher: RandomState::new(),
@@ -362,12 +366,12 @@ impl<V: Taken + Default> Buckets<V> {
         self.hasher.hash_one(name)
     }
 
-    fn are_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.entries.load(Ordering::Relaxed) == 0
     }
 
     /// Tests an entry. Returns false if there is none, which is equivalent to a full bucket.
-    fn look(&self, name: u64, look: impl FnOnce(&V) -> bool) -> bool {
+    fn check_entry(&self, name: u64, look: impl FnOnce(&V) -> bool) -> bool {
         self.shard(name).lock().unwrap_or_else(PoisonError::into_inner).get(&name).is_some_and(look)
     }
 
@@ -378,7 +382,7 @@ impl<V: Taken + Default> Buckets<V> {
             return work(entry);
         }
         if shard.len() >= self.shard_capacity {
-            let fullest = shard.iter().min_by_key(|(_, entry)| entry.taken()).map(|(name, _)| *name);
+            let fullest = shard.iter().min_by_key(|(_, entry)| entry.eviction_rank()).map(|(name, _)| *name);
             fullest.and_then(|name| shard.remove(&name));
         } else {
             self.entries.fetch_add(1, Ordering::Relaxed);
@@ -555,7 +559,7 @@ mod tests {
         let at = |ms| throttle.begun + Duration::from_millis(ms);
         for _ in 0..5 {
             assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known)));
-            throttle.failed(&caller(here, "AKIDVICTIM", at(0)));
+            throttle.record_auth_failure(&caller(here, "AKIDVICTIM", at(0)));
         }
         assert!(throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known)));
         // Neither the same key from another address nor another key from this address is affected.
@@ -572,13 +576,14 @@ mod tests {
         for guess in 0..50 {
             let guess = caller(here, &format!("AKID{guess}"), throttle.begun);
             assert!(!throttled(throttle.enter(&guess, || false)));
-            throttle.failed(&guess);
+            throttle.record_auth_failure(&guess);
         }
         assert!(throttled(throttle.enter(&caller(here, "AKIDNEXT", throttle.begun), || false)));
         assert!(!throttled(throttle.enter(&caller(here, "AKIDGOOD", throttle.begun), || true)));
-        let refused = throttle.nameless(Some(here.into()), ErrorCode::MissingAuthenticationToken.into());
+        let refused = throttle.reject_anonymous(Some(here.into()), ErrorCode::MissingAuthenticationToken.into());
         assert_eq!(refused.code, ErrorCode::Throttling);
-        let elsewhere = throttle.nameless(Some([10, 0, 0, 2].into()), ErrorCode::MissingAuthenticationToken.into());
+        let elsewhere =
+            throttle.reject_anonymous(Some([10, 0, 0, 2].into()), ErrorCode::MissingAuthenticationToken.into());
         assert_eq!(elsewhere.code, ErrorCode::MissingAuthenticationToken);
     }
 
@@ -587,7 +592,7 @@ mod tests {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(10, 5) });
         let here = caller([10, 0, 0, 1], "AKID", throttle.begun);
         let there = caller([10, 0, 0, 2], "AKID", throttle.begun);
-        throttle.claim_held(&here, throttle.enter_claim(&here, &"good").unwrap());
+        throttle.claim_verified(&here, throttle.enter_claim(&here, &"good").unwrap());
         for _ in 0..5 {
             throttle.claim_failed(&here, throttle.enter_claim(&here, &"bad").unwrap());
         }
@@ -607,7 +612,7 @@ mod tests {
     fn in_flight_requests_are_bounded_and_released() {
         let throttle = Throttle::new(ServiceLimits::default());
         let one = caller([10, 0, 0, 1], "AKID", throttle.begun);
-        let all: Vec<Turn<'_>> =
+        let all: Vec<InFlightGuard<'_>> =
             (0..limits::REQUESTS_IN_FLIGHT).map(|_| throttle.enter(&one, || true).unwrap()).collect();
         assert_eq!(throttle.enter(&one, || true).unwrap_err().code, ErrorCode::ServiceUnavailable);
         drop(all);
@@ -620,10 +625,10 @@ mod tests {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(1, 5) });
         let guesser = caller([10, 0, 0, 1], "AKIDVICTIM", throttle.begun);
         for _ in 0..5 {
-            throttle.failed(&guesser);
+            throttle.record_auth_failure(&guesser);
         }
         for other in 0..30_000_u32 {
-            throttle.failed(&caller(other.to_be_bytes(), "AKID", throttle.begun));
+            throttle.record_auth_failure(&caller(other.to_be_bytes(), "AKID", throttle.begun));
         }
         let kept: usize = throttle.failures.shards.iter().map(|shard| shard.lock().unwrap().len()).sum();
         assert!(kept <= limits::FAILURE_BUCKETS && kept == throttle.failures.entries.load(Ordering::Relaxed), "{kept}");

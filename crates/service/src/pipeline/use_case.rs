@@ -8,14 +8,14 @@ use state::{Applied, Command, IdentityRefusal, KeyRefusal, Refusal};
 use types::{ApiError, ErrorCode, Namespace};
 
 use super::RequestContext;
-use super::audit::{OpenRecord, Shown};
+use super::audit::{OpenRecord, RecordableInput};
 use super::authorize::{Action, Authorized, Decision, Target, authorize};
-use super::caller::Answer;
+use super::caller::ServiceResponse;
 use super::vault::cannot_encrypt;
 
 /// The types, action and input parser of a use case.
 pub(crate) trait UseCase: 'static {
-    type Input: Shown;
+    type Input: RecordableInput;
     type Request: Target + Send + Sync;
     type Output: Output;
     const ACTION: Action;
@@ -39,7 +39,7 @@ pub(crate) trait Read: UseCase {
 /// The result of planning a write on one snapshot.
 pub(crate) enum Plan<T> {
     /// Nothing needs to be written. Return this response.
-    Answer(T),
+    Respond(T),
     /// Propose this command.
     Propose(Command),
     /// Propose this command to create a prerequisite, then plan the request again.
@@ -54,7 +54,7 @@ pub(crate) trait Write: UseCase {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError>;
 
     /// True if the response is read from the updated state, which costs an extra read barrier.
-    const ANSWERS_FROM_STATE: bool = false;
+    const RESPONDS_FROM_STATE: bool = false;
 
     /// Builds the response from the apply result. Returns `None` if that result does not belong to this command.
     ///
@@ -97,9 +97,9 @@ impl<U: UseCase> Call<U> {
         self.request.as_ref().ok_or_else(|| ErrorCode::InternalService.into())
     }
 
-    pub(super) fn answered(self, answer: Answer<()>) -> Result<Answer<U::Output>, ApiError> {
+    pub(super) fn into_response(self, answer: ServiceResponse<()>) -> Result<ServiceResponse<U::Output>, ApiError> {
         let output = self.output.ok_or(ErrorCode::InternalService)?;
-        Ok(Answer { output, applied_index: answer.applied_index, age: answer.age })
+        Ok(ServiceResponse { output, applied_index: answer.applied_index, age: answer.age })
     }
 }
 
@@ -194,7 +194,7 @@ pub(crate) trait DynWrite: DynUseCase {
     /// Authorizes and plans the request on one snapshot. Stores the response if nothing needs to be written.
     fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError>;
 
-    fn answers_from_state(&self) -> bool;
+    fn responds_from_state(&self) -> bool;
 
     /// Builds and stores the response for the apply result.
     fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError>;
@@ -207,9 +207,9 @@ impl<U: Write> DynWrite for Call<U> {
     fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError> {
         let authorized = authorize(ctx, U::ACTION, self.request()?, trace)?;
         Ok(match U::plan(&authorized, ctx)? {
-            Plan::Answer(output) => {
+            Plan::Respond(output) => {
                 self.output = Some(output);
-                Plan::Answer(())
+                Plan::Respond(())
             }
             Plan::Propose(command) => Plan::Propose(command),
             Plan::Prepare(command) => Plan::Prepare(command),
@@ -217,8 +217,8 @@ impl<U: Write> DynWrite for Call<U> {
         })
     }
 
-    fn answers_from_state(&self) -> bool {
-        U::ANSWERS_FROM_STATE
+    fn responds_from_state(&self) -> bool {
+        U::RESPONDS_FROM_STATE
     }
 
     fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError> {

@@ -7,13 +7,13 @@
 use std::sync::Arc;
 
 use api::Value;
-use key_service::{Barrier, DataKey, IdempotencyKey, KeyMaterial, Refused, secret_context};
+use key_service::{Barrier, DataKey, DecryptionError, IdempotencyKey, KeyMaterial, secret_context};
 use state::{Cluster, EncryptionKey, KeyVersion, RegionWrap, RegionWraps, SealedValue, State};
 use types::{
     ApiError, ErrorCode, KeyId, Namespace, Plaintext, Region, SecretArn, SecretName, ValueKind, VersionId, limits,
 };
 
-use super::key_cache::Opened;
+use super::key_cache::KeyCache;
 
 const CANNOT_ENCRYPT: &str = "Secrets Manager can't encrypt the protected secret text using the provided KMS key.";
 const CANNOT_DECRYPT: &str = "Secrets Manager can't decrypt the protected secret text using the provided KMS key.";
@@ -21,12 +21,12 @@ const CANNOT_DECRYPT: &str = "Secrets Manager can't decrypt the protected secret
 /// Encrypts and decrypts values, and caches the unwrapped keys that it needs.
 pub(crate) struct Vault {
     barrier: Arc<Barrier>,
-    materials: Opened<(KeyId, u32), KeyMaterial>,
-    idempotency: Opened<(), IdempotencyKey>,
+    materials: KeyCache<(KeyId, u32), KeyMaterial>,
+    idempotency: KeyCache<(), IdempotencyKey>,
 }
 
 /// The version that a value belongs to.
-pub(crate) struct VersionOf<'a> {
+pub(crate) struct VersionRef<'a> {
     pub(crate) namespace: &'a Namespace,
     pub(crate) name: &'a SecretName,
     pub(crate) arn: &'a SecretArn,
@@ -43,7 +43,7 @@ pub(crate) struct SealingKeys<'a> {
 
 /// A wrapped data key, as stored in the state.
 #[derive(Clone, Copy)]
-pub(crate) struct Wrapped<'a> {
+pub(crate) struct WrappedDataKey<'a> {
     /// The ARN that the ciphertext is bound to.
     pub(crate) arn: &'a SecretArn,
     pub(crate) version: &'a VersionId,
@@ -53,16 +53,16 @@ pub(crate) struct Wrapped<'a> {
 
 /// Why a data key, or the key material that wraps it, could not be unwrapped.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Unopened {
+pub(crate) enum UnwrapError {
     /// The KMS key is missing or not enabled.
     Unusable,
     /// The key material is corrupt.
-    Material(Refused),
+    Material(DecryptionError),
     /// The data key is corrupt.
-    DataKey(Refused),
+    DataKey(DecryptionError),
 }
 
-impl Unopened {
+impl UnwrapError {
     /// Logs corruption. An unusable key is not corruption and is not logged.
     pub(crate) fn log(&self, KeyVersion { key, material }: KeyVersion) {
         match self {
@@ -75,7 +75,7 @@ impl Unopened {
 
 impl Vault {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
-        Self { barrier, materials: Opened::new(limits::OPENED_KEY_MATERIAL), idempotency: Opened::new(1) }
+        Self { barrier, materials: KeyCache::new(limits::CACHED_KEY_MATERIAL), idempotency: KeyCache::new(1) }
     }
 
     /// Encrypts a new version's value, and also wraps its data key for each replica whose key is usable.
@@ -86,15 +86,15 @@ impl Vault {
         &self,
         state: &State,
         keys: &SealingKeys<'_>,
-        of: &VersionOf<'_>,
+        of: &VersionRef<'_>,
         value: &SecretValue,
     ) -> Result<SealedValue, ApiError> {
         let cluster = state.cluster().ok_or(ErrorCode::ServiceUnavailable)?;
-        let (newest, material) = self.usable(keys.own).ok_or_else(cannot_encrypt)?;
+        let (newest, material) = self.newest_usable_material(keys.own).ok_or_else(cannot_encrypt)?;
         let context = secret_context(of.arn, of.version);
         let (data_key, wrapped_key) = material.generate_data_key(&context);
         let wraps = keys.replicas.iter().filter_map(|(region, key)| {
-            let (number, material) = self.usable(key)?;
+            let (number, material) = self.newest_usable_material(key)?;
             let by = KeyVersion { key: key.id, material: number };
             let wrapped_key = material.wrap_data_key(&data_key, &context).into();
             Some(RegionWrap { region: region.clone(), by, wrapped_key })
@@ -122,7 +122,7 @@ impl Vault {
     pub(crate) fn open(
         &self,
         state: &State,
-        wrapped: &Wrapped<'_>,
+        wrapped: &WrappedDataKey<'_>,
         kind: ValueKind,
         ciphertext: &[u8],
     ) -> Result<SecretValue, ApiError> {
@@ -143,20 +143,20 @@ impl Vault {
     /// Rewraps a version's data key under the newest material of `to`, which may be its current key.
     ///
     /// # Errors
-    /// [`Unopened`] if the data key cannot be unwrapped or `to` is unusable.
+    /// [`UnwrapError`] if the data key cannot be unwrapped or `to` is unusable.
     pub(crate) fn rewrap(
         &self,
         state: &State,
-        wrapped: &Wrapped<'_>,
+        wrapped: &WrappedDataKey<'_>,
         to: &EncryptionKey,
-    ) -> Result<Arc<[u8]>, Unopened> {
+    ) -> Result<Arc<[u8]>, UnwrapError> {
         let data_key = self.data_key(state, wrapped)?;
-        let material = self.opened_material(to, to.newest_material())?;
+        let material = self.cached_material(to, to.newest_material())?;
         Ok(material.wrap_data_key(&data_key, &secret_context(wrapped.arn, wrapped.version)).into())
     }
 
     /// Returns the number and the material of a key's newest version, or `None` if the key is unusable.
-    pub(crate) fn usable(&self, key: &EncryptionKey) -> Option<(u32, Arc<KeyMaterial>)> {
+    pub(crate) fn newest_usable_material(&self, key: &EncryptionKey) -> Option<(u32, Arc<KeyMaterial>)> {
         let newest = key.newest_material();
         Some((newest, self.material(key, newest)?))
     }
@@ -168,26 +168,26 @@ impl Vault {
     /// be used.
     pub(crate) fn material(&self, key: &EncryptionKey, number: u32) -> Option<Arc<KeyMaterial>> {
         let by = KeyVersion { key: key.id, material: number };
-        self.opened_material(key, number).inspect_err(|unopened| unopened.log(by)).ok()
+        self.cached_material(key, number).inspect_err(|unopened| unopened.log(by)).ok()
     }
 
     /// Evicts the cached material of keys that are no longer usable.
-    pub(crate) fn forget_unusable(&self, state: &State) {
+    pub(crate) fn evict_unusable(&self, state: &State) {
         self.materials.retain(|(key, _), _| state.encryption_key(key).is_some_and(|key| key.is_enabled()));
     }
 
-    fn opened_material(&self, key: &EncryptionKey, number: u32) -> Result<Arc<KeyMaterial>, Unopened> {
-        let sealed = key.material_numbered(number).filter(|_| key.is_enabled()).ok_or(Unopened::Unusable)?;
+    fn cached_material(&self, key: &EncryptionKey, number: u32) -> Result<Arc<KeyMaterial>, UnwrapError> {
+        let sealed = key.material_version(number).filter(|_| key.is_enabled()).ok_or(UnwrapError::Unusable)?;
         let open = || KeyMaterial::open(&self.barrier, key.account, key.id, number, sealed);
-        self.materials.get_or_open(&(key.id, number), key.changed_at, open).map_err(Unopened::Material)
+        self.materials.get_or_open(&(key.id, number), key.changed_at, open).map_err(UnwrapError::Material)
     }
 
     /// Unwraps a version's data key.
-    fn data_key(&self, state: &State, wrapped: &Wrapped<'_>) -> Result<DataKey, Unopened> {
+    fn data_key(&self, state: &State, wrapped: &WrappedDataKey<'_>) -> Result<DataKey, UnwrapError> {
         let KeyVersion { key, material } = wrapped.by;
-        let material = self.opened_material(state.encryption_key(&key).ok_or(Unopened::Unusable)?, material)?;
+        let material = self.cached_material(state.encryption_key(&key).ok_or(UnwrapError::Unusable)?, material)?;
         let context = secret_context(wrapped.arn, wrapped.version);
-        material.unwrap_data_key(wrapped.wrapped_key, &context).map_err(Unopened::DataKey)
+        material.unwrap_data_key(wrapped.wrapped_key, &context).map_err(UnwrapError::DataKey)
     }
 
     fn idempotency_key(&self, cluster: &Cluster) -> Result<Arc<IdempotencyKey>, ApiError> {

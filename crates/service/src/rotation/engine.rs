@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use rotation::{Bounds, Entry, Planner, Progress, Step, Turn};
+use rotation::{ConcurrencyLimits, Entry, Planner, Progress, QueueClass, Step};
 use state::{RotationJob, RotationResult, RotationTask, Rotations, SecretUid, State};
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::Instant;
@@ -18,7 +18,7 @@ use types::{Namespace, Region, Timestamp, VersionId};
 
 use super::RotationSettings;
 use super::job::{Run, is_built_in};
-use super::rate_limit::Pace;
+use super::rate_limit::StartRateLimiter;
 use super::runtime::RotationState;
 use super::validate;
 use crate::pipeline::Pipeline;
@@ -26,13 +26,13 @@ use crate::pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 use crate::pipeline::replicated::Replicated;
 
 /// Interval at which the leader checks for due rotations.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const ROTATION_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum interval between checks while there is a backlog.
-const LOOK_AT_MOST_EVERY: Duration = Duration::from_millis(10);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How far ahead of this node's clock a previous leader's timestamp may be and still be trusted.
-const AHEAD: Duration = Duration::from_hours(24);
+const MAX_CLOCK_LEAD: Duration = Duration::from_hours(24);
 /// Number of secrets to process before yielding to other tasks.
-const SECRETS_A_TURN: usize = 1_000;
+const SECRETS_PER_YIELD: usize = 1_000;
 
 /// Runs until the service is dropped. Rotates only while this node is the leader.
 pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, settings: RotationSettings) {
@@ -46,14 +46,14 @@ pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, se
             leadership = leadership.filter(|leadership| Some(leadership.term) == term);
             if let Some(term) = term {
                 let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
-                leadership.look(&pipeline, &settings).await;
+                leadership.tick(&pipeline, &settings).await;
             } else {
-                pipeline.extension::<RotationState>().counters.show_under_way(0);
+                pipeline.extension::<RotationState>().counters.set_in_flight(0);
             }
         }
         match &mut leadership {
             Some(leadership) => leadership.wait().await,
-            None => tokio::time::sleep(LOOK_EVERY).await,
+            None => tokio::time::sleep(ROTATION_POLL_INTERVAL).await,
         }
     }
 }
@@ -65,7 +65,7 @@ struct Leadership {
     seen: Rotations,
     is_first_look: bool,
     planner: Planner,
-    pace: Pace,
+    pace: StartRateLimiter,
     /// Delay until the next check, unless a run finishes first.
     pause: Duration,
     runs: JoinSet<()>,
@@ -91,8 +91,8 @@ impl Leadership {
             seen: Rotations::default(),
             is_first_look: true,
             planner: Planner::default(),
-            pace: Pace::new(settings.per_second),
-            pause: LOOK_EVERY,
+            pace: StartRateLimiter::new(settings.per_second),
+            pause: ROTATION_POLL_INTERVAL,
             runs: JoinSet::new(),
             running: BTreeMap::new(),
             secrets: BTreeMap::new(),
@@ -104,14 +104,14 @@ impl Leadership {
     /// Catches up with the local state and starts the rotations that are due.
     ///
     /// A stale state is harmless: each run starts with a read barrier, and `apply` rejects outdated changes.
-    async fn look<R: Replicated + 'static>(&mut self, pipeline: &Arc<Pipeline<R>>, settings: &Arc<RotationSettings>) {
+    async fn tick<R: Replicated + 'static>(&mut self, pipeline: &Arc<Pipeline<R>>, settings: &Arc<RotationSettings>) {
         while let Some(ended) = self.runs.try_join_next_with_id() {
             self.ended.push(ended.map_or_else(|error| error.id(), |(id, ())| id));
         }
         // Read the state after collecting the finished runs, so that it includes their writes.
         let state = &pipeline.replicated.local_state().state;
         let now = pipeline.clock.now();
-        self.follow(pipeline, state, settings, now).await;
+        self.sync_with_state(pipeline, state, settings, now).await;
         for id in std::mem::take(&mut self.ended) {
             let Some(secret) = self.secrets.remove(&id) else { continue };
             self.running.remove(&secret);
@@ -128,13 +128,13 @@ impl Leadership {
                 .map_or(1, |found| found.at_once)
         };
         self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
-        let bounds = Bounds { at_once: settings.at_once, taken_up: self.pace.room() };
+        let bounds = ConcurrencyLimits { at_once: settings.at_once, taken_up: self.pace.available_starts() };
         // A restored cluster's databases may have newer passwords than its secrets.
-        let is_held = state.is_held();
+        let is_held = state.is_paused_after_restore();
         let tasks = if is_held { Vec::new() } else { self.planner.plan(now, bounds, at_once) };
         let is_behind = !is_held && self.planner.has_more(now, bounds, at_once);
-        self.pace.begun(tasks.len(), is_behind);
-        self.pause = if is_behind { self.pace.interval().max(LOOK_AT_MOST_EVERY) } else { LOOK_EVERY };
+        self.pace.record_starts(tasks.len(), is_behind);
+        self.pause = if is_behind { self.pace.interval().max(MIN_POLL_INTERVAL) } else { ROTATION_POLL_INTERVAL };
         for task in tasks {
             let secret = SecretUid(task.secret);
             let run = Run {
@@ -146,15 +146,15 @@ impl Leadership {
                 is_alone: false,
             };
             let counted_from = self.seen.configured(secret).map(|rotation| rotation.counted_from);
-            let handle = self.runs.spawn(run.carry_out(task.window.zip(counted_from)));
+            let handle = self.runs.spawn(run.execute(task.window.zip(counted_from)));
             self.secrets.insert(handle.id(), secret);
-            let under_way = self.seen.job(secret).filter(|job| job.is_under_way());
+            let under_way = self.seen.job(secret).filter(|job| job.is_in_progress());
             self.running.insert(secret, Running { what: under_way.map(|job| (job.token.clone(), job.task)), handle });
         }
-        pipeline.extension::<RotationState>().counters.show_under_way(self.running.len());
+        pipeline.extension::<RotationState>().counters.set_in_flight(self.running.len());
     }
 
-    async fn follow<R: Replicated>(
+    async fn sync_with_state<R: Replicated>(
         &mut self,
         pipeline: &Pipeline<R>,
         state: &State,
@@ -164,29 +164,29 @@ impl Leadership {
         let rotations = state.rotations();
         let changed: BTreeSet<SecretUid> = rotations.changed_since(&self.seen).collect();
         for (count, secret) in changed.into_iter().enumerate() {
-            if count % SECRETS_A_TURN == SECRETS_A_TURN - 1 {
+            if count % SECRETS_PER_YIELD == SECRETS_PER_YIELD - 1 {
                 tokio::task::yield_now().await;
             }
             self.planner.set(secret.0, entry(pipeline, state, &rotations, secret, settings, now), now);
             let (before, after) = (self.seen.job(secret), rotations.job(secret));
             if !self.is_first_look {
-                tell(pipeline, state, before, after);
+                record_events(pipeline, state, before, after);
             }
-            self.stop_if_ended(secret, after);
+            self.abort_if_cancelled(secret, after);
         }
         self.seen = rotations;
         self.is_first_look = false;
     }
 
     /// Aborts the run of a rotation that a user or another node has cancelled or superseded.
-    fn stop_if_ended(&mut self, secret: SecretUid, job: Option<&Arc<RotationJob>>) {
+    fn abort_if_cancelled(&mut self, secret: SecretUid, job: Option<&Arc<RotationJob>>) {
         use RotationResult::{Cancelled, Superseded};
         let Some(running) = self.running.get_mut(&secret) else { return };
         // A rotation that finished normally was completed by its own run, which exits by itself.
         let goes_on = job.filter(|job| !matches!(job.ended, Some((_, Cancelled | Superseded))));
         let goes_on = goes_on.map(|job| (job.token.clone(), job.task));
         match &running.what {
-            None => running.what = goes_on.filter(|_| job.is_some_and(|job| job.is_under_way())),
+            None => running.what = goes_on.filter(|_| job.is_some_and(|job| job.is_in_progress())),
             Some(_) if running.what != goes_on => {
                 running.handle.abort();
                 self.stopped.insert(secret, Instant::now());
@@ -232,21 +232,21 @@ fn entry<R>(
             let not_before =
                 settings.waits_until(job, now).unwrap_or_else(|| job.retry_at.unwrap_or(job.began).min(now));
             let turn = match (job.is_set, job.failures) {
-                (false, _) => Turn::AskedFor,
-                (true, 0) => Turn::Interrupted,
-                (true, _) => Turn::HalfDone,
+                (false, _) => QueueClass::Requested,
+                (true, 0) => QueueClass::Interrupted,
+                (true, _) => QueueClass::PartiallyApplied,
             };
-            Progress::UnderWay(turn, not_before)
+            Progress::InProgress(turn, not_before)
         }
         // A rollback is useful even if rotation has been disabled.
         Some((job, Some((at, _))))
-            if job.has_to_go_on(secret) && (rotation.enabled || is_built_in(pipeline, state, secret)) =>
+            if job.needs_resume(secret) && (rotation.enabled || is_built_in(pipeline, state, secret)) =>
         {
-            Progress::UnderWay(Turn::HalfDone, at.min(now).plus(settings.longest_pause()))
+            Progress::InProgress(QueueClass::PartiallyApplied, at.min(now).plus(settings.longest_pause()))
         }
         // Until the fence expires, statements already sent for this rotation may still take effect.
-        Some((job, Some((at, _)))) if job.has_to_go_back(secret) && is_built_in(pipeline, state, secret) => {
-            Progress::UnderWay(Turn::HalfDone, at.min(now).plus(rotators::FENCE))
+        Some((job, Some((at, _)))) if job.needs_rollback(secret) && is_built_in(pipeline, state, secret) => {
+            Progress::InProgress(QueueClass::PartiallyApplied, at.min(now).plus(rotators::FENCE))
         }
         Some((job, Some((at, RotationResult::Failed)))) if job.task != RotationTask::Test => {
             Progress::Failed(at.min(now))
@@ -256,22 +256,22 @@ fn entry<R>(
         Some((job, Some((at, RotationResult::RolledBack)))) if !secret.is_newer_than(&job.token) => {
             Progress::Failed(at.min(now))
         }
-        _ => Progress::Ended,
+        _ => Progress::Idle,
     };
     // A leader whose clock was far ahead wrote this timestamp. Treat it as long past, or nothing would be due until
     // then.
-    let is_wrong = rotation.counted_from.since(now) > AHEAD;
+    let is_wrong = rotation.counted_from.since(now) > MAX_CLOCK_LEAD;
     let counted_from = if is_wrong { Timestamp::ZERO } else { rotation.counted_from };
     let rules = rotations.configured(uid).and_then(|rotation| rotation.rules.as_ref());
     let schedule = rules.and_then(|rules| validate::schedule(rules).ok()).map(Arc::new);
-    if schedule.is_none() && !matches!(progress, Progress::UnderWay(..)) {
+    if schedule.is_none() && !matches!(progress, Progress::InProgress(..)) {
         return None;
     }
     Some(Entry { schedule, counted_from, progress, rotator: rotation.function.clone() })
 }
 
 /// Records the events of a secret's rotation between two checks.
-fn tell<R: Replicated>(
+fn record_events<R: Replicated>(
     pipeline: &Pipeline<R>,
     state: &State,
     before: Option<&Arc<RotationJob>>,
@@ -290,18 +290,18 @@ fn tell<R: Replicated>(
         // A rotation has succeeded once its value is AWSCURRENT, even if another one replaced it before it reported
         // success. A rotation that continues with the same version took it over before that point.
         let is_finishing = |job: &&Arc<RotationJob>| {
-            job.is_under_way()
+            job.is_in_progress()
                 && (job.task, job.step) == (RotationTask::Rotate, Step::FinishSecret)
                 && job.token != after.token
         };
         if let Some(before) = before.filter(is_finishing) {
-            tell(RotationEventKind::ending(before, RotationResult::Succeeded), before, None);
+            tell(RotationEventKind::for_result(before, RotationResult::Succeeded), before, None);
         }
-        tell(RotationEventKind::beginning(after), after, None);
+        tell(RotationEventKind::for_start(after), after, None);
     }
-    let was_under_way = !is_same || before.is_some_and(|before| before.is_under_way());
+    let was_under_way = !is_same || before.is_some_and(|before| before.is_in_progress());
     if let Some((_, result)) = after.ended.filter(|_| was_under_way) {
         let failure = after.last_failure.as_ref().filter(|_| result == RotationResult::Failed);
-        tell(RotationEventKind::ending(after, result), after, failure.map(|failure| &*failure.reason));
+        tell(RotationEventKind::for_result(after, result), after, failure.map(|failure| &*failure.reason));
     }
 }

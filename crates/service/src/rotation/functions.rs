@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use rotation::Rotator;
-use rotators::{Callees, Helper};
+use rotators::{ChildCommand, RotatorEgress};
 use state::{Database, RegisteredRotator, RotatorKind, RotatorTerms, State};
 use types::Namespace;
 
@@ -16,10 +16,10 @@ pub(crate) trait RotationFunctions: Debug + Send + Sync {
     fn function(&self, state: &State, namespace: &Namespace, arn: &str) -> Option<Function>;
 
     /// Runs built-in rotators in subprocesses of the given binary. Call this once, before any rotator runs.
-    fn run_in(&self, _: &Helper) {}
+    fn use_subprocess(&self, _: &ChildCommand) {}
 
     /// Restricts the addresses at which functions and services are called. Call this once, before any is invoked.
-    fn call_only(&self, _: Arc<dyn Callees>) {}
+    fn restrict_callees(&self, _: Arc<dyn RotatorEgress>) {}
 }
 
 /// A rotation function that can be invoked.
@@ -44,16 +44,16 @@ pub(crate) struct RegisteredFunctions {
     /// Cached functions, by the UID of their immutable state record. Rotators are reused because each counts its own
     /// in-flight steps.
     made: Mutex<BTreeMap<u64, Function>>,
-    helper: OnceLock<Helper>,
-    callees: OnceLock<Arc<dyn Callees>>,
+    helper: OnceLock<ChildCommand>,
+    callees: OnceLock<Arc<dyn RotatorEgress>>,
 }
 
 impl RotationFunctions for RegisteredFunctions {
-    fn run_in(&self, helper: &Helper) {
+    fn use_subprocess(&self, helper: &ChildCommand) {
         self.helper.get_or_init(|| helper.clone());
     }
 
-    fn call_only(&self, callees: Arc<dyn Callees>) {
+    fn restrict_callees(&self, callees: Arc<dyn RotatorEgress>) {
         self.callees.get_or_init(|| callees);
     }
 
@@ -81,9 +81,9 @@ impl RotationFunctions for RegisteredFunctions {
 
 fn make(
     registered: &RegisteredRotator,
-    helper: Option<&Helper>,
-    callees: Option<&Arc<dyn Callees>>,
-) -> Result<Function, rotators::Invalid> {
+    helper: Option<&ChildCommand>,
+    callees: Option<&Arc<dyn RotatorEgress>>,
+) -> Result<Function, rotators::InvalidConfig> {
     let terms = &registered.terms;
     let (is_built_in, master_secrets) = match &terms.kind {
         RotatorKind::BuiltIn { reach, .. } => (true, reach.master_secrets.clone()),
@@ -91,7 +91,7 @@ fn make(
     };
     Ok(Function {
         rotator: match callees {
-            Some(callees) => rotators::rotator_calling(&config(terms), helper, callees)?,
+            Some(callees) => rotators::rotator_with_egress(&config(terms), helper, callees)?,
             None => rotators::rotator(&config(terms), helper)?,
         },
         is_built_in,
@@ -111,7 +111,7 @@ pub(crate) fn config(terms: &RotatorTerms) -> rotators::Config {
                 Database::MySql => rotators::Database::MySql,
                 Database::MongoDb => rotators::Database::MongoDb,
             },
-            reach: rotators::Reach {
+            reach: rotators::RotatorAllowlist {
                 hosts: texts(&reach.hosts),
                 cidrs: texts(&reach.cidrs),
                 users: texts(&reach.users),

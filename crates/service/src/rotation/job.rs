@@ -30,7 +30,7 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Delay before restarting a run that found no quorum.
-const PAUSE: Duration = Duration::from_millis(500);
+const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// Extra time beyond the step timeout, because the rotator's own error is more informative than a timeout.
 const GRACE: Duration = Duration::from_secs(1);
 
@@ -54,13 +54,13 @@ pub(super) struct Run<R> {
 impl<R: Replicated + 'static> Run<R> {
     /// Executes steps until the rotation finishes or has to wait. If given a window and the time that it was computed
     /// from, starts a new rotation first.
-    pub(super) async fn carry_out(mut self, window: Option<(Window, Timestamp)>) {
+    pub(super) async fn execute(mut self, window: Option<(Window, Timestamp)>) {
         let begun = match window {
             Some((window, counted_from)) => self.begin(window, counted_from).await,
-            None => self.take_up_again().await,
+            None => self.resume_failed().await,
         };
-        if begun.is_err() || self.go_on().await.is_err() {
-            tokio::time::sleep(PAUSE).await;
+        if begun.is_err() || self.run_steps().await.is_err() {
+            tokio::time::sleep(RESTART_DELAY).await;
         }
     }
 
@@ -72,8 +72,8 @@ impl<R: Replicated + 'static> Run<R> {
             return Err(Interrupted);
         }
         let new = || VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok();
-        let Some(token) = secret.rotating().cloned().or_else(new) else { return Ok(()) };
-        let change = match self.must_go_back(&published.state, secret) {
+        let Some(token) = secret.pending_rotation().cloned().or_else(new) else { return Ok(()) };
+        let change = match self.must_roll_back(&published.state, secret) {
             true => RotationChange::RollBack,
             false => RotationChange::Begin { counted_from, until: window.end },
         };
@@ -82,20 +82,20 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     /// Retries or rolls back a failed rotation that cannot be left unfinished.
-    async fn take_up_again(&self) -> Result<(), Interrupted> {
+    async fn resume_failed(&self) -> Result<(), Interrupted> {
         let published = self.current().await?;
         let state = &published.state;
         let (Some(job), Some(secret)) = (state.rotation_job(self.secret), state.secret(self.secret)) else {
             return Ok(());
         };
-        let has_to_go_back = job.has_to_go_back(secret) && is_built_in(&self.pipeline, state, secret);
-        if !job.has_to_go_on(secret) && !has_to_go_back {
+        let has_to_go_back = job.needs_rollback(secret) && is_built_in(&self.pipeline, state, secret);
+        if !job.needs_resume(secret) && !has_to_go_back {
             return Ok(());
         }
         // A temporarily unavailable rotator must not turn a rollback into a retry.
         let can_go_back = function_of(&self.pipeline, state, secret).map_or(true, |function| function.is_built_in);
         let is_rollback = job.task == RotationTask::RollBack && can_go_back;
-        let change = match is_rollback || has_to_go_back || self.must_go_back(state, secret) {
+        let change = match is_rollback || has_to_go_back || self.must_roll_back(state, secret) {
             true => RotationChange::RollBack,
             false => RotationChange::Retry,
         };
@@ -107,22 +107,22 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     /// Returns whether the last rotation must be rolled back before another one starts.
-    fn must_go_back(&self, state: &State, secret: &Secret) -> bool {
+    fn must_roll_back(&self, state: &State, secret: &Secret) -> bool {
         secret.has_outdated_rotation() && is_built_in(&self.pipeline, state, secret)
     }
 
-    async fn go_on(&mut self) -> Result<(), Interrupted> {
+    async fn run_steps(&mut self) -> Result<(), Interrupted> {
         let mut published = self.current().await?;
         loop {
             let (state, index) = (&published.state, published.applied_index);
-            let job = state.rotation_job(self.secret).filter(|job| job.is_under_way());
+            let job = state.rotation_job(self.secret).filter(|job| job.is_in_progress());
             let (Some(job), Some(secret)) = (job, state.secret(self.secret)) else { return Ok(()) };
             if self.settings.waits_until(job, self.pipeline.clock.now()).is_some() {
                 return Ok(());
             }
             // The rotation was cancelled, then resumed by a node that had not seen the secret's newer value.
-            let is_of_job = job.task == RotationTask::Rotate && secret.rotating() == Some(&job.token);
-            if is_of_job && self.must_go_back(state, secret) {
+            let is_of_job = job.task == RotationTask::Rotate && secret.pending_rotation() == Some(&job.token);
+            if is_of_job && self.must_roll_back(state, secret) {
                 published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
                 continue;
             }
@@ -151,7 +151,7 @@ impl<R: Replicated + 'static> Run<R> {
         let now = self.pipeline.clock.now();
         // Retry the step within this window, or else all steps in the next one. Tests are not retried.
         let is_test = job.task == RotationTask::Test;
-        let retry_at = self.settings.retries().next_try(job.failures, now, job.until).filter(|_| !is_test);
+        let retry_at = self.settings.retries().next_retry(job.failures, now, job.until).filter(|_| !is_test);
         let shown = |character: char| if character.is_control() { ' ' } else { character };
         let reason: String = failure.message.chars().map(shown).take(limits::ROTATION_FAILURE_CHARS).collect();
         tracing::info!(
@@ -177,7 +177,7 @@ impl<R: Replicated + 'static> Run<R> {
         }
         let store = SecretStore::new(self.pipeline.clone(), self.term, secret, job, &function);
         if job.task == RotationTask::Test {
-            self.make_sample(index, secret, job, &store).await?;
+            self.create_test_version(index, secret, job, &store).await?;
         }
         self.invoke(&function, &store, secret, job, job.step).await?;
         if job.step != Step::FinishSecret {
@@ -186,7 +186,7 @@ impl<R: Replicated + 'static> Run<R> {
         let published =
             self.pipeline.replicated.read_barrier(secret_store::deadline()).await.map_err(secret_store::no_quorum)?;
         let finished = published.state.secret(self.secret);
-        if finished.is_some_and(|secret| secret.holder(&StagingLabel::Current) != Some(&job.token)) {
+        if finished.is_some_and(|secret| secret.version_with_label(&StagingLabel::Current) != Some(&job.token)) {
             return Err(Failure::new("after finishSecret, AWSCURRENT is not on the version of the rotation"));
         }
         drop(published);
@@ -231,14 +231,14 @@ impl<R: Replicated + 'static> Run<R> {
     }
 
     /// Creates the version for a rotation test, with the value of AWSCURRENT.
-    async fn make_sample(
+    async fn create_test_version(
         &self,
         index: u64,
         secret: &Secret,
         job: &RotationJob,
         store: &SecretStore<R>,
     ) -> Result<(), Failure> {
-        if secret.rotating() != Some(&job.token) {
+        if secret.pending_rotation() != Some(&job.token) {
             let sampled = self.propose(index, secret, &job.token, RotationChange::Sample).await;
             let sampled = sampled.map_err(|Interrupted| Failure::new("there is no quorum"))?;
             sampled.outcome.map_err(|refusal| match refusal {

@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ::rotators::Helper;
+use ::rotators::ChildCommand;
 use rotation::Retries;
 use state::RotationJob;
 use types::{Timestamp, limits};
@@ -55,7 +55,7 @@ pub struct RotationSettings {
     /// change any user.
     pub allow_loopback: bool,
     /// The binary that runs built-in rotators. If `None`, they run in this process, which holds the keys.
-    pub helper: Option<Helper>,
+    pub helper: Option<ChildCommand>,
     /// Networks and hosts allowed for rotation functions and services.
     pub destinations: Destinations,
     /// Ports that this node listens on besides those in its membership entry. They are never called.
@@ -66,7 +66,7 @@ impl Default for RotationSettings {
     fn default() -> Self {
         Self {
             retry_after: Retries::default().pauses,
-            at_once: limits::ROTATIONS_AT_ONCE,
+            at_once: limits::CONCURRENT_ROTATIONS,
             per_second: limits::ROTATIONS_PER_SECOND,
             allow_loopback: false,
             helper: None,
@@ -100,10 +100,10 @@ impl Service {
     pub fn rotate(&self, settings: RotationSettings) {
         self.pipeline.extension::<RotationState>().allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
         if let Some(helper) = &settings.helper {
-            self.pipeline.extension::<RotationState>().functions.run_in(helper);
+            self.pipeline.extension::<RotationState>().functions.use_subprocess(helper);
         }
         let callees = self.reach(settings.destinations.clone(), settings.ports.clone());
-        self.pipeline.extension::<RotationState>().functions.call_only(Arc::new(callees));
+        self.pipeline.extension::<RotationState>().functions.restrict_callees(Arc::new(callees));
         tasks::spawn(run(Arc::downgrade(&self.pipeline), settings));
     }
 

@@ -10,14 +10,14 @@ use super::messages::{
     DescribeRotationInput, ResumedRotationOutput, RetryRotationInput, RollBackRotationInput, RotationFailureReport,
     RotationOutput, RotationProgress, RotationReport, RotationStepReport,
 };
-use super::rotate_secret::may_have_rotated;
+use super::rotate_secret::authorize_rotation;
 use super::runtime::RotationState;
 use super::validate::CancelRotateSecretRequest;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
-const NOTHING_LEFT: &str = "The secret has no rotation that is in progress or was left unfinished.";
+const NO_UNFINISHED_ROTATION: &str = "The secret has no rotation that is in progress or was left unfinished.";
 const ONLY_BUILT_IN: &str = "The rotation has already changed the target service, and only a built-in rotator can roll that back. Retry the \
      rotation, or repair the service manually and remove AWSPENDING.";
 const NO_ROTATOR: &str = "The secret's rotator no longer exists, so the rotation's changes cannot be rolled back. Re-create the rotator, \
@@ -43,7 +43,7 @@ impl Read for DescribeRotation {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
             configured: super::rotate_secret::describe(secret),
-            pending: secret.rotating().cloned(),
+            pending: secret.pending_rotation().cloned(),
             progress: ctx.state().rotation_job(secret.uid).map(|job| progress(job)),
         })
     }
@@ -68,9 +68,9 @@ impl Write for RetryRotation {
         let secret = ctx.live_primary(&request.secret)?;
         let token = unfinished(secret, ctx)?;
         if function_of(secret, ctx).is_some_and(|function| function.is_built_in) {
-            may_have_rotated(&**request, secret, &token, ctx)?;
+            authorize_rotation(&**request, secret, &token, ctx)?;
         }
-        let is_under_way = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.is_under_way());
+        let is_under_way = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.is_in_progress());
         let how = if is_under_way { RotationChange::Retry } else { resumption(secret, ctx) };
         Ok(Plan::Propose(change(secret, token, how)))
     }
@@ -96,7 +96,7 @@ fn parse_roll_back_rotation(
 impl Write for RollBackRotation {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_primary(&request.secret)?;
-        let token = secret.rotating().cloned().ok_or_else(|| nothing_left(secret, ctx))?;
+        let token = secret.pending_rotation().cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))?;
         let job = ctx.state().rotation_job(secret.uid).filter(|job| job.token == token);
         let function = function_of(secret, ctx);
         if job.is_none_or(|job| job.is_set) && !function.as_ref().is_some_and(|function| function.is_built_in) {
@@ -104,7 +104,7 @@ impl Write for RollBackRotation {
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
         if function.is_some_and(|function| function.is_built_in) {
-            may_have_rotated(&**request, secret, &token, ctx)?;
+            authorize_rotation(&**request, secret, &token, ctx)?;
         }
         Ok(Plan::Propose(change(secret, token, RotationChange::RollBack)))
     }
@@ -121,10 +121,10 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
 
 /// Returns the command that resumes an interrupted rotation, if there is one. A cancelled rotation needs none, because
 /// the next RotateSecret resumes it, unless it must be rolled back first.
-pub(super) fn taken_up_again(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
-    let (token, rotation) = (secret.rotating()?, secret.rotation.as_ref()?);
+pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
+    let (token, rotation) = (secret.pending_rotation()?, secret.rotation.as_ref()?);
     let job = ctx.state().rotation_job(secret.uid);
-    let is_under_way = job.is_some_and(|job| job.is_under_way());
+    let is_under_way = job.is_some_and(|job| job.is_in_progress());
     let how = Some(resumption(secret, ctx)).filter(|_| !is_under_way)?;
     let goes_on_by_itself = !rotation.enabled && how == RotationChange::Retry;
     (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
@@ -134,7 +134,7 @@ pub(super) fn taken_up_again(secret: &Secret, ctx: &RequestContext<'_>) -> Optio
 /// possible.
 fn resumption(secret: &Secret, ctx: &RequestContext<'_>) -> RotationChange {
     let can_go_back = function_of(secret, ctx).is_some_and(|function| function.is_built_in);
-    let was_overtaken = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.was_overtaken(secret));
+    let was_overtaken = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.was_superseded_after_set(secret));
     let is_outdated = was_overtaken || secret.has_outdated_rotation();
     if can_go_back && is_outdated { RotationChange::RollBack } else { RotationChange::Retry }
 }
@@ -150,15 +150,16 @@ fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command 
 
 /// Returns the version ID of the rotation that can be resumed.
 fn unfinished(secret: &Secret, ctx: &RequestContext<'_>) -> Result<VersionId, ApiError> {
-    let under_way = ctx.state().rotation_job(secret.uid).filter(|job| job.is_under_way());
-    let token = under_way.map(|job| &job.token).or_else(|| secret.rotating().filter(|_| secret.rotation.is_some()));
-    token.cloned().ok_or_else(|| nothing_left(secret, ctx))
+    let under_way = ctx.state().rotation_job(secret.uid).filter(|job| job.is_in_progress());
+    let token =
+        under_way.map(|job| &job.token).or_else(|| secret.pending_rotation().filter(|_| secret.rotation.is_some()));
+    token.cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))
 }
 
 /// Builds the error for when there is no rotation to resume. It names any version that lost AWSPENDING but whose value
 /// may be active in the target service.
-fn nothing_left(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
-    let is_lost = |job: &&Arc<RotationJob>| job.may_be_in_force(secret);
+fn no_unfinished_rotation(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
+    let is_lost = |job: &&Arc<RotationJob>| job.may_be_set_on_target(secret);
     let lost = ctx.state().rotation_job(secret.uid).filter(is_lost).map(|job| {
         format!(
             " However, the target service may be using the value of version {}. Attach AWSPENDING to that version \
@@ -166,7 +167,7 @@ fn nothing_left(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
             job.token.as_str()
         )
     });
-    ApiError::new(ErrorCode::InvalidRequest, format!("{NOTHING_LEFT}{}", lost.unwrap_or_default()))
+    ApiError::new(ErrorCode::InvalidRequest, format!("{NO_UNFINISHED_ROTATION}{}", lost.unwrap_or_default()))
 }
 
 pub(crate) fn progress(job: &RotationJob) -> RotationProgress {
@@ -181,7 +182,7 @@ pub(crate) fn progress(job: &RotationJob) -> RotationProgress {
         until: job.until,
         step: job.step.name(),
         failures: job.failures,
-        retry_at: job.retry_at.filter(|_| job.is_under_way()),
+        retry_at: job.retry_at.filter(|_| job.is_in_progress()),
         done: job.done.iter().map(|done| RotationStepReport { step: done.step.name(), at: done.at }).collect(),
         last_failure: job.last_failure.as_ref().map(|failure| RotationFailureReport {
             step: failure.step.name(),

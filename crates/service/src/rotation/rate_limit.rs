@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// Limits the rate at which rotations start. Each makes about seven proposals, so starts are staggered: rotations that
 /// started together would also make every proposal together.
 #[derive(Debug)]
-pub(super) struct Pace {
+pub(super) struct StartRateLimiter {
     /// Base interval between starts.
     usual: Duration,
     /// When the next rotation would start at an even rate.
@@ -20,12 +20,12 @@ pub(super) struct Pace {
     behind: Duration,
 }
 
-impl Pace {
+impl StartRateLimiter {
     /// A backlog of this duration halves the interval, one twice as long cuts it to a third, and so on. If 100,000
     /// rotations are due at once at five per second, the last starts after just over two hours.
-    const PATIENCE: Duration = Duration::from_mins(30);
+    const SPEEDUP_INTERVAL: Duration = Duration::from_mins(30);
     /// Maximum speedup factor.
-    const MOST_TIMES: u32 = 10;
+    const MAX_SPEEDUP: u32 = 10;
     /// Number of rotations that may start together after an idle period.
     const BURST: u32 = 2;
 
@@ -35,12 +35,12 @@ impl Pace {
     }
 
     pub(super) fn interval(&self) -> Duration {
-        let times = 1 + self.behind.as_secs() / Self::PATIENCE.as_secs();
-        self.usual / u32::try_from(times).unwrap_or(Self::MOST_TIMES)
+        let times = 1 + self.behind.as_secs() / Self::SPEEDUP_INTERVAL.as_secs();
+        self.usual / u32::try_from(times).unwrap_or(Self::MAX_SPEEDUP)
     }
 
     /// Returns the number of rotations that may start now.
-    pub(super) fn room(&self) -> usize {
+    pub(super) fn available_starts(&self) -> usize {
         let interval = self.interval();
         let ahead = (Instant::now() + interval * Self::BURST).saturating_duration_since(self.next);
         let room = ahead.as_nanos() / interval.as_nanos().max(1);
@@ -48,11 +48,11 @@ impl Pace {
     }
 
     /// Records how many rotations started, and whether the rate limit held others back.
-    pub(super) fn begun(&mut self, count: usize, is_behind: bool) {
+    pub(super) fn record_starts(&mut self, count: usize, is_behind: bool) {
         let now = Instant::now();
         let passed = now.duration_since(std::mem::replace(&mut self.looked, now));
         self.behind = match is_behind {
-            true => (self.behind + passed).min(Self::PATIENCE * (Self::MOST_TIMES - 1)),
+            true => (self.behind + passed).min(Self::SPEEDUP_INTERVAL * (Self::MAX_SPEEDUP - 1)),
             false => self.behind.saturating_sub(passed),
         };
         let (interval, count) = (self.interval(), u32::try_from(count).unwrap_or(Self::BURST));
@@ -66,12 +66,12 @@ mod tests {
     use super::*;
 
     /// Starts `due` rotations and returns how long that took.
-    async fn begins(pace: &mut Pace, mut due: usize) -> Duration {
+    async fn begins(pace: &mut StartRateLimiter, mut due: usize) -> Duration {
         let begun = Instant::now();
         while due > 0 {
-            let count = pace.room().min(due);
+            let count = pace.available_starts().min(due);
             due -= count;
-            pace.begun(count, due > 0);
+            pace.record_starts(count, due > 0);
             tokio::time::sleep(pace.interval()).await;
         }
         begun.elapsed()
@@ -79,19 +79,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn starts_are_staggered_and_backlog_accelerates() {
-        let mut pace = Pace::new(5);
-        assert_eq!(pace.room(), 2);
+        let mut pace = StartRateLimiter::new(5);
+        assert_eq!(pace.available_starts(), 2);
         assert_eq!(begins(&mut pace, 1_000).await.as_secs(), 199);
         let took = begins(&mut pace, 100_000).await;
         assert!((110..140).contains(&(took.as_secs() / 60)), "{took:?}");
         // An idle night clears the speedup.
         tokio::time::sleep(Duration::from_hours(6)).await;
-        pace.begun(0, false);
+        pace.record_starts(0, false);
         assert_eq!(pace.interval(), pace.usual);
 
         // Interrupted rotations resume immediately, and delay others no longer than new ones do.
-        (0..10).for_each(|_| pace.begun(64, false));
+        (0..10).for_each(|_| pace.record_starts(64, false));
         tokio::time::sleep(pace.usual).await;
-        assert_eq!(pace.room(), 1);
+        assert_eq!(pace.available_starts(), 1);
     }
 }

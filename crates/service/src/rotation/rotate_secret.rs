@@ -7,14 +7,14 @@ use state::{Applied, Command, Secret};
 use types::{ApiError, ErrorCode, VersionId};
 
 use super::messages::{RotationDescription, RotationOutput, RotationRulesDescription};
-use super::progress::taken_up_again;
+use super::progress::resume_command;
 use super::runtime::RotationState;
 use super::validate::{self, CancelRotateSecretRequest, RotateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, Target};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, RequestContext, Write};
 use crate::secrets::default_key::key_of;
-use crate::secrets::encryption::{may_encrypt, may_have_value_used};
+use crate::secrets::encryption::{authorize_delegated_use, may_encrypt};
 use crate::secrets::messages::{CancelRotateSecretInput, RotateSecretInput};
 
 const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda function. Ensure that the function policy \
@@ -46,16 +46,16 @@ impl Write for RotateSecret {
                 return Err(if is_function {
                     ApiError::new(ErrorCode::AccessDenied, NOT_INVOKED)
                 } else {
-                    no_function_arn(ctx)
+                    invalid_function_arn(ctx)
                 });
             };
             // To test a configuration, the cluster itself copies the value.
             if function.is_built_in || !request.immediately {
-                may_have_rotated(&**request, secret, &request.token, ctx)?;
+                authorize_rotation(&**request, secret, &request.token, ctx)?;
             }
         }
         // The rejection promises "That rotation will be reattempted", so resume that rotation first.
-        Ok(taken_up_again(secret, ctx).map_or(Plan::Propose(command), Plan::Prepare))
+        Ok(resume_command(secret, ctx).map_or(Plan::Propose(command), Plan::Prepare))
     }
 
     fn output(applied: Applied, _: &Self::Request, _: &RequestContext<'_>) -> Option<Self::Output> {
@@ -65,13 +65,13 @@ impl Write for RotateSecret {
 
 /// Checks that the caller may let the cluster read and write the secret on its behalf, and fails with AccessDenied
 /// otherwise. A user-supplied function has its own identity, which needs the same permissions.
-pub(super) fn may_have_rotated<T: Target>(
+pub(super) fn authorize_rotation<T: Target>(
     request: &T,
     secret: &Secret,
     token: &VersionId,
     ctx: &RequestContext<'_>,
 ) -> Result<(), ApiError> {
-    may_have_value_used(Action::RotateSecret, request, Some(secret), ctx)?;
+    authorize_delegated_use(Action::RotateSecret, request, Some(secret), ctx)?;
     key_of(secret, ctx.state()).map_or(Ok(()), |key| may_encrypt(key, &secret.arn, token, ctx))
 }
 
@@ -116,7 +116,7 @@ pub(crate) fn describe(secret: &Secret) -> Option<RotationDescription> {
     })
 }
 
-fn no_function_arn(ctx: &RequestContext<'_>) -> ApiError {
+fn invalid_function_arn(ctx: &RequestContext<'_>) -> ApiError {
     let region = &ctx.namespace.region;
     let message = format!(
         "Invalid rotation Lambda ARN. Ensure the ARN matches format \

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rotation::{Invocation, Step};
-use rotators::{Config, Database, Invalid, Kind, Reach};
+use rotators::{Config, Database, InvalidConfig, Kind, RotatorAllowlist};
 use state::{Applied, Command, RegisteredRotator, RotatorKind, RotatorTerms, Secret};
 use types::{AccountId, ApiError, ErrorCode, Namespace, SecretArn, StagingLabel, TlsMode, VersionId, limits};
 
@@ -18,14 +18,14 @@ use super::messages::{
 };
 use super::runtime::RotationState;
 use super::validate;
-use crate::pipeline::audit::Shown;
+use crate::pipeline::audit::RecordableInput;
 use crate::pipeline::authorize::{Action, Authorized, Object, SecretObject, Target, authorize};
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
-use crate::secrets::may_have_value_used;
+use crate::secrets::authorize_delegated_use;
 use crate::secrets::targets::CurrentValue;
 use crate::service::Service;
 
@@ -35,7 +35,7 @@ impl Service {
         &self,
         caller: &Caller,
         mut input: CreateRotatorInput,
-    ) -> Result<Answer<CreateRotatorOutput>, ApiError> {
+    ) -> Result<ServiceResponse<CreateRotatorOutput>, ApiError> {
         let built_in = input.rotator.as_mut().and_then(|rotator| rotator.built_in.as_mut());
         if let Some(built_in) =
             built_in.filter(|_| self.pipeline.extension::<RotationState>().allow_loopback.load(Ordering::Relaxed))
@@ -50,10 +50,10 @@ impl Service {
         &self,
         caller: &Caller,
         input: TestRotatorInput,
-    ) -> Result<Answer<TestRotatorOutput>, ApiError> {
+    ) -> Result<ServiceResponse<TestRotatorOutput>, ApiError> {
         let name = input.name.unwrap_or_default();
         let tested = try_rotator(&self.pipeline, caller, &name, input.secret_id).await?;
-        Ok(Answer { output: TestRotatorOutput { failure: tested.err() }, applied_index: 0, age: None })
+        Ok(ServiceResponse { output: TestRotatorOutput { failure: tested.err() }, applied_index: 0, age: None })
     }
 }
 
@@ -99,13 +99,13 @@ fn parse_create_rotator(input: CreateRotatorInput, _: &Namespace) -> Result<Crea
     let mut rotator = input.rotator.unwrap_or_default();
     let name = rotator.name.take();
     let config = validate::rotator::rotator(rotator)?;
-    Ok(CreateRotatorRequest { name: checked(name)?, config, account: account(input.account_id)? })
+    Ok(CreateRotatorRequest { name: parse_rotator_name(name)?, config, account: account(input.account_id)? })
 }
 
 impl Write for CreateRotator {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let namespace = namespace_of(request.account, ctx)?;
-        let invalid = |error: Invalid| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
+        let invalid = |error: InvalidConfig| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
         // Building the rotator validates its configuration.
         rotators::rotator(&request.config, None).map_err(invalid)?;
         if let Kind::BuiltIn { reach, .. } = &request.config.kind {
@@ -147,7 +147,7 @@ use_case! {
 }
 
 fn parse_delete_rotator(input: DeleteRotatorInput, _: &Namespace) -> Result<DeleteRotatorRequest, ApiError> {
-    Ok(DeleteRotatorRequest { name: checked(input.name)?, account: account(input.account_id)? })
+    Ok(DeleteRotatorRequest { name: parse_rotator_name(input.name)?, account: account(input.account_id)? })
 }
 
 impl Write for DeleteRotator {
@@ -172,7 +172,7 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
     TestRotatorInput { name: Some(name.to_owned()), secret_id: secret_id.clone() }.show(&mut record);
     let result = async {
         let _turn = pipeline.enter(caller)?;
-        let ctx = pipeline.view_past_barrier(caller, &mut record).await?;
+        let ctx = pipeline.linearizable_view(caller, &mut record).await?;
         let request =
             TestRotatorRequest { secret: crate::pipeline::resource_id::secret_target(secret_id, &ctx.namespace)? };
         authorize(&ctx, Action::TestRotator, &request, &mut record.decision)?;
@@ -181,7 +181,7 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
         let function = ctx.extension::<RotationState>().functions.function(ctx.state(), &ctx.namespace, &arn);
         let function = function.ok_or_else(|| no_such_rotator(name))?;
         let secret = ctx.live_primary(&request.secret)?;
-        let Some(current) = secret.holder(&StagingLabel::Current) else {
+        let Some(current) = secret.version_with_label(&StagingLabel::Current) else {
             return Ok(Err("the secret has no value".to_owned()));
         };
         Ok(try_function(pipeline, &function, secret, current).await)
@@ -224,9 +224,9 @@ fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<
 /// privileges.
 pub(crate) fn may_read(target: &SecretTarget, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let value = CurrentValue::Named(target);
-    let abroad = ctx.abroad(Action::GetSecretValue, &value);
+    let abroad = ctx.cross_account(Action::GetSecretValue, &value);
     let ctx = abroad.as_ref().unwrap_or(ctx);
-    may_have_value_used(Action::GetSecretValue, &value, ctx.secret(target).ok().map(Arc::as_ref), ctx)
+    authorize_delegated_use(Action::GetSecretValue, &value, ctx.secret(target).ok().map(Arc::as_ref), ctx)
 }
 
 /// Like [`may_read`], for a secret ARN that may be in another region.
@@ -260,7 +260,7 @@ fn listed(rotator: &RegisteredRotator) -> ListedRotator {
     ListedRotator { arn: rotator.arn(), rotator: described, created: rotator.created }
 }
 
-fn built_in(database: state::Database, reach: state::Reach) -> BuiltInDescription {
+fn built_in(database: state::Database, reach: state::RotatorAllowlist) -> BuiltInDescription {
     BuiltInDescription {
         database: match database {
             state::Database::Postgres => "postgres",
@@ -286,7 +286,7 @@ fn allow_loopback(built_in: &mut BuiltInInput) {
 }
 
 /// Validates a rotator name against the rules for Lambda function names.
-fn checked(name: Option<String>) -> Result<Arc<str>, ApiError> {
+fn parse_rotator_name(name: Option<String>) -> Result<Arc<str>, ApiError> {
     let name = name.unwrap_or_default();
     let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if (1..=limits::ROTATOR_NAME_CHARS).contains(&name.len()) && name.chars().all(is_known) {
@@ -316,7 +316,7 @@ fn sentence(text: &str) -> String {
 
 fn terms(config: &Config) -> RotatorTerms {
     let texts = |texts: &[String]| texts.iter().map(|text| text.as_str().into()).collect();
-    let reach = |reach: &Reach| state::Reach {
+    let reach = |reach: &RotatorAllowlist| state::RotatorAllowlist {
         hosts: texts(&reach.hosts),
         cidrs: texts(&reach.cidrs),
         users: texts(&reach.users),

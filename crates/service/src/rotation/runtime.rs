@@ -62,7 +62,7 @@ impl Counters {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn show_under_way(&self, count: usize) {
+    pub(super) fn set_in_flight(&self, count: usize) {
         self.under_way.store(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 

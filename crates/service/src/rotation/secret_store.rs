@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use consensus::{NoQuorum, Proposal, Published};
-use rotation::{Answering, Failure, Store, Which};
+use rotation::{Failure, RotationFuture, SecretStage, Store};
 use state::{Command, Refusal, RotationJob, RotationTask, Secret, SecretUid, State};
 use types::{ApiError, Plaintext, Principal, ProposalId, SecretArn, StagingLabel, ValueKind, VersionId, limits};
 
@@ -69,7 +69,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
     pub(super) async fn copy_current(&self) -> Result<(), Failure> {
         let published = self.published().await?;
         let secret = self.secret_in(&published.state)?;
-        let current = secret.holder(&StagingLabel::Current);
+        let current = secret.version_with_label(&StagingLabel::Current);
         let value = match current {
             Some(current) => self.read(&published, secret, current)?,
             None => None,
@@ -87,7 +87,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
     }
 
     fn context(&self, published: &Arc<Published>, secret: &Secret) -> RequestContext<'_> {
-        self.pipeline.own_view(&self.caller, published.clone(), secret.namespace.clone())
+        self.pipeline.system_view(&self.caller, published.clone(), secret.namespace.clone())
     }
 
     fn read(
@@ -96,7 +96,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         secret: &Secret,
         version: &VersionId,
     ) -> Result<Option<SecretValue>, Failure> {
-        secrets::value_of(secret, version, &self.context(published, secret)).map_err(told)
+        secrets::value_of(secret, version, &self.context(published, secret)).map_err(api_failure)
     }
 
     async fn write(&self, value: SecretValue) -> Result<(), Failure> {
@@ -109,13 +109,13 @@ impl<R: Replicated + 'static> SecretStore<R> {
             let planned = {
                 let ctx = self.context(&published, secret);
                 secrets::plan_value::<()>(secret, &self.token, &value, &[StagingLabel::Pending], None, &ctx)
-                    .map_err(told)?
+                    .map_err(api_failure)?
             };
             let (command, is_all) = match planned {
                 Plan::Propose(command) => (command, true),
                 Plan::Prepare(command) => (command, false),
-                Plan::Answer(()) => return Ok(()),
-                Plan::Refuse(_, error) => return Err(told(error)),
+                Plan::Respond(()) => return Ok(()),
+                Plan::Refuse(_, error) => return Err(api_failure(error)),
             };
             if self.propose(&published, command).await? && is_all {
                 return Ok(());
@@ -137,19 +137,19 @@ impl<R: Replicated + 'static> SecretStore<R> {
         {
             Ok(_) => Ok(true),
             Err(Refusal::Conflict | Refusal::Forgotten) => Ok(false),
-            Err(Refusal::Api(error)) => Err(told(error)),
-            Err(Refusal::Key(_) | Refusal::Identity(_)) => Err(told(crate::pipeline::vault::cannot_encrypt())),
+            Err(Refusal::Api(error)) => Err(api_failure(error)),
+            Err(Refusal::Key(_) | Refusal::Identity(_)) => Err(api_failure(crate::pipeline::vault::cannot_encrypt())),
         }
     }
 
     /// Resolves the version that the rotator asks for. A rollback swaps pending and current.
-    fn version(&self, secret: &Secret, which: Which) -> Option<VersionId> {
-        let current = || secret.holder(&StagingLabel::Current).cloned();
+    fn version(&self, secret: &Secret, which: SecretStage) -> Option<VersionId> {
+        let current = || secret.version_with_label(&StagingLabel::Current).cloned();
         let made = || Some(self.token.clone());
         match (which, self.goes_back) {
-            (Which::Pending, false) | (Which::Current, true) => made(),
-            (Which::Current, false) | (Which::Pending, true) => current(),
-            (Which::Previous, _) => secret.holder(&StagingLabel::Previous).cloned(),
+            (SecretStage::Pending, false) | (SecretStage::Current, true) => made(),
+            (SecretStage::Current, false) | (SecretStage::Pending, true) => current(),
+            (SecretStage::Previous, _) => secret.version_with_label(&StagingLabel::Previous).cloned(),
         }
     }
 
@@ -159,7 +159,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
 }
 
 impl<R: Replicated + 'static> Store for SecretStore<R> {
-    fn value(&self, which: Which) -> Answering<'_, Option<Plaintext>> {
+    fn value(&self, which: SecretStage) -> RotationFuture<'_, Option<Plaintext>> {
         Box::pin(async move {
             let published = self.published().await?;
             let secret = self.secret_in(&published.state)?;
@@ -169,7 +169,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         })
     }
 
-    fn master(&self, arn: &str) -> Answering<'_, Plaintext> {
+    fn master(&self, arn: &str) -> RotationFuture<'_, Plaintext> {
         let arn = arn.to_owned();
         Box::pin(async move {
             if !self.master_secrets.iter().any(|granted| **granted == *arn) {
@@ -180,44 +180,44 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             let master = master.filter(|master| !master.is_scheduled_for_deletion());
             let none = || Failure::new(format_args!("the master secret {arn:?} has no value"));
             let master = master.ok_or_else(none)?;
-            let current = master.holder(&StagingLabel::Current).ok_or_else(none)?;
+            let current = master.version_with_label(&StagingLabel::Current).ok_or_else(none)?;
             self.read(&published, master, current)?.map(SecretValue::into_plaintext).ok_or_else(none)
         })
     }
 
-    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> Answering<'a, Plaintext> {
+    fn random_password<'a>(&'a self, length: usize, excluded: &'a str) -> RotationFuture<'a, Plaintext> {
         let input = GetRandomPasswordInput {
             password_length: i64::try_from(length).ok(),
             exclude_characters: Some(excluded.to_owned()),
             ..GetRandomPasswordInput::default()
         };
-        Box::pin(async { secrets::random_password(input).map_err(told) })
+        Box::pin(async { secrets::random_password(input).map_err(api_failure) })
     }
 
-    fn put_pending(&self, value: Plaintext) -> Answering<'_, ()> {
+    fn put_pending(&self, value: Plaintext) -> RotationFuture<'_, ()> {
         Box::pin(async move {
             self.may_change()?;
             let published = self.published().await?;
             let secret = self.secret_in(&published.state)?;
             // Use the same value kind as AWSCURRENT, or applications would not find it in the field they read.
-            let current = secret.holder(&StagingLabel::Current).and_then(|id| secret.version(id));
+            let current = secret.version_with_label(&StagingLabel::Current).and_then(|id| secret.version(id));
             let kind =
                 current.and_then(|entry| entry.version.value.as_ref()).map_or(ValueKind::String, |value| value.kind);
             self.write(SecretValue::new(kind, value)).await
         })
     }
 
-    fn finish(&self) -> Answering<'_, ()> {
+    fn finish(&self) -> RotationFuture<'_, ()> {
         Box::pin(async move {
             self.may_change()?;
             for _ in 0..limits::DECISIONS_PER_REQUEST {
                 let published = self.published().await?;
                 let secret = self.secret_in(&published.state)?;
-                let current = secret.holder(&StagingLabel::Current);
+                let current = secret.version_with_label(&StagingLabel::Current);
                 if current == Some(&self.token) {
                     return Ok(());
                 }
-                if secret.holder(&StagingLabel::Pending) != Some(&self.token) {
+                if secret.version_with_label(&StagingLabel::Pending) != Some(&self.token) {
                     return Err(Failure::new("the rotation has been ended"));
                 }
                 let command = Command::UpdateSecretVersionStage(state::UpdateSecretVersionStage {
@@ -235,13 +235,15 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         })
     }
 
-    fn must_lead(&self) -> Answering<'_, ()> {
+    fn confirm_leadership(&self) -> RotationFuture<'_, ()> {
         Box::pin(async move {
             let term = self.may_change()?;
             let published = self.published().await?;
             // Whoever cancelled the rotation has already been told that it is over.
             let is_it = |job: &Arc<RotationJob>| {
-                job.is_under_way() && job.token == self.token && (job.task == RotationTask::RollBack) == self.goes_back
+                job.is_in_progress()
+                    && job.token == self.token
+                    && (job.task == RotationTask::RollBack) == self.goes_back
             };
             if !published.state.rotation_job(self.secret).is_some_and(is_it) {
                 return Err(Failure::new("the rotation has been ended"));
@@ -262,6 +264,6 @@ pub(super) fn no_quorum(_: NoQuorum) -> Failure {
     Failure::new("there is no quorum")
 }
 
-fn told(error: ApiError) -> Failure {
+fn api_failure(error: ApiError) -> Failure {
     Failure::new(error.message)
 }

@@ -37,11 +37,11 @@ impl Read for BatchGetSecretValue {
         match &*request {
             BatchGetSecretValueRequest::Named(secrets) => {
                 for secret in secrets {
-                    ctx.work.pause().await?;
-                    abroad.push(abroad_for(secret, ctx));
+                    ctx.work.yield_if_needed().await?;
+                    abroad.push(cross_account_context(secret, ctx));
                 }
                 for (secret, abroad) in secrets.iter().zip(&abroad) {
-                    ctx.work.pause().await?;
+                    ctx.work.yield_if_needed().await?;
                     let ctx = abroad.as_ref().unwrap_or(ctx);
                     found.push((secret.given.clone(), ctx, named(secret, ctx)));
                 }
@@ -51,8 +51,8 @@ impl Read for BatchGetSecretValue {
                 authorize(ctx, Action::ListSecrets, request, &mut None)?;
                 (listed, next_token) = page(request, ctx, Lister::BatchGetSecretValue).await?;
                 for secret in &listed {
-                    ctx.work.pause().await?;
-                    found.push((secret.arn.as_str().to_owned(), ctx, listed_too(secret, ctx)));
+                    ctx.work.yield_if_needed().await?;
+                    found.push((secret.arn.as_str().to_owned(), ctx, authorize_listed(secret, ctx)));
                 }
             }
         }
@@ -60,7 +60,7 @@ impl Read for BatchGetSecretValue {
         let (mut secret_values, mut errors, mut read) = (Vec::new(), Vec::new(), Vec::new());
         for (secret_id, ctx, secret) in found {
             // Each secret needs a key policy evaluation and a decryption.
-            ctx.work.pause().await?;
+            ctx.work.yield_if_needed().await?;
             match secret.and_then(|secret| Ok((secret, current(secret, ctx)?))) {
                 Ok((secret, (value, entry))) => {
                     ctx.work.steps.take(STEPS_PER_VALUE);
@@ -76,8 +76,8 @@ impl Read for BatchGetSecretValue {
 }
 
 /// Returns the cross-account request context if the secret is in another account and the caller may read it.
-fn abroad_for<'a>(secret: &NamedSecret, ctx: &RequestContext<'a>) -> Option<RequestContext<'a>> {
-    ctx.abroad(Action::GetSecretValue, &CurrentValue::Named(secret.target.as_ref().ok()?))
+fn cross_account_context<'a>(secret: &NamedSecret, ctx: &RequestContext<'a>) -> Option<RequestContext<'a>> {
+    ctx.cross_account(Action::GetSecretValue, &CurrentValue::Named(secret.target.as_ref().ok()?))
 }
 
 /// Authorizes and resolves a secret that the caller named.
@@ -88,7 +88,7 @@ fn named<'a>(secret: &NamedSecret, ctx: &'a RequestContext<'_>) -> Result<&'a Ar
 }
 
 /// Authorizes a secret that the filters matched.
-fn listed_too<'a>(secret: &'a Arc<Secret>, ctx: &RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
+fn authorize_listed<'a>(secret: &'a Arc<Secret>, ctx: &RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
     may_read(&CurrentValue::Found(&secret.arn), ctx).map(|()| secret)
 }
 
@@ -96,7 +96,7 @@ fn may_read(value: &CurrentValue<'_>, ctx: &RequestContext<'_>) -> Result<(), Ap
     let mut decision = None;
     let result = authorize(ctx, Action::GetSecretValue, value, &mut decision).map(drop);
     if let (Some(secret), Some(decision)) = (value.resource(), decision) {
-        ctx.work.keep_decision(secret, decision);
+        ctx.work.store_decision(secret, decision);
     }
     result
 }

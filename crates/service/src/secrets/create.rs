@@ -3,14 +3,14 @@
 use state::{Applied, Command};
 use types::ApiError;
 
-use super::default_key::{KeyOfSecret, given_alias, kms_key_id};
-use super::encryption::{may_put_under, seal};
+use super::default_key::{SecretKmsKey, given_alias, kms_key_id};
+use super::encryption::{authorize_key_assignment, seal};
 use super::messages::{CreateSecretInput, CreateSecretOutput};
 use super::replication::{describe, new_replicas, no_cross_account, record_overwritten};
 use super::validate::{self, CreateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::vault::{SealingKeys, VersionOf};
+use crate::pipeline::vault::{SealingKeys, VersionRef};
 use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {
@@ -23,7 +23,7 @@ use_case! {
 
 impl Write for CreateSecret {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let key = KeyOfSecret::asked(request.kms_key_id.as_deref(), &ctx.namespace, ctx)?;
+        let key = SecretKmsKey::from_request(request.kms_key_id.as_deref(), &ctx.namespace, ctx)?;
         if request.of_other_account {
             return Err(no_cross_account());
         }
@@ -32,7 +32,7 @@ impl Write for CreateSecret {
             also_allowed(ctx, Action::ReplicateSecretToRegions, &**request)?;
         }
         let replicas = new_replicas(&request.replicas, &request.name, ctx)?;
-        let keys = key.or_made(&ctx.namespace, ctx).and_then(|own| Ok((own, replicas.keys(ctx)?)));
+        let keys = key.or_create_command(&ctx.namespace, ctx).and_then(|own| Ok((own, replicas.keys(ctx)?)));
         let (own, replica_keys) = match keys {
             Ok(keys) => keys,
             Err(make) => return Ok(Plan::Prepare(*make)),
@@ -40,12 +40,12 @@ impl Write for CreateSecret {
         let keys = SealingKeys { own, replicas: replica_keys };
         let arn = &request.arn;
         if request.kms_key_id.is_some() {
-            may_put_under(own, arn, ctx)?;
+            authorize_key_assignment(own, arn, ctx)?;
         }
         for (_, key) in &keys.replicas {
-            may_put_under(key, arn, ctx)?;
+            authorize_key_assignment(key, arn, ctx)?;
         }
-        let of = VersionOf { namespace: &ctx.namespace, name: &request.name, arn, version: &request.token };
+        let of = VersionRef { namespace: &ctx.namespace, name: &request.name, arn, version: &request.token };
         let value = request.value.as_ref().map(|value| seal(&keys, &of, value, ctx)).transpose()?;
         Ok(Plan::Propose(Command::CreateSecret(state::CreateSecret {
             namespace: ctx.namespace.clone(),

@@ -12,9 +12,9 @@ use types::{ApiError, Namespace, limits};
 use crate::pipeline::RequestContext;
 
 /// Work budget charged for inserting one secret.
-const STEPS_PER_PLACE: u64 = 512;
+const STEPS_PER_INSERT: u64 = 512;
 /// An index is always updated incrementally for up to this many changes, however small the region.
-const FOLLOWED_AT_LEAST: usize = 1_024;
+const MIN_INCREMENTAL_STEPS: usize = 1_024;
 
 /// The cached indexes, least recently used first.
 #[derive(Debug, Default)]
@@ -24,13 +24,13 @@ impl DateOrders {
     /// Returns the date-sorted index of the secrets in the request's region, as of the request's state.
     ///
     /// # Errors
-    /// Any error from [`Work::pause`](crate::work::Work::pause).
+    /// Any error from [`Work::yield_if_needed`](crate::work::Work::yield_if_needed).
     pub(super) async fn order(&self, ctx: &RequestContext<'_>, date: SecretDate) -> Result<DateOrder, ApiError> {
         let followed = match self.known(&ctx.namespace, date) {
             // Rebuild if there are more changes than secrets, since those come from other accounts and regions.
             Some(known) => {
-                let most = known.len().max(FOLLOWED_AT_LEAST);
-                finished(known.following(ctx.state()), most, ctx).await?
+                let most = known.len().max(MIN_INCREMENTAL_STEPS);
+                finished(known.update_to(ctx.state()), most, ctx).await?
             }
             None => None,
         };
@@ -46,7 +46,7 @@ impl DateOrders {
     }
 
     /// Evicts indexes that no listing has used recently.
-    pub(crate) fn forget_unused(&self) {
+    pub(crate) fn evict_unused(&self) {
         let gone: Vec<_> = {
             let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             orders.extract_if(.., |(used, _)| used.elapsed() > limits::DATE_ORDER_AGE).collect()
@@ -94,8 +94,8 @@ async fn finished(
     while ordering.step() {
         let Some(fewer) = left.checked_sub(1) else { return Ok(None) };
         left = fewer;
-        ctx.work.steps.take(STEPS_PER_PLACE);
-        ctx.work.pause().await?;
+        ctx.work.steps.take(STEPS_PER_INSERT);
+        ctx.work.yield_if_needed().await?;
     }
     Ok(Some(ordering.finish()))
 }

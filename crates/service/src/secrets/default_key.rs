@@ -18,7 +18,7 @@ const DEFAULT_KEY: &str = "DefaultEncryptionKey";
 const DEFAULT_KEY_DESCRIPTION: &str = "Default key that protects my Secrets Manager data when no other key is defined";
 
 /// The key that encrypts a secret.
-pub(super) enum KeyOfSecret<'a> {
+pub(super) enum SecretKmsKey<'a> {
     /// The default key of the account and region.
     Default(&'a Arc<EncryptionKey>),
     /// The default key, which has not been created yet.
@@ -27,12 +27,12 @@ pub(super) enum KeyOfSecret<'a> {
     Customer(&'a Arc<EncryptionKey>),
 }
 
-impl<'a> KeyOfSecret<'a> {
+impl<'a> SecretKmsKey<'a> {
     /// Resolves the key that a request names, or the default key if it names none.
     ///
     /// # Errors
     /// `InvalidParameter` if the key does not exist or is disabled, or `PreconditionNotMet` if it is pending deletion.
-    pub(super) fn asked(
+    pub(super) fn from_request(
         given: Option<&str>,
         namespace: &Namespace,
         ctx: &'a RequestContext<'_>,
@@ -46,7 +46,7 @@ impl<'a> KeyOfSecret<'a> {
             Some(KeyName::Id(id)) => ctx.state().encryption_key(&id),
             None => None,
         };
-        let key = found.filter(|key| key.is_found_in(namespace)).ok_or_else(|| no_such_key(given, namespace))?;
+        let key = found.filter(|key| key.is_visible_in(namespace)).ok_or_else(|| no_such_key(given, namespace))?;
         match key.manager {
             KeyManager::Service => Ok(Self::Default(key)),
             KeyManager::Customer if key.is_enabled() => Ok(Self::Customer(key)),
@@ -74,7 +74,7 @@ impl<'a> KeyOfSecret<'a> {
     }
 
     /// Returns the key, or as `Err` the command that creates it.
-    pub(super) fn or_made(
+    pub(super) fn or_create_command(
         self,
         namespace: &Namespace,
         ctx: &RequestContext<'_>,
@@ -94,9 +94,9 @@ pub(super) fn sealing_keys<'a>(
     ctx: &'a RequestContext<'_>,
 ) -> Result<SealingKeys<'a>, Box<Command>> {
     let mut replicas = Vec::new();
-    for replica in ctx.state().replicas_shown(secret) {
-        if let Ok(key) = KeyOfSecret::of(replica, ctx) {
-            let key = key.or_made(&replica.namespace, ctx)?;
+    for replica in ctx.state().materialized_replicas(secret) {
+        if let Ok(key) = SecretKmsKey::of(replica, ctx) {
+            let key = key.or_create_command(&replica.namespace, ctx)?;
             replicas.push((replica.namespace.region.clone(), key.as_ref()));
         }
     }
@@ -138,7 +138,7 @@ pub(crate) fn key_of<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<En
 fn default_key<'a>(namespace: &Namespace, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
     let named = state.key_of_alias(namespace, &AliasName::parse(DEFAULT_ALIAS).ok()?);
     // The first account has a default key from cluster initialization, which serves all regions.
-    let first = || state.encryption_key(&state.cluster()?.default_key).filter(|key| key.is_found_in(namespace));
+    let first = || state.encryption_key(&state.cluster()?.default_key).filter(|key| key.is_visible_in(namespace));
     named.or_else(first)
 }
 

@@ -21,10 +21,10 @@ impl Write for DeleteSecret {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = match (ctx.secret(&request.secret), request.mode) {
             (Ok(secret), _) => secret,
-            (Err(_), DeleteMode::Force) => return Ok(Plan::Answer(nothing_deleted(&request.secret, ctx))),
+            (Err(_), DeleteMode::Force) => return Ok(Plan::Respond(nothing_deleted(&request.secret, ctx))),
             (Err(missing), DeleteMode::Window { .. }) => return Err(missing),
         };
-        ctx.must_be_no_replica(secret)?;
+        ctx.must_not_be_replica(secret)?;
         let regions = ctx.state().replication(secret);
         if !regions.is_empty() {
             let regions: Vec<_> = regions.iter().map(|status| status.region.as_str()).collect();
@@ -54,7 +54,7 @@ impl Write for DeleteSecret {
 fn nothing_deleted(target: &SecretTarget, ctx: &RequestContext<'_>) -> DeleteSecretOutput {
     let (arn, name) = match &target.id {
         SecretId::Name(name) => (new_arn(&ctx.namespace, name).to_string(), name.to_string()),
-        SecretId::Arn(_) | SecretId::Nowhere => (target.given.clone(), target.given.clone()),
+        SecretId::Arn(_) | SecretId::Unresolvable => (target.given.clone(), target.given.clone()),
     };
     DeleteSecretOutput { arn, name, deletion_date: ctx.now }
 }

@@ -37,7 +37,7 @@ pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
         arn: secret.arn.clone(),
         name: secret.name.clone(),
         description: secret.description.as_deref().map(str::to_owned),
-        kms_key_id: secret.kms_key_id.as_ref().map(|key| key.shown().to_owned()),
+        kms_key_id: secret.kms_key_id.as_ref().map(|key| key.as_given().to_owned()),
         tags: secret.tags.clone(),
         created_date: secret.created,
         last_changed_date: secret.last_changed,

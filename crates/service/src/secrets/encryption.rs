@@ -2,7 +2,7 @@
 //! cluster use one on its behalf.
 //!
 //! The cluster rotates secrets under its own identity, without evaluating any policy. The caller that configures the
-//! rotation is therefore checked instead, against both the secret and its key ([`may_have_value_used`]). A
+//! rotation is therefore checked instead, against both the secret and its key ([`authorize_delegated_use`]). A
 //! user-supplied rotation function calls with its own credentials, like any other client.
 
 use std::collections::BTreeMap;
@@ -15,11 +15,11 @@ use super::backed_up::SavedSecret;
 use super::default_key::{customer_key, key_of};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Authorized, Target, authorize, may_use_key};
-use crate::pipeline::vault::{SealingKeys, SecretValue, VersionOf, Wrapped, cannot_decrypt};
+use crate::pipeline::vault::{SealingKeys, SecretValue, VersionRef, WrappedDataKey, cannot_decrypt};
 
 /// The version ID in the encryption context of a request that only tests access to a key.
 const VALIDATION: &str = "RequestToValidateKeyAccess";
-const KEY_IS_GONE: &str = "The encryption key for that value was destroyed and cannot be recovered from a backup.";
+const KEY_DESTROYED: &str = "The encryption key for that value was destroyed and cannot be recovered from a backup.";
 
 /// Encrypts a new version's value, provided that the caller may generate data keys under the secret's key. Access to
 /// the replicas' keys was checked when the replicas were created.
@@ -28,7 +28,7 @@ const KEY_IS_GONE: &str = "The encryption key for that value was destroyed and c
 /// AccessDenied, or EncryptionFailure if the key is unusable.
 pub(super) fn seal(
     keys: &SealingKeys<'_>,
-    of: &VersionOf<'_>,
+    of: &VersionRef<'_>,
     value: &SecretValue,
     ctx: &RequestContext<'_>,
 ) -> Result<SealedValue, ApiError> {
@@ -47,9 +47,9 @@ pub(super) fn open(
 ) -> Result<Option<SecretValue>, ApiError> {
     let Some(sealed) = &version.value else { return Ok(None) };
     let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(None) };
-    may_open(secret, version, ctx)?;
+    may_decrypt_version(secret, version, ctx)?;
     let arn = ctx.state().sealed_under(secret, version);
-    let wrapped = Wrapped { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
+    let wrapped = WrappedDataKey { arn, version: &version.id, by: wrap.by, wrapped_key: wrap.wrapped_key };
     ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
 }
 
@@ -57,7 +57,7 @@ pub(super) fn open(
 ///
 /// # Errors
 /// InvalidRequest if there is no value, AccessDenied, DecryptionFailure.
-pub(crate) fn saved_value(
+pub(crate) fn decrypt_backup_value(
     saved: &Authorized<'_, SavedSecret>,
     ctx: &RequestContext<'_>,
 ) -> Result<SecretValue, ApiError> {
@@ -65,12 +65,12 @@ pub(crate) fn saved_value(
     let (secret, version) = (saved.secret(), saved.current().ok_or_else(no_value)?);
     let sealed = version.value.as_ref().ok_or_else(no_value)?;
     if ctx.state().encryption_key(&sealed.key).is_none() {
-        return Err(ApiError::new(ErrorCode::DecryptionFailure, KEY_IS_GONE));
+        return Err(ApiError::new(ErrorCode::DecryptionFailure, KEY_DESTROYED));
     }
     let arn = version.sealed_under.as_ref().unwrap_or(&secret.arn);
     may_decrypt(sealed.key, arn, &version.id, ctx)?;
     let by = sealed.wrapped_by();
-    let wrapped = Wrapped { arn, version: &version.id, by, wrapped_key: &sealed.wrapped_key };
+    let wrapped = WrappedDataKey { arn, version: &version.id, by, wrapped_key: &sealed.wrapped_key };
     ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext)
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn saved_value(
 ///
 /// # Errors
 /// AccessDenied, or DecryptionFailure for a replica whose own key is unusable.
-pub(crate) fn may_have_value_used<T: Target>(
+pub(crate) fn authorize_delegated_use<T: Target>(
     action: Action,
     request: &T,
     secret: Option<&Secret>,
@@ -90,8 +90,8 @@ pub(crate) fn may_have_value_used<T: Target>(
 ) -> Result<(), ApiError> {
     authorize(ctx, action, request, &mut None)?;
     let Some(secret) = secret else { return Ok(()) };
-    match secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current)) {
-        Some(entry) if entry.version.value.is_some() => may_open(secret, &entry.version, ctx),
+    match secret.version_with_label(&StagingLabel::Current).and_then(|current| secret.version(current)) {
+        Some(entry) if entry.version.value.is_some() => may_decrypt_version(secret, &entry.version, ctx),
         _ => match key_of(secret, ctx.state()) {
             Some(key) => may_use_key(ctx, Action::Decrypt, key, || context(&secret.arn, VALIDATION)),
             None => Ok(()),
@@ -116,7 +116,7 @@ pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) ->
         key,
         context: context(arn, version),
     };
-    let current = secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current));
+    let current = secret.version_with_label(&StagingLabel::Current).and_then(|current| secret.version(current));
     let decrypt = || match current.and_then(|entry| Some((&entry.version, state.used_wrap(secret, &entry.version)?))) {
         Some((version, wrap)) => {
             let keys = own.filter(|_| wrap.is_borrowed).into_iter().chain(state.encryption_key(&wrap.by.key));
@@ -135,14 +135,14 @@ pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) ->
 
 /// Returns the key that decrypts a secret's current value, if there is one.
 pub(crate) fn key_of_current<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
-    let current = secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current))?;
+    let current = secret.version_with_label(&StagingLabel::Current).and_then(|current| secret.version(current))?;
     let wrap = state.used_wrap(secret, &current.version)?;
     state.encryption_key(&wrap.by.key)
 }
 
 /// Returns whether the keys that control access to a secret's current value are unchanged since log index `since`. New
 /// grants are not detected, because creating one does not modify the key.
-pub(crate) fn has_same_keys(secret: &Secret, state: &State, since: u64) -> bool {
+pub(crate) fn keys_unchanged_since(secret: &Secret, state: &State, since: u64) -> bool {
     let is_same = |key: &Arc<EncryptionKey>| key.changed_at.max(key.tagged_at) <= since;
     // A replica may decrypt its value with the primary's key, but access to its own key is still required.
     let own = secret.kms_key_id.as_ref().and_then(|key| customer_key(key, state));
@@ -151,7 +151,7 @@ pub(crate) fn has_same_keys(secret: &Secret, state: &State, since: u64) -> bool 
 
 /// Checks that the caller may use the key that decrypts a version. If that is the primary's key, the caller also needs
 /// access to the replica's configured key.
-fn may_open(secret: &Secret, version: &Version, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+fn may_decrypt_version(secret: &Secret, version: &Version, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(()) };
     let arn = ctx.state().sealed_under(secret, version);
     if wrap.is_borrowed {
@@ -172,7 +172,7 @@ pub(crate) fn may_encrypt(
 
 /// Rewraps a version's data key under `key`, or returns `None` if the version has no value. The wrapped key is
 /// unchanged if it is already under the key's newest material, and absent if it cannot be unwrapped.
-pub(super) fn under(
+pub(super) fn rewrap_version(
     secret: &Secret,
     version: &Version,
     key: &EncryptionKey,
@@ -181,21 +181,25 @@ pub(super) fn under(
     let (state, value) = (ctx.state(), version.value.as_ref()?);
     let from = value.wrapped_by();
     let arn = state.sealed_under(secret, version);
-    let wrapped = Wrapped { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
-    let wrapped_key = match from == newest(key) {
+    let wrapped = WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
+    let wrapped_key = match from == newest_key_version(key) {
         true => Some(value.wrapped_key.clone()),
         false => ctx.vault.rewrap(state, &wrapped, key).inspect_err(|unopened| unopened.log(from)).ok(),
     };
     Some(VersionWrap { version: version.id.clone(), from, wrapped_key })
 }
 
-pub(super) fn newest(key: &EncryptionKey) -> KeyVersion {
+pub(super) fn newest_key_version(key: &EncryptionKey) -> KeyVersion {
     KeyVersion { key: key.id, material: key.newest_material() }
 }
 
 /// Checks that the caller may encrypt a secret under `key`, and fails with AccessDenied otherwise. As on AWS, both
 /// GenerateDataKey and Decrypt are checked up front, with a placeholder version ID.
-pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+pub(super) fn authorize_key_assignment(
+    key: &EncryptionKey,
+    arn: &SecretArn,
+    ctx: &RequestContext<'_>,
+) -> Result<(), ApiError> {
     for action in [Action::GenerateDataKey, Action::Decrypt] {
         may_use_key(ctx, action, key, || context(arn, VALIDATION))?;
     }

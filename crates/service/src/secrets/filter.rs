@@ -9,7 +9,7 @@ use state::Secret;
 use types::{ApiError, Region, limits};
 
 use super::validate::{Filter, FilterKey, FilterValue};
-use crate::pipeline::budget::Work;
+use crate::pipeline::budget::RequestBudget;
 
 /// Cost in steps of comparing one attribute with one prefix.
 const STEPS_PER_PREFIX: u64 = 4;
@@ -19,24 +19,24 @@ const STEPS_PER_BYTE: u64 = 8;
 const STEPS_PER_COMPARISON: u64 = 6;
 
 /// A listing's filters, compiled for matching against many secrets.
-pub(super) struct Filters<'r>(Vec<Prepared<'r>>);
+pub(super) struct Filters<'r>(Vec<CompiledFilter<'r>>);
 
-struct Prepared<'r> {
+struct CompiledFilter<'r> {
     key: FilterKey,
     /// Positive values. At least one must match, unless there are none.
-    wanted: Vec<Sought<'r>>,
+    wanted: Vec<SearchValue<'r>>,
     /// Negated values. None may match.
-    unwanted: Vec<Sought<'r>>,
+    unwanted: Vec<SearchValue<'r>>,
 }
 
-struct Sought<'r> {
+struct SearchValue<'r> {
     text: &'r str,
-    words: Words,
+    words: SearchTerms,
 }
 
 impl<'r> Filters<'r> {
     pub(super) fn new(filters: &'r [Filter]) -> Self {
-        let mut prepared: Vec<_> = filters.iter().map(Prepared::new).collect();
+        let mut prepared: Vec<_> = filters.iter().map(CompiledFilter::new).collect();
         // Run cheap filters first, so that the secrets they exclude are never tokenized.
         prepared.sort_by_key(|filter| filter.searches_words());
         Self(prepared)
@@ -45,12 +45,12 @@ impl<'r> Filters<'r> {
     /// Returns whether the secret matches every filter. `primary` is the secret's primary region, if it is replicated.
     ///
     /// # Errors
-    /// Propagates errors from [`Work::pause`].
+    /// Propagates errors from [`RequestBudget::yield_if_needed`].
     pub(super) async fn match_secret(
         &self,
         secret: &Secret,
         primary: Option<&Region>,
-        work: &Work,
+        work: &RequestBudget,
     ) -> Result<bool, ApiError> {
         let mut attributes = Attributes::of(secret);
         for filter in &self.0 {
@@ -62,11 +62,11 @@ impl<'r> Filters<'r> {
     }
 }
 
-impl<'r> Prepared<'r> {
+impl<'r> CompiledFilter<'r> {
     fn new(filter: &'r Filter) -> Self {
         let sought = |value: &'r FilterValue| {
-            let words = if searches_words(filter.key) { Words::of(&value.text) } else { Words::default() };
-            Sought { text: &value.text, words }
+            let words = if searches_words(filter.key) { SearchTerms::of(&value.text) } else { SearchTerms::default() };
+            SearchValue { text: &value.text, words }
         };
         let (unwanted, wanted): (Vec<_>, Vec<_>) = filter.values.iter().partition(|value| value.negated);
         Self {
@@ -84,11 +84,11 @@ impl<'r> Prepared<'r> {
         &self,
         secret: &mut Attributes<'_>,
         primary: Option<&Region>,
-        work: &Work,
+        work: &RequestBudget,
     ) -> Result<bool, ApiError> {
         let mut has_wanted = self.wanted.is_empty();
         for sought in &self.wanted {
-            if self.finds(sought, secret, primary, work).await? {
+            if self.matches_value(sought, secret, primary, work).await? {
                 has_wanted = true;
                 break;
             }
@@ -97,7 +97,7 @@ impl<'r> Prepared<'r> {
             return Ok(false);
         }
         for sought in &self.unwanted {
-            if self.finds(sought, secret, primary, work).await? {
+            if self.matches_value(sought, secret, primary, work).await? {
                 return Ok(false);
             }
         }
@@ -105,15 +105,15 @@ impl<'r> Prepared<'r> {
     }
 
     /// Returns whether the filtered attribute matches one filter value.
-    async fn finds(
+    async fn matches_value(
         &self,
-        sought: &Sought<'_>,
+        sought: &SearchValue<'_>,
         attributes: &mut Attributes<'_>,
         primary: Option<&Region>,
-        work: &Work,
+        work: &RequestBudget,
     ) -> Result<bool, ApiError> {
         if self.searches_words() {
-            return sought.words.are_in_one_of(attributes, self.key, work).await;
+            return sought.words.match_any_attribute(attributes, self.key, work).await;
         }
         let secret = attributes.secret;
         let tags = || secret.tags.iter().flatten();
@@ -154,7 +154,7 @@ impl<'s> Attributes<'s> {
 
     /// Returns the words of the attribute at an index, if there is one. Callers must visit indices in ascending order,
     /// without gaps.
-    fn words(&mut self, place: usize, work: &Work) -> Option<&[&'s str]> {
+    fn words(&mut self, place: usize, work: &RequestBudget) -> Option<&[&'s str]> {
         if place == self.words.len() {
             let text = self.text(place)?;
             work.steps.take(STEPS_PER_BYTE * (text.len() as u64 + 1));
@@ -179,12 +179,12 @@ pub(super) fn name_prefix(filters: &[Filter]) -> Option<&str> {
 /// Search terms, lowercased and sorted. No term is a prefix of another, because a text that matches the longer term
 /// matches both.
 #[derive(Default)]
-struct Words(Vec<Vec<u8>>);
+struct SearchTerms(Vec<Vec<u8>>);
 
 /// Bit set of matched search terms. A filter value cannot have more words than characters.
-type Found = [u64; limits::FILTER_VALUE_CHARS.div_ceil(64)];
+type MatchedTerms = [u64; limits::FILTER_VALUE_CHARS.div_ceil(64)];
 
-impl Words {
+impl SearchTerms {
     fn of(text: &str) -> Self {
         let mut words: Vec<_> = words(text).map(|word| word.as_bytes().to_ascii_lowercase()).collect();
         words.sort_unstable();
@@ -200,18 +200,18 @@ impl Words {
     }
 
     /// Returns whether any single attribute that the filter covers matches all search terms.
-    async fn are_in_one_of(
+    async fn match_any_attribute(
         &self,
         attributes: &mut Attributes<'_>,
         key: FilterKey,
-        work: &Work,
+        work: &RequestBudget,
     ) -> Result<bool, ApiError> {
         let searched = if key == FilterKey::Description { 1 } else { usize::MAX };
         for place in 0..searched {
             let Some(words) = attributes.words(place, work) else { break };
             work.steps.take(self.steps(words.len()));
-            work.pause().await?;
-            if self.are_in(words) {
+            work.yield_if_needed().await?;
+            if self.match_words(words) {
                 return Ok(true);
             }
         }
@@ -226,9 +226,9 @@ impl Words {
 
     /// Returns whether every search term is a case-insensitive prefix of one of `words`. An empty set of terms matches
     /// nothing.
-    fn are_in(&self, words: &[&str]) -> bool {
-        let (mut found, mut missing) = (Found::default(), self.0.len());
-        for position in words.iter().filter_map(|word| self.beginning_of(word)) {
+    fn match_words(&self, words: &[&str]) -> bool {
+        let (mut found, mut missing) = (MatchedTerms::default(), self.0.len());
+        for position in words.iter().filter_map(|word| self.prefix_index(word)) {
             let Some(bits) = found.get_mut(position / 64) else { continue };
             let bit = 1 << (position % 64);
             if *bits & bit == 0 {
@@ -244,7 +244,7 @@ impl Words {
 
     /// Returns the index of the search term that is a prefix of `word`. The only candidate is the last term that does
     /// not sort after `word`, because anything that sorts between a prefix and its extension has that prefix too.
-    fn beginning_of(&self, word: &str) -> Option<usize> {
+    fn prefix_index(&self, word: &str) -> Option<usize> {
         let small = || word.bytes().map(|byte| byte.to_ascii_lowercase());
         let behind = self.0.partition_point(|sought| sought.iter().copied().le(small()));
         let position = behind.checked_sub(1)?;
@@ -257,14 +257,14 @@ impl Words {
 /// Splits a text into words as AWS does: at whitespace, at special characters, and wherever [`begins_word`] finds a
 /// boundary.
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(is_separator).flat_map(humps).filter(|word| !word.is_empty())
+    text.split(is_separator).flat_map(split_camel_case).filter(|word| !word.is_empty())
 }
 
 fn is_separator(c: char) -> bool {
     c.is_whitespace() || "/-_+=.@".contains(c)
 }
 
-fn humps(word: &str) -> impl Iterator<Item = &str> {
+fn split_camel_case(word: &str) -> impl Iterator<Item = &str> {
     let mut rest = word;
     std::iter::from_fn(move || {
         if rest.is_empty() {
@@ -297,7 +297,7 @@ mod tests {
 
     /// Evaluates the filters within one time slice.
     fn matches_all(filters: &[Filter], secret: &Secret, primary: Option<&Region>) -> bool {
-        let work = Work::until(std::time::Instant::now());
+        let work = RequestBudget::until(std::time::Instant::now());
         let matched = Filters::new(filters).match_secret(secret, primary, &work).now_or_never();
         matched.expect("one turn").unwrap()
     }
@@ -484,7 +484,7 @@ mod tests {
                 words(&attribute).any(starts)
             };
             let expected = words(&sought).next().is_some() && words(&sought).all(begins);
-            prop_assert_eq!(Words::of(&sought).are_in(&words(&attribute).collect::<Vec<_>>()), expected);
+            prop_assert_eq!(SearchTerms::of(&sought).match_words(&words(&attribute).collect::<Vec<_>>()), expected);
         }
     }
 
@@ -493,7 +493,7 @@ mod tests {
         let words = "word ".repeat(limits::DESCRIPTION_CHARS / 5);
         let secret = secret("s", Some(&words), &[]);
         let steps = |values: &[&str]| {
-            let work = Work::until(std::time::Instant::now() + std::time::Duration::from_secs(3600));
+            let work = RequestBudget::until(std::time::Instant::now() + std::time::Duration::from_secs(3600));
             let filters = [filter(FilterKey::Description, values)];
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             assert!(!runtime.block_on(Filters::new(&filters).match_secret(&secret, None, &work)).unwrap());
@@ -519,7 +519,7 @@ mod tests {
         let pairs = ('a'..='z').flat_map(|first| ('a'..='z').map(move |second| [first, second, ' ']));
         let distinct: String = pairs.take(limits::FILTER_VALUE_CHARS / 3).flatten().collect();
         let values = [distinct.as_str(); limits::FILTER_VALUES];
-        let work = Work::until(std::time::Instant::now() + std::time::Duration::from_secs(3600));
+        let work = RequestBudget::until(std::time::Instant::now() + std::time::Duration::from_secs(3600));
         let filters = [filter(FilterKey::All, &values)];
         let filters = Filters::new(&filters);
         assert_eq!(filters.0[0].wanted[0].words.0.len(), limits::FILTER_VALUE_CHARS / 3);

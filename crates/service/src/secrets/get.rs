@@ -28,7 +28,7 @@ impl Read for GetSecretValue {
             (Some(stage), _) => no_stage(stage),
             (None, None) => no_stage(&StagingLabel::Current),
         };
-        let output = open(secret, entry, ctx)?.ok_or_else(missing)?;
+        let output = decrypt_version(secret, entry, ctx)?.ok_or_else(missing)?;
         ctx.touch(secret, entry).await;
         Ok(output)
     }
@@ -43,7 +43,7 @@ pub(super) fn current<'a>(
     ctx: &RequestContext<'_>,
 ) -> Result<(GetSecretValueOutput, &'a VersionEntry), ApiError> {
     let entry = version(secret, None, None)?;
-    let output = open(secret, entry, ctx)?.ok_or_else(|| no_stage(&StagingLabel::Current))?;
+    let output = decrypt_version(secret, entry, ctx)?.ok_or_else(|| no_stage(&StagingLabel::Current))?;
     Ok((output, entry))
 }
 
@@ -57,11 +57,11 @@ pub(crate) fn value_of(
     ctx: &RequestContext<'_>,
 ) -> Result<Option<SecretValue>, ApiError> {
     let Some(entry) = secret.version(id) else { return Ok(None) };
-    Ok(open(secret, entry, ctx)?.map(|output| output.value))
+    Ok(decrypt_version(secret, entry, ctx)?.map(|output| output.value))
 }
 
 /// Decrypts the version's value, if it has one.
-fn open(
+fn decrypt_version(
     secret: &Secret,
     entry: &VersionEntry,
     ctx: &RequestContext<'_>,
@@ -85,11 +85,11 @@ fn version<'a>(
 ) -> Result<&'a VersionEntry, ApiError> {
     let Some(id) = id else {
         let stage = stage.unwrap_or(&StagingLabel::Current);
-        let holder = secret.holder(stage).ok_or_else(|| no_stage(stage))?;
+        let holder = secret.version_with_label(stage).ok_or_else(|| no_stage(stage))?;
         return secret.version(holder).ok_or_else(|| no_stage(stage));
     };
     let entry = secret.version(id).ok_or_else(|| no_version(id))?;
-    if stage.is_some_and(|stage| secret.holder(stage) != Some(id)) {
+    if stage.is_some_and(|stage| secret.version_with_label(stage) != Some(id)) {
         return Err(ApiError::new(
             ErrorCode::InvalidRequest,
             "You provided a VersionStage that is not associated to the provided VersionId.",

@@ -69,7 +69,7 @@ impl Touches {
 
     fn join(self: &Arc<Self>, read: FirstRead) -> Option<watch::Receiver<()>> {
         let mut rounds = self.lock();
-        if let Some(batch) = rounds.under_way.as_ref().filter(|batch| batch.dates(&read)) {
+        if let Some(batch) = rounds.under_way.as_ref().filter(|batch| batch.covers(&read)) {
             return Some(batch.over.subscribe());
         }
         let over = rounds.next.get_or_insert_with(|| Batch::new(&read)).add(&read)?;
@@ -115,7 +115,7 @@ impl Batch {
         Self { day: read.day, decided_at: read.decided_at, accesses: BTreeSet::new(), over: watch::Sender::new(()) }
     }
 
-    fn dates(&self, read: &FirstRead) -> bool {
+    fn covers(&self, read: &FirstRead) -> bool {
         self.day >= read.day && self.accesses.contains(&read.access)
     }
 

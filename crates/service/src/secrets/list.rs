@@ -30,10 +30,10 @@ const STEPS_PER_SECRET: u64 = 512;
 const STEPS_PER_NAME: u64 = 16;
 
 /// Up to this many secrets in a region, a listing sorted by date scans them all instead of building an index.
-const FEW: usize = 1_000;
+const FULL_SCAN_MAX_SECRETS: usize = 1_000;
 
 /// A page that can be resumed ends once it has spent 1/N of the request's remaining step budget.
-const PART_OF_A_PAGE: u64 = 4;
+const PAGE_BUDGET_DIVISOR: u64 = 4;
 
 use_case! {
     ListSecrets(ListSecretsInput => ListSecretsRequest) -> ListSecretsOutput = |input, _| validate::list_secrets(input);
@@ -46,7 +46,7 @@ impl Read for ListSecrets {
         let listing = listing(&request, ctx, Lister::ListSecrets);
         let Page { secrets: found, mut ended_at } = walk(&listing, ctx).await?;
         let mut secrets: Vec<_> = found.iter().map(|secret| describe(secret, ctx.state())).collect();
-        let fitting = api::fitting(&secrets, limits::PAGE_BYTES);
+        let fitting = api::count_fitting(&secrets, limits::PAGE_BYTES);
         if fitting < secrets.len() {
             secrets.truncate(fitting);
             ended_at = found.get(fitting - 1).map(|secret| Position::of(secret, request.sort_by));
@@ -62,7 +62,7 @@ fn listing<'a>(request: &'a ListSecretsRequest, ctx: &'a RequestContext<'_>, lis
 /// Returns one page of secrets and the token for the next page.
 ///
 /// # Errors
-/// InvalidNextToken, or any error from [`Work::pause`](crate::work::Work::pause).
+/// InvalidNextToken, or any error from [`Work::yield_if_needed`](crate::work::Work::yield_if_needed).
 pub(super) async fn page(
     request: &ListSecretsRequest,
     ctx: &RequestContext<'_>,
@@ -81,13 +81,13 @@ async fn walk(listing: &Listing<'_>, ctx: &RequestContext<'_>) -> Result<Page, A
     };
     let are_few = request.sort_by != SortBy::Name && are_few(index, request, ctx);
     let by_date = match date(request.sort_by) {
-        Some(date) if !are_few && index.by_creation.len() > FEW => {
+        Some(date) if !are_few && index.by_creation.len() > FULL_SCAN_MAX_SECRETS => {
             Some(ctx.extension::<DateOrders>().order(ctx, date).await?)
         }
         _ => None,
     };
     let left = ctx.work.steps.left();
-    let enough = left - left / PART_OF_A_PAGE;
+    let enough = left - left / PAGE_BUDGET_DIVISOR;
     let mut scan = Scan { ctx, request, filters: Filters::new(&request.filters), looked_at: 0, enough };
     match (request.sort_by, &by_date) {
         (SortBy::Name, _) => scan.walk(by_name(index, request, after)).await,
@@ -121,11 +121,11 @@ impl<'a> Scan<'a> {
         let mut last: Option<&Arc<Secret>> = None;
         for uid in candidates {
             // Always visit at least one secret, so that pagination terminates.
-            if let Some(last) = last.filter(|_| self.has_looked_at_enough()) {
+            if let Some(last) = last.filter(|_| self.is_page_budget_spent()) {
                 page.ended_at = Some(Position::of(last, self.request.sort_by));
                 break;
             }
-            let Some(secret) = self.look_at(uid).await? else { continue };
+            let Some(secret) = self.visit(uid).await? else { continue };
             if self.is_listed(secret).await? {
                 if page.secrets.len() == self.request.max_results {
                     page.ended_at = page.secrets.last().map(|secret| Position::of(secret, self.request.sort_by));
@@ -148,7 +148,7 @@ impl<'a> Scan<'a> {
         // Keep one extra entry to detect whether there is another page.
         let mut first = BTreeMap::new();
         for uid in candidates {
-            let Some(secret) = self.look_at(uid).await? else { continue };
+            let Some(secret) = self.visit(uid).await? else { continue };
             let position = Position::of(secret, sort_by);
             let is_after =
                 after.as_ref().is_none_or(|after| if descending { position < *after } else { position > *after });
@@ -174,15 +174,15 @@ impl<'a> Scan<'a> {
         Ok(Page { secrets, ended_at })
     }
 
-    fn has_looked_at_enough(&self) -> bool {
+    fn is_page_budget_spent(&self) -> bool {
         self.looked_at >= limits::LIST_SCAN_ENTRIES || self.ctx.work.steps.left() <= self.enough
     }
 
     /// Looks up a secret, after charging for it and yielding to other requests if necessary.
-    async fn look_at(&mut self, uid: SecretUid) -> Result<Option<&'a Arc<Secret>>, ApiError> {
+    async fn visit(&mut self, uid: SecretUid) -> Result<Option<&'a Arc<Secret>>, ApiError> {
         self.looked_at += 1;
         self.ctx.work.steps.take(STEPS_PER_SECRET);
-        self.ctx.work.pause().await?;
+        self.ctx.work.yield_if_needed().await?;
         Ok(self.ctx.state().secret(uid))
     }
 

@@ -33,7 +33,9 @@ pub(crate) use date_index::DateOrders;
 pub(crate) use default_key::key_of;
 pub(crate) use delete::DeleteSecret;
 pub(crate) use describe::{DescribeSecret, describe};
-pub(crate) use encryption::{KeyUse, has_same_keys, key_of_current, key_uses, may_have_value_used, saved_value};
+pub(crate) use encryption::{
+    KeyUse, authorize_delegated_use, decrypt_backup_value, key_of_current, key_uses, keys_unchanged_since,
+};
 pub(crate) use get::{GetSecretValue, value_of};
 pub(crate) use list::{ListSecrets, name_bounds};
 pub(crate) use put::{PutSecretValue, plan_value};

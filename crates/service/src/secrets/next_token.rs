@@ -94,7 +94,7 @@ impl Listing<'_> {
         open(barrier, &self.bytes(), token)
             .and_then(|opened| Position::decode(&opened))
             .filter(|position| position.fits(self.request.sort_by))
-            .ok_or_else(not_of_this_listing)
+            .ok_or_else(invalid_next_token)
     }
 
     /// Encodes the listing as the token's binding. The encoding is deterministic and unambiguous.
@@ -137,8 +137,8 @@ impl VersionListing<'_> {
     /// # Errors
     /// InvalidNextToken if this listing did not issue the token.
     pub(super) fn open(&self, barrier: &Barrier, token: &str) -> Result<u64, ApiError> {
-        let opened = open(barrier, &self.bytes(), token).ok_or_else(not_of_this_listing)?;
-        opened[..].try_into().map(u64::from_le_bytes).map_err(|_| not_of_this_listing())
+        let opened = open(barrier, &self.bytes(), token).ok_or_else(invalid_next_token)?;
+        opened[..].try_into().map(u64::from_le_bytes).map_err(|_| invalid_next_token())
     }
 
     fn bytes(&self) -> Vec<u8> {
@@ -163,7 +163,7 @@ fn put(bytes: &mut Vec<u8>, text: &str) {
     bytes.extend_from_slice(text.as_bytes());
 }
 
-fn not_of_this_listing() -> ApiError {
+fn invalid_next_token() -> ApiError {
     ApiError::new(ErrorCode::InvalidNextToken, "The pagination token is no longer valid.")
 }
 

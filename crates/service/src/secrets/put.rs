@@ -4,14 +4,14 @@ use jiff::Timestamp;
 use state::{Applied, Command, Quota, Secret};
 use types::{ApiError, StagingLabel, VersionId};
 
-use super::default_key::{KeyOfSecret, sealing_keys};
+use super::default_key::{SecretKmsKey, sealing_keys};
 use super::encryption::seal;
 use super::messages::{PutSecretValueInput, PutSecretValueOutput};
 use super::validate::{self, PutSecretValueRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::vault::{SecretValue, VersionOf};
+use crate::pipeline::vault::{SecretValue, VersionRef};
 use crate::pipeline::{Plan, RequestContext, Write};
 
 /// Plans the write of a value to a secret version.
@@ -26,13 +26,13 @@ pub(crate) fn plan_value<T>(
     expected_current: Option<VersionId>,
     ctx: &RequestContext<'_>,
 ) -> Result<Plan<T>, ApiError> {
-    let key = KeyOfSecret::of(secret, ctx)?.or_made(&secret.namespace, ctx);
+    let key = SecretKmsKey::of(secret, ctx)?.or_create_command(&secret.namespace, ctx);
     let keys = match key.and_then(|key| sealing_keys(key, secret, ctx)) {
         Ok(keys) => keys,
         Err(make) => return Ok(Plan::Prepare(*make)),
     };
     let namespace = secret.namespace_of_token(token);
-    let of = VersionOf { namespace: &namespace, name: &secret.name, arn: &secret.arn, version: token };
+    let of = VersionRef { namespace: &namespace, name: &secret.name, arn: &secret.arn, version: token };
     Ok(Plan::Propose(Command::PutSecretValue(state::PutSecretValue {
         target: secret.arn.clone(),
         token: token.clone(),
@@ -44,8 +44,8 @@ pub(crate) fn plan_value<T>(
 
 /// Extends a version quota error with the time at which the next version will be accepted, and with how to raise the
 /// quota. Returns other errors unchanged.
-pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
-    let from = ctx.secret(target).ok().and_then(|secret| ctx.state().takes_version_from(secret, &refusal));
+pub(super) fn with_quota_hint(refusal: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
+    let from = ctx.secret(target).ok().and_then(|secret| ctx.state().next_version_allowed_at(secret, &refusal));
     let from = from.and_then(|from| i64::try_from(from.as_millis()).ok());
     let Some(from) = from.and_then(|from| Timestamp::from_millisecond(from).ok()) else { return refusal };
     // Round up to the next whole second.
@@ -81,6 +81,6 @@ impl Write for PutSecretValue {
     }
 
     fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        with_remedy(refusal, &request.secret, ctx)
+        with_quota_hint(refusal, &request.secret, ctx)
     }
 }

@@ -17,7 +17,7 @@ use_case! {
 
 impl Read for GetRandomPassword {
     async fn act(request: Authorized<'_, Self::Request>, _: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        Ok(GetRandomPasswordOutput { random_password: password(&request, &mut Draws::default()) })
+        Ok(GetRandomPasswordOutput { random_password: password(&request, &mut RandomSource::default()) })
     }
 }
 
@@ -26,11 +26,11 @@ impl Read for GetRandomPassword {
 /// # Errors
 /// ValidationException, InvalidParameter.
 pub(crate) fn random_password(input: GetRandomPasswordInput) -> Result<Plaintext, ApiError> {
-    Ok(password(&validate::get_random_password(input)?, &mut Draws::default()))
+    Ok(password(&validate::get_random_password(input)?, &mut RandomSource::default()))
 }
 
 /// Picks one character of each required type, fills up from all allowed characters, and shuffles the result.
-fn password(request: &GetRandomPasswordRequest, draws: &mut Draws) -> Plaintext {
+fn password(request: &GetRandomPasswordRequest, draws: &mut RandomSource) -> Plaintext {
     let any = request.types.concat();
     let mut characters = Zeroizing::new(Vec::with_capacity(request.length));
     if request.require_each {
@@ -47,11 +47,11 @@ fn password(request: &GetRandomPasswordRequest, draws: &mut Draws) -> Plaintext 
 
 /// Buffered randomness from the operating system, consumed two bytes at a time.
 #[derive(Default)]
-struct Draws {
+struct RandomSource {
     block: Zeroizing<Vec<u8>>,
 }
 
-impl Draws {
+impl RandomSource {
     const BLOCK: usize = 256;
 
     fn one_of(&mut self, characters: &[u8]) -> u8 {
@@ -89,7 +89,7 @@ mod tests {
 
     fn made(input: GetRandomPasswordInput) -> String {
         let request = validate::get_random_password(input).unwrap();
-        let password = password(&request, &mut Draws::default());
+        let password = password(&request, &mut RandomSource::default());
         String::from_utf8(password.expose_secret().to_vec()).unwrap()
     }
 
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn characters_and_positions_are_uniform() {
-        let mut draws = Draws::default();
+        let mut draws = RandomSource::default();
         for end in [1, 3, 10, 62, 94] {
             let mut seen = BTreeMap::<usize, u32>::new();
             let rounds = 4_000 * u32::try_from(end).unwrap();

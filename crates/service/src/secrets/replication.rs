@@ -12,29 +12,31 @@ use state::{
 };
 use types::{AliasName, ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName, VersionId, limits};
 
-use super::default_key::{KeyOfSecret, customer_key, given_alias, key_of, kms_key_id, make_default_key};
-use super::encryption::{may_decrypt, may_encrypt, may_put_under, may_use_own_key, newest, under};
+use super::default_key::{SecretKmsKey, customer_key, given_alias, key_of, kms_key_id, make_default_key};
+use super::encryption::{
+    authorize_key_assignment, may_decrypt, may_encrypt, may_use_own_key, newest_key_version, rewrap_version,
+};
 use super::messages::{
     AssociateCrossAccountReplicaInput, DisassociateCrossAccountReplicaInput, RemoveRegionsFromReplicationInput,
     ReplicateSecretToRegionsInput, ReplicationOutput, ReplicationStatusDescription, StopReplicationToReplicaInput,
     StopReplicationToReplicaOutput,
 };
 use super::validate::{
-    self, AskedReplicas, CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest,
-    ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, bad_replica_region,
+    self, CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest, ReplicateSecretToRegionsRequest,
+    RequestedReplicas, StopReplicationToReplicaRequest, bad_replica_region,
 };
 use crate::pipeline::audit::DeletionEvent;
 use crate::pipeline::authorize::{Authorized, may_overwrite};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::DEFAULT_ALIAS;
-use crate::pipeline::vault::{Vault, Wrapped, cannot_decrypt};
+use crate::pipeline::vault::{Vault, WrappedDataKey, cannot_decrypt};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const TOO_MANY_WRAPS: &str =
     "The secret has too many versions to replicate to this many regions in one request. Specify fewer regions.";
-const NO_KEY_TO_STAND_ALONE: &str = "The replica has values that are not yet encrypted with its own KMS key, and that key can't be used. Enable the \
+const REPLICA_KEY_UNUSABLE: &str = "The replica has values that are not yet encrypted with its own KMS key, and that key can't be used. Enable the \
      key first.";
-const NO_VALUES_TO_STAND_ALONE: &str = "The replica has values that are not yet encrypted with its own KMS key, and the primary secret's KMS key can't \
+const PRIMARY_KEY_UNUSABLE: &str = "The replica has values that are not yet encrypted with its own KMS key, and the primary secret's KMS key can't \
      decrypt them. Enable that key first.";
 const NO_CROSS_ACCOUNT: &str = "Cross-account replication is not supported.";
 
@@ -51,15 +53,15 @@ impl Write for ReplicateSecretToRegions {
             Ok(keys) => keys,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
-        must_fit(secret.versions.len(), keys.len())?;
+        check_wrap_count(secret.versions.len(), keys.len())?;
         may_wrap_for(&keys, secret, ctx)?;
-        let in_sync: Vec<_> = ctx.state().replicas_shown(secret).collect();
+        let in_sync: Vec<_> = ctx.state().materialized_replicas(secret).collect();
         let there = |to: &NewReplica<'_>| in_sync.iter().find(|replica| replica.namespace.region == to.region);
         // Leave an existing replica unchanged unless the request names a key for it.
         replicas.replicas.retain(|to| to.given.is_some() || there(to).is_none());
         let leaves = |to: &NewReplica<'_>| there(to).filter(|replica| replica.kms_key_id != to.kms_key_id());
         let add = replicas.into_command(|to| match (to.key, leaves(to)) {
-            (ReplicaKey::Found(key), Some(replica)) => other_wraps(replica, secret, key, ctx).map(Some),
+            (ReplicaKey::Found(key), Some(replica)) => rewrap_replica(replica, secret, key, ctx).map(Some),
             (ReplicaKey::Found(key), None) if there(to).is_none() => Ok(Some(wraps(secret, key, ctx))),
             _ => Ok(None),
         })?;
@@ -113,10 +115,10 @@ impl Write for StopReplicationToReplica {
         }
         let can_use_key = || key_of(secret, ctx.state()).is_some_and(|key| key.is_enabled());
         if ctx.state().lacks_wraps(secret) && !can_use_key() {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, NO_KEY_TO_STAND_ALONE));
+            return Err(ApiError::new(ErrorCode::InvalidRequest, REPLICA_KEY_UNUSABLE));
         }
         if ctx.state().borrowed_versions(secret).any(|entry| secret.is_labelled(&entry.version.id)) {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, NO_VALUES_TO_STAND_ALONE));
+            return Err(ApiError::new(ErrorCode::InvalidRequest, PRIMARY_KEY_UNUSABLE));
         }
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::StopReplicationToReplica(state::StopReplicationToReplica { target })))
@@ -199,7 +201,7 @@ impl NewReplica<'_> {
 /// InvalidParameter if a replica's region is the request's own or is not served by the cluster. AccessDenied if a
 /// replica would overwrite a secret that the caller may not delete.
 pub(super) fn new_replicas<'a>(
-    asked: &'a AskedReplicas,
+    asked: &'a RequestedReplicas,
     name: &SecretName,
     ctx: &'a RequestContext<'_>,
 ) -> Result<NewReplicas<'a>, ApiError> {
@@ -210,9 +212,9 @@ pub(super) fn new_replicas<'a>(
         let region = asked.region.as_ref().filter(is_elsewhere).ok_or_else(bad_replica_region)?.clone();
         let there = Namespace { region: region.clone(), ..ctx.namespace };
         let given = asked.kms_key_id.as_deref();
-        let key = match KeyOfSecret::asked(given, &there, ctx) {
-            Ok(KeyOfSecret::Customer(key) | KeyOfSecret::Default(key)) => ReplicaKey::Found(key),
-            Ok(KeyOfSecret::Missing) => ReplicaKey::Missing,
+        let key = match SecretKmsKey::from_request(given, &there, ctx) {
+            Ok(SecretKmsKey::Customer(key) | SecretKmsKey::Default(key)) => ReplicaKey::Found(key),
+            Ok(SecretKmsKey::Missing) => ReplicaKey::Missing,
             Err(error) if error.code == ErrorCode::ServiceUnavailable => return Err(error),
             Err(_) => ReplicaKey::Unusable,
         };
@@ -226,7 +228,11 @@ pub(super) fn new_replicas<'a>(
 ///
 /// # Errors
 /// AccessDenied if the caller may not delete one of them.
-fn replaced(asked: &AskedReplicas, name: &SecretName, ctx: &RequestContext<'_>) -> Result<Vec<SecretArn>, ApiError> {
+fn replaced(
+    asked: &RequestedReplicas,
+    name: &SecretName,
+    ctx: &RequestContext<'_>,
+) -> Result<Vec<SecretArn>, ApiError> {
     let mut replaced = Vec::new();
     for region in asked.regions.iter().filter_map(|asked| asked.region.as_ref()) {
         let there = ctx.in_region(region);
@@ -241,7 +247,7 @@ fn replaced(asked: &AskedReplicas, name: &SecretName, ctx: &RequestContext<'_>) 
 }
 
 /// Audits the deletion of secrets that forced replication overwrote. `view` holds the state from before the write.
-pub(super) fn record_overwritten(applied: &Applied, asked: &AskedReplicas, ctx: &RequestContext<'_>) {
+pub(super) fn record_overwritten(applied: &Applied, asked: &RequestedReplicas, ctx: &RequestContext<'_>) {
     let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
     for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {
         let there = Namespace { region: replica.region.clone(), ..ctx.namespace };
@@ -286,7 +292,7 @@ impl<'a> NewReplicas<'a> {
 
 /// Checks that the wrapped data keys for all versions and regions fit in one command. Fails with InvalidParameter
 /// otherwise.
-fn must_fit(versions: usize, regions: usize) -> Result<(), ApiError> {
+fn check_wrap_count(versions: usize, regions: usize) -> Result<(), ApiError> {
     match versions.saturating_mul(regions) {
         0..=limits::WRAPS_PER_COMMAND => Ok(()),
         _ => Err(ApiError::new(ErrorCode::InvalidParameter, TOO_MANY_WRAPS)),
@@ -307,8 +313,8 @@ fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &Reques
 
 /// Rewraps the data key of every version that has a value under a new replica's key.
 fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
-    let wrap = |entry: &VersionEntry| under(secret, &entry.version, key, ctx);
-    VersionWraps { by: newest(key), versions: secret.versions.iter().filter_map(wrap).collect() }
+    let wrap = |entry: &VersionEntry| rewrap_version(secret, &entry.version, key, ctx);
+    VersionWraps { by: newest_key_version(key), versions: secret.versions.iter().filter_map(wrap).collect() }
 }
 
 /// Rewraps a replica's data keys under a different key. The caller must be allowed to decrypt all of the replica's
@@ -317,7 +323,7 @@ fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> Vers
 /// # Errors
 /// AccessDenied or DecryptionFailure. The latter includes the case where the primary's key cannot decrypt a labelled
 /// version of the replica.
-fn other_wraps(
+fn rewrap_replica(
     replica: &Secret,
     primary: &Secret,
     key: &EncryptionKey,
@@ -350,20 +356,24 @@ fn other_wraps(
 ///
 /// # Errors
 /// Fails if the key is unusable, or with AccessDenied unless the caller may use both the old key and the new one.
-pub(super) fn under_other_key<T>(replica: &Secret, given: &str, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
+pub(super) fn plan_replica_key_change<T>(
+    replica: &Secret,
+    given: &str,
+    ctx: &RequestContext<'_>,
+) -> Result<Plan<T>, ApiError> {
     let there = &replica.namespace;
-    let key = match KeyOfSecret::asked(Some(given), there, ctx)?.or_made(there, ctx) {
+    let key = match SecretKmsKey::from_request(Some(given), there, ctx)?.or_create_command(there, ctx) {
         Ok(key) => key,
         Err(make) => return Ok(Plan::Prepare(*make)),
     };
-    may_put_under(key, &replica.arn, ctx)?;
+    authorize_key_assignment(key, &replica.arn, ctx)?;
     let primary = ctx.state().primary(replica).ok_or_else(ApiError::secret_not_found)?;
-    must_fit(primary.versions.len(), 1)?;
+    check_wrap_count(primary.versions.len(), 1)?;
     let region = ReplicaRegion {
         region: there.region.clone(),
         kms_key_id: kms_key_id(key, Some(given), there),
         key_alias: given_alias(Some(given), there),
-        wraps: Some(other_wraps(replica, primary, key, ctx)?),
+        wraps: Some(rewrap_replica(replica, primary, key, ctx)?),
         lacks_key: false,
     };
     let add = AddReplicas { regions: vec![region], force: None };
@@ -383,12 +393,12 @@ pub(crate) fn missing_wraps(replica: &Secret, state: &State, vault: &Vault) -> O
         let value = version.value.as_ref().filter(|value| value.replica_wraps.of(region).is_none())?;
         let from = value.wrapped_by();
         let arn = state.sealed_under(replica, version);
-        let wrapped = Wrapped { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
+        let wrapped = WrappedDataKey { arn, version: &version.id, by: from, wrapped_key: &value.wrapped_key };
         let wrapped_key = vault.rewrap(state, &wrapped, key).ok()?;
         Some(ReplicaWrap { part: version.part, from, wrapped_key })
     };
     let wraps: Vec<_> = replica.versions.iter().filter_map(wrap).take(limits::REWRAPS_PER_COMMAND).collect();
-    let by = newest(key);
+    let by = newest_key_version(key);
     (!wraps.is_empty()).then_some(WrapForReplica { replica: replica.uid, by, wraps })
 }
 
@@ -409,7 +419,7 @@ pub(super) fn describe(name: &SecretName, regions: Vec<RegionStatus>) -> Vec<Rep
         };
         ReplicationStatusDescription {
             region: status.region,
-            kms_key_id: status.kms_key_id.as_ref().map_or(DEFAULT_ALIAS, KmsKeyId::shown).to_owned(),
+            kms_key_id: status.kms_key_id.as_ref().map_or(DEFAULT_ALIAS, KmsKeyId::as_given).to_owned(),
             status: text,
             status_message: message,
             last_accessed_date: status.last_accessed,
@@ -424,10 +434,10 @@ mod tests {
 
     #[test]
     fn wraps_per_command_are_limited() {
-        assert!(must_fit(100, limits::WRAPS_PER_COMMAND / 100).is_ok());
+        assert!(check_wrap_count(100, limits::WRAPS_PER_COMMAND / 100).is_ok());
         for (versions, regions) in [(100, limits::WRAPS_PER_COMMAND / 100 + 1), (usize::MAX, 2)] {
-            assert_eq!(must_fit(versions, regions).unwrap_err().code, ErrorCode::InvalidParameter);
+            assert_eq!(check_wrap_count(versions, regions).unwrap_err().code, ErrorCode::InvalidParameter);
         }
-        assert!(must_fit(usize::MAX, 0).is_ok());
+        assert!(check_wrap_count(usize::MAX, 0).is_ok());
     }
 }

@@ -36,12 +36,12 @@ use_case! {
 impl Write for PutResourcePolicy {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let target = ctx.live_primary(&request.secret)?.arn.clone();
-        must_be_default(request.is_default)?;
+        ensure_default_policy_name(request.is_default)?;
         let read = request.policy.as_ref().map_err(ApiError::clone)?;
         if request.block_public_policy && read.policy.grants_public_access() {
             return Err(ApiError::new(ErrorCode::PublicPolicy, PUBLIC));
         }
-        if let Some(id) = ctx.state().gone_principal(&read.policy) {
+        if let Some(id) = ctx.state().unknown_principal_id(&read.policy) {
             let text = format!("This resource policy contains an unsupported principal: {id} no longer exists.");
             return Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text));
         }
@@ -77,7 +77,7 @@ impl Read for GetResourcePolicy {
         Ok(GetResourcePolicyOutput {
             arn: secret.arn.clone(),
             name: secret.name.clone(),
-            resource_policy: ctx.state().shown_resource_policy(secret),
+            resource_policy: ctx.state().displayed_resource_policy(secret),
         })
     }
 }
@@ -91,7 +91,7 @@ use_case! {
 impl Write for DeleteResourcePolicy {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let target = ctx.live_primary(&request.secret)?.arn.clone();
-        must_be_default(request.is_default)?;
+        ensure_default_policy_name(request.is_default)?;
         Ok(Plan::Propose(Command::DeleteResourcePolicy(state::DeleteResourcePolicy { target })))
     }
 
@@ -137,7 +137,7 @@ impl Read for ListResourcePolicies {
     }
 }
 
-fn must_be_default(is_default: bool) -> Result<(), ApiError> {
+fn ensure_default_policy_name(is_default: bool) -> Result<(), ApiError> {
     if is_default { Ok(()) } else { Err(ApiError::new(ErrorCode::InvalidParameter, ONE_POLICY)) }
 }
 

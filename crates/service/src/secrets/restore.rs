@@ -36,7 +36,7 @@ fn parse_restore_secret(input: RestoreSecretInput, namespace: &Namespace) -> Res
 impl Write for RestoreSecret {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.secret(&request.secret)?;
-        ctx.must_be_no_replica(secret)?;
+        ctx.must_not_be_replica(secret)?;
         let target = secret.arn.clone();
         Ok(Plan::Propose(Command::RestoreSecret(state::RestoreSecret { target })))
     }

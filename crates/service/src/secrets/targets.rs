@@ -8,12 +8,12 @@ use state::DeleteMode;
 use types::{AccountId, SecretArn, StagingLabel};
 
 use super::validate::{
-    AskedReplicas, BatchGetSecretValueRequest, CreateSecretRequest, CrossAccountReplicaRequest,
-    DeleteResourcePolicyRequest, DeleteSecretRequest, DescribeSecretRequest, GetRandomPasswordRequest,
-    GetResourcePolicyRequest, GetSecretValueRequest, ListResourcePoliciesRequest, ListSecretVersionIdsRequest,
-    ListSecretsRequest, PutResourcePolicyRequest, PutSecretValueRequest, RemoveRegionsFromReplicationRequest,
-    ReplicateSecretToRegionsRequest, StopReplicationToReplicaRequest, TagResourceRequest, UntagResourceRequest,
-    UpdateSecretRequest, UpdateSecretVersionStageRequest, ValidateResourcePolicyRequest,
+    BatchGetSecretValueRequest, CreateSecretRequest, CrossAccountReplicaRequest, DeleteResourcePolicyRequest,
+    DeleteSecretRequest, DescribeSecretRequest, GetRandomPasswordRequest, GetResourcePolicyRequest,
+    GetSecretValueRequest, ListResourcePoliciesRequest, ListSecretVersionIdsRequest, ListSecretsRequest,
+    PutResourcePolicyRequest, PutSecretValueRequest, RemoveRegionsFromReplicationRequest,
+    ReplicateSecretToRegionsRequest, RequestedReplicas, StopReplicationToReplicaRequest, TagResourceRequest,
+    UntagResourceRequest, UpdateSecretRequest, UpdateSecretVersionStageRequest, ValidateResourcePolicyRequest,
 };
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::object::{KeyObject, Object, SecretObject};
@@ -122,7 +122,7 @@ impl Target for CreateSecretRequest {
     }
 }
 
-fn replicas<'v>(asked: &'v AskedReplicas, keys: &mut Conditions<'_, 'v>) {
+fn replicas<'v>(asked: &'v RequestedReplicas, keys: &mut Conditions<'_, 'v>) {
     keys.set_many(
         "secretsmanager:AddReplicaRegions",
         asked.regions.iter().filter_map(|asked| Some(asked.region.as_ref()?.as_str())),

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use state::{Applied, Command, EncryptionKey, Secret, Version, VersionWrap, VersionWraps};
 use types::ApiError;
 
-use super::default_key::{KeyOfSecret, given_alias, key_of, kms_key_id, sealing_keys};
-use super::encryption::{may_decrypt, may_put_under, newest, seal, under};
+use super::default_key::{SecretKmsKey, given_alias, key_of, kms_key_id, sealing_keys};
+use super::encryption::{authorize_key_assignment, may_decrypt, newest_key_version, rewrap_version, seal};
 use super::messages::{UpdateSecretInput, UpdateSecretOutput};
-use super::put::with_remedy;
-use super::replication::under_other_key;
+use super::put::with_quota_hint;
+use super::replication::plan_replica_key_change;
 use super::validate::{self, UpdateSecretRequest};
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::vault::{VersionOf, cannot_decrypt};
+use crate::pipeline::vault::{VersionRef, cannot_decrypt};
 use crate::pipeline::{Plan, RequestContext, Write, not_on_a_replica};
 
 use_case! {
@@ -30,23 +30,25 @@ impl Write for UpdateSecret {
         if ctx.state().is_replica(secret) {
             // Only the key can be changed on a replica.
             return match (asked, &request.description, &request.value) {
-                (Some(key), None, Ok(None)) if request.expected_current.is_none() => under_other_key(secret, key, ctx),
+                (Some(key), None, Ok(None)) if request.expected_current.is_none() => {
+                    plan_replica_key_change(secret, key, ctx)
+                }
                 _ => Err(not_on_a_replica()),
             };
         }
         let value = request.value.as_ref().map_err(ApiError::clone)?;
         let key = match (asked, value) {
-            (Some(_), _) => Some(KeyOfSecret::asked(asked, &secret.namespace, ctx)?),
-            (None, Some(_)) => Some(KeyOfSecret::of(secret, ctx)?),
+            (Some(_), _) => Some(SecretKmsKey::from_request(asked, &secret.namespace, ctx)?),
+            (None, Some(_)) => Some(SecretKmsKey::of(secret, ctx)?),
             // A change that involves no key does not need a usable one.
             (None, None) => None,
         };
-        let key = match key.map(|key| key.or_made(&secret.namespace, ctx)).transpose() {
+        let key = match key.map(|key| key.or_create_command(&secret.namespace, ctx)).transpose() {
             Ok(key) => key,
             Err(make) => return Ok(Plan::Prepare(*make)),
         };
         if let Some(key) = key.filter(|_| asked.is_some()) {
-            may_put_under(key, &secret.arn, ctx)?;
+            authorize_key_assignment(key, &secret.arn, ctx)?;
         }
         let keys = key.filter(|_| value.is_some()).map(|key| sealing_keys(key, secret, ctx));
         let keys = match keys.transpose() {
@@ -60,7 +62,7 @@ impl Write for UpdateSecret {
             return Err(cannot_decrypt());
         }
         let namespace = secret.namespace_of_token(&request.token);
-        let of = VersionOf { namespace: &namespace, name: &secret.name, arn: &secret.arn, version: &request.token };
+        let of = VersionRef { namespace: &namespace, name: &secret.name, arn: &secret.arn, version: &request.token };
         Ok(Plan::Propose(Command::UpdateSecret(state::UpdateSecret {
             target: secret.arn.clone(),
             token: request.token.clone(),
@@ -90,7 +92,7 @@ impl Write for UpdateSecret {
     }
 
     fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        with_remedy(refusal, &request.secret, ctx)
+        with_quota_hint(refusal, &request.secret, ctx)
     }
 }
 
@@ -104,13 +106,13 @@ fn has_unusable_keys(secret: &Secret, ctx: &RequestContext<'_>) -> bool {
 /// Rewraps the data keys of a secret's labelled versions under another key. As on AWS, a version keeps its old key if
 /// it cannot be decrypted or the caller may not use that key.
 fn rewrap(secret: &Secret, to: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
-    let by = newest(to);
+    let by = newest_key_version(to);
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));
     let wrap = |version: &Arc<Version>| {
         let from = version.value.as_ref()?.wrapped_by();
         let arn = ctx.state().sealed_under(secret, version);
         match from == by || may_decrypt(from.key, arn, &version.id, ctx).is_ok() {
-            true => under(secret, version, to, ctx),
+            true => rewrap_version(secret, version, to, ctx),
             false => Some(VersionWrap { version: version.id.clone(), from, wrapped_key: None }),
         }
     };

@@ -7,13 +7,13 @@ use state::{Lineage, PolicyRef};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
 
 use super::messages::Credentials;
-use crate::iam::validate::draw_secret;
-use crate::pipeline::authenticate::session::access_key_id::draw_id;
+use crate::iam::validate::generate_secret_access_key;
+use crate::pipeline::authenticate::session::access_key_id::generate_session_key_id;
 use crate::pipeline::authenticate::session::{Claims, Federation, Holder, certificate_of, seal};
 use crate::pipeline::caller::Credential;
 
 /// The parameters of a session to issue.
-pub(crate) struct SessionAsked {
+pub(crate) struct SessionParams {
     pub(crate) account: AccountId,
     pub(crate) holder: Holder,
     pub(crate) seconds: u32,
@@ -28,7 +28,7 @@ pub(crate) struct SessionAsked {
 }
 
 /// The context in which a session is issued.
-pub(crate) struct Beginning<'a> {
+pub(crate) struct IssueContext<'a> {
     pub(crate) barrier: &'a Barrier,
     /// The caller's credential.
     pub(crate) credential: &'a Credential,
@@ -39,7 +39,7 @@ pub(crate) struct Beginning<'a> {
     pub(crate) now: Timestamp,
 }
 
-pub(crate) struct Begun {
+pub(crate) struct IssuedSession {
     pub(crate) credentials: Credentials,
     /// The percentage of the packed size limit in use, or `None` if the session has no policies or tags.
     pub(crate) packed_percent: Option<u32>,
@@ -49,14 +49,24 @@ pub(crate) struct Begun {
 ///
 /// # Errors
 /// PackedPolicyTooLarge.
-pub(crate) fn begin(beginning: &Beginning<'_>, asked: SessionAsked) -> Result<Begun, ApiError> {
-    let SessionAsked { account, holder, seconds, mfa, source_identity, tags, transitive, policy, policies, federation } =
-        asked;
+pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) -> Result<IssuedSession, ApiError> {
+    let SessionParams {
+        account,
+        holder,
+        seconds,
+        mfa,
+        source_identity,
+        tags,
+        transitive,
+        policy,
+        policies,
+        federation,
+    } = asked;
     let is_packed = !tags.is_empty() || policy.is_some() || !policies.is_empty();
     let ends = Timestamp::from_millis(beginning.now.as_millis().saturating_add(u64::from(seconds) * 1_000));
     let claims = Claims {
-        access_key: draw_id(account)?,
-        secret: draw_secret(),
+        access_key: generate_session_key_id(account)?,
+        secret: generate_secret_access_key(),
         account,
         holder,
         begun_on: beginning.index,
@@ -84,5 +94,5 @@ pub(crate) fn begin(beginning: &Beginning<'_>, asked: SessionAsked) -> Result<Be
         // AWS returns whole seconds, and some clients cannot parse anything else.
         expiration: Timestamp::from_millis(ends.as_millis() / 1_000 * 1_000),
     };
-    Ok(Begun { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
+    Ok(IssuedSession { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
 }

@@ -16,15 +16,15 @@ const STEP_SECS: u64 = 30;
 /// Allowed skew in time steps, relative to the device's known clock drift.
 const SKEW: i64 = 1;
 /// The largest clock drift, in time steps, that two consecutive codes can resynchronize.
-const SOUGHT: i64 = 20;
+const MAX_DRIFT_STEPS: i64 = 20;
 
 const WRONG_CODE: &str = "MultiFactorAuthentication failed with invalid MFA one time pass code. ";
 const WRONG_DEVICE: &str = "MultiFactorAuthentication failed, unable to validate MFA code.  Please verify your MFA \
                             serial number is valid and associated with this user.";
-const RESTS: &str =
+const DEVICE_LOCKED: &str =
     "MultiFactorAuthentication failed: the device is temporarily locked after too many wrong codes. Try again later.";
 
-pub(crate) fn draw_seed() -> Plaintext {
+pub(crate) fn generate_seed() -> Plaintext {
     Plaintext::copy_from(&*Zeroizing::new(key_service::random::<SEED_BYTES>()))
 }
 
@@ -85,8 +85,8 @@ impl Codes {
 
     /// Finds how far a device's clock is ahead from two consecutive codes. Returns the drift in time steps and the step
     /// of the second code.
-    pub(crate) fn follow(&self, first: u32, second: u32, now: Timestamp) -> Option<(i64, u64)> {
-        let nearest_first = (0..=SOUGHT).flat_map(|away| [away, -away]);
+    pub(crate) fn resync(&self, first: u32, second: u32, now: Timestamp) -> Option<(i64, u64)> {
+        let nearest_first = (0..=MAX_DRIFT_STEPS).flat_map(|away| [away, -away]);
         let found = nearest_first.map(|away| (away, step_at(now).saturating_add_signed(away))).find(|(_, step)| {
             let before = step.checked_sub(1);
             before.and_then(|before| self.at(before)) == Some(first) && self.at(*step) == Some(second)
@@ -104,7 +104,7 @@ fn step_at(now: Timestamp) -> u64 {
 ///
 /// # Errors
 /// AccessDenied if the device does not belong to the caller.
-pub(crate) fn use_up<T>(
+pub(crate) fn consume_code<T>(
     ctx: &RequestContext<'_>,
     given: &MfaCode,
     role: Option<UniqueId>,
@@ -128,7 +128,7 @@ pub(crate) fn use_up<T>(
 pub(crate) fn refused(refusal: IdentityRefusal) -> ApiError {
     match refusal {
         IdentityRefusal::MfaCodeUsed => denied(WRONG_CODE),
-        IdentityRefusal::MfaDeviceRests => denied(RESTS),
+        IdentityRefusal::MfaDeviceRests => denied(DEVICE_LOCKED),
         _ => ErrorCode::InternalService.into(),
     }
 }
@@ -176,11 +176,11 @@ mod tests {
         let present = now / 30;
         for (away, drift) in [(0, 0), (1, 0), (-1, 0), (5, 5), (-20, -20)] {
             let step = present.checked_add_signed(away).unwrap();
-            assert_eq!(codes.follow(shown(step - 1), shown(step), at(now)), Some((drift, step)), "{away}");
+            assert_eq!(codes.resync(shown(step - 1), shown(step), at(now)), Some((drift, step)), "{away}");
         }
-        assert_eq!(codes.follow(shown(present), shown(present), at(now)), None);
-        assert_eq!(codes.follow(shown(present), shown(present - 1), at(now)), None);
-        assert_eq!(codes.follow(shown(present + 40), shown(present + 41), at(now)), None);
+        assert_eq!(codes.resync(shown(present), shown(present), at(now)), None);
+        assert_eq!(codes.resync(shown(present), shown(present - 1), at(now)), None);
+        assert_eq!(codes.resync(shown(present + 40), shown(present + 41), at(now)), None);
     }
 
     /// Test vectors from RFC 4648, section 10, without padding.
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn seed_length_matches_aws() {
-        let (one, other) = (draw_seed(), draw_seed());
+        let (one, other) = (generate_seed(), generate_seed());
         let text = base32(&one);
         assert_eq!(text.len(), 64);
         assert!(text.expose_secret().iter().all(|byte| matches!(byte, b'A'..=b'Z' | b'2'..=b'7')));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use state::{Applied, IdentityRefusal, Owner, PolicyRef, Role};
 use types::{ApiError, ErrorCode, IdentityKind, Principal, SessionName, Tag, limits};
 
-use super::credentials::{Beginning, Begun, SessionAsked, begin};
+use super::credentials::{IssueContext, IssuedSession, SessionParams, issue_session};
 use super::messages::{
     AssumeRoleInput, AssumeRoleOutput, AssumedRoleUser, GetAccessKeyInfoInput, GetAccessKeyInfoOutput,
     GetCallerIdentityInput, GetCallerIdentityOutput, GetSessionTokenInput, GetSessionTokenOutput,
@@ -27,9 +27,9 @@ const TOO_LONG: &str = "The requested DurationSeconds exceeds the MaxSessionDura
 const TOO_LONG_IN_CHAIN: &str =
     "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining";
 const TOO_LONG_FOR_ROOT: &str = "The requested DurationSeconds exceeds the 1 hour session limit for root accounts.";
-const OTHER_SOURCE: &str =
+const SOURCE_IDENTITY_CHANGED: &str =
     "The source identity is already set for this session and cannot be changed by role chaining.";
-const TAG_IS_FIXED: &str = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
+const TRANSITIVE_TAG_CONFLICT: &str = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
 
 use_case! {
     /// Returns the caller's identity, regardless of policies.
@@ -71,8 +71,8 @@ impl Write for GetSessionToken {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let begun = session_token(request, ctx)?;
         match &request.code {
-            Some(code) => mfa::use_up(ctx, code, None),
-            None => Ok(Plan::Answer(GetSessionTokenOutput { credentials: begun.credentials })),
+            Some(code) => mfa::consume_code(ctx, code, None),
+            None => Ok(Plan::Respond(GetSessionTokenOutput { credentials: begun.credentials })),
         }
     }
 
@@ -85,7 +85,7 @@ impl Write for GetSessionToken {
     }
 }
 
-fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Result<Begun, ApiError> {
+fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Result<IssuedSession, ApiError> {
     let holder = match &ctx.principal {
         Principal::User(user) if ctx.session.is_none() => Holder::User(user.id),
         Principal::Root(_) if ctx.session.is_none() => Holder::Root,
@@ -99,7 +99,7 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
     if holder == Holder::Root && seconds > limits::SHORT_SESSION_SECS {
         return Err(ApiError::new(ErrorCode::Validation, TOO_LONG_FOR_ROOT));
     }
-    let asked = SessionAsked {
+    let asked = SessionParams {
         account: ctx.namespace.account,
         holder,
         seconds,
@@ -111,12 +111,12 @@ fn session_token(request: &SessionTokenRequest, ctx: &RequestContext<'_>) -> Res
         policies: Vec::new(),
         federation: None,
     };
-    begin(&beginning(ctx), asked)
+    issue_session(&issue_context(ctx), asked)
 }
 
-fn beginning<'a>(ctx: &'a RequestContext<'_>) -> Beginning<'a> {
+fn issue_context<'a>(ctx: &'a RequestContext<'_>) -> IssueContext<'a> {
     let (index, lineage) = (ctx.index(), ctx.state().lineage());
-    Beginning { barrier: ctx.barrier, credential: &ctx.caller.credential, index, lineage, now: ctx.now }
+    IssueContext { barrier: ctx.barrier, credential: &ctx.caller.credential, index, lineage, now: ctx.now }
 }
 
 impl Write for AssumeRole {
@@ -135,8 +135,8 @@ impl Write for AssumeRole {
         // Build the response first, so that the request cannot fail after the MFA code has been consumed.
         let output = assumed(request, role, ctx)?;
         match &request.code {
-            Some(code) => mfa::use_up(ctx, code, Some(role.id)),
-            None => Ok(Plan::Answer(output)),
+            Some(code) => mfa::consume_code(ctx, code, Some(role.id)),
+            None => Ok(Plan::Respond(output)),
         }
     }
 
@@ -159,7 +159,9 @@ fn role<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<Role>, Api
 fn source_identity(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<Option<Arc<str>>, ApiError> {
     let known = ctx.session.as_ref().and_then(|session| session.source_identity.as_ref());
     match (&request.source_identity, known) {
-        (Some(given), Some(known)) if given != known => Err(ApiError::new(ErrorCode::AccessDenied, OTHER_SOURCE)),
+        (Some(given), Some(known)) if given != known => {
+            Err(ApiError::new(ErrorCode::AccessDenied, SOURCE_IDENTITY_CHANGED))
+        }
         (given, known) => Ok(given.as_ref().or(known).cloned()),
     }
 }
@@ -175,7 +177,7 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         Some(_) => Some(ctx.now),
         None => ctx.session.as_ref().and_then(|session| session.mfa),
     };
-    let asked = SessionAsked {
+    let asked = SessionParams {
         account: role.account,
         holder: Holder::Role { role: role.id, session: request.session.clone() },
         seconds,
@@ -187,7 +189,7 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
         policies: policies(&request.limits, role, ctx.state())?,
         federation: None,
     };
-    let Begun { credentials, packed_percent } = begin(&beginning(ctx), asked)?;
+    let IssuedSession { credentials, packed_percent } = issue_session(&issue_context(ctx), asked)?;
     Ok(AssumeRoleOutput {
         credentials,
         assumed_role_user: assumed_role_user(role, &request.session),
@@ -234,7 +236,7 @@ fn tags(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<(Vec<Ta
     let (mut tags, mut transitive) = (request.tags.clone(), request.transitive.clone());
     for key in ctx.session.iter().flat_map(|session| &session.transitive) {
         if tags.iter().any(|tag| tag.key.eq_ignore_ascii_case(key)) {
-            return Err(ApiError::new(ErrorCode::InvalidParameter, TAG_IS_FIXED));
+            return Err(ApiError::new(ErrorCode::InvalidParameter, TRANSITIVE_TAG_CONFLICT));
         }
         let handed_on = ctx.session.iter().flat_map(|session| session.tags());
         tags.extend(handed_on.filter(|tag| tag.key.eq_ignore_ascii_case(key)).cloned());

@@ -11,7 +11,7 @@ use super::messages::{
     GetSessionTokenInput,
 };
 use crate::iam::validate::access_keys::{ID, ID_CHARS};
-use crate::iam::validate::{ARN_CHARS, DOCUMENT, is_arn, is_of_names, tags};
+use crate::iam::validate::{ARN_CHARS, DOCUMENT, has_only_name_chars, is_arn, tags};
 use crate::pipeline::validate::{Constraints, Pattern};
 use crate::secrets::messages::TagInput;
 
@@ -21,7 +21,7 @@ const SESSION_NAME_CHARS: std::ops::RangeInclusive<usize> = 2..=64;
 const EXTERNAL_ID_CHARS: std::ops::RangeInclusive<usize> = 2..=1_224;
 const SOURCE_IDENTITY_CHARS: std::ops::RangeInclusive<usize> = 2..=64;
 
-const NAME: Pattern = Pattern { shown: r"[\w+=,.@-]*", matches: is_of_names };
+const NAME: Pattern = Pattern { shown: r"[\w+=,.@-]*", matches: has_only_name_chars };
 const EXTERNAL_ID: Pattern = Pattern {
     shown: r"[\w+=,.@:\/-]*",
     matches: |text| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_+=,.@:/-".contains(&byte)),
@@ -250,7 +250,7 @@ impl SessionLimits {
 
 fn take_session_tags(constraints: &mut Constraints, given: Vec<TagInput>, transitive: &[String]) -> Vec<Tag> {
     let tags = tags::take(constraints, Some(given));
-    constraints.members("transitiveTagKeys", Some(transitive.len()), 0..=limits::TAGS_PER_IDENTITY);
+    constraints.list_length("transitiveTagKeys", Some(transitive.len()), 0..=limits::TAGS_PER_IDENTITY);
     tags
 }
 
@@ -290,7 +290,7 @@ fn take_limits(
         constraints.pattern("policy", policy, &DOCUMENT);
     }
     let policy_arns = policy_arns.unwrap_or_default();
-    constraints.members("policyArns", Some(policy_arns.len()), 0..=limits::SESSION_POLICY_ARNS);
+    constraints.list_length("policyArns", Some(policy_arns.len()), 0..=limits::SESSION_POLICY_ARNS);
     for (position, arn) in policy_arns.iter().take(limits::SESSION_POLICY_ARNS).enumerate() {
         constraints.text(&format!("policyArns.{}.member.arn", position + 1), Some(arn.clone()), ARN_CHARS);
     }

@@ -7,7 +7,7 @@ use types::{Namespace, Tag, Timestamp, limits};
 use super::notification::NoticeText;
 use super::series::Metric;
 use super::topic_policy::PublishDecision;
-use super::{Monitoring, SINCE, of_home, too_many};
+use super::{Monitoring, SINCE, scan_namespace, too_many};
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -252,7 +252,7 @@ impl Monitoring {
 
     /// Returns the alarms of an account and region in name order, starting at `name`.
     pub fn alarms_from<'a>(&'a self, home: &Namespace, name: &str) -> impl Iterator<Item = &'a Arc<Alarm>> + use<'a> {
-        of_home(&self.alarms, (home.clone(), name.into())..)
+        scan_namespace(&self.alarms, (home.clone(), name.into())..)
     }
 
     /// Returns the alarms of all accounts.
@@ -286,7 +286,7 @@ impl State {
         }
         for AlarmEdit { name, change, .. } in edits {
             let next = match (self.monitoring.alarms.remove(&(home.clone(), name.clone())), change) {
-                (Some(alarm), change) => self.changed(Arc::unwrap_or_clone(alarm), change),
+                (Some(alarm), change) => self.apply_alarm_change(Arc::unwrap_or_clone(alarm), change),
                 (None, AlarmChange::Put(new)) => Some(self.new_alarm(&home, name, new)),
                 (None, _) => None,
             };
@@ -305,14 +305,14 @@ impl State {
             updated: self.time,
             transitioned: self.time,
         };
-        let uid = self.draw_uid();
+        let uid = self.allocate_uid();
         let alarm = Alarm { uid, home: home.clone(), name, terms, tags, configured: self.time, status, changed_at: 0 };
-        self.note_configuration(&alarm, "created", "Create");
+        self.record_configuration_event(&alarm, "created", "Create");
         alarm
     }
 
     /// Applies `change` and returns the updated alarm, or `None` if it was deleted.
-    fn changed(&mut self, mut alarm: Alarm, change: AlarmChange) -> Option<Alarm> {
+    fn apply_alarm_change(&mut self, mut alarm: Alarm, change: AlarmChange) -> Option<Alarm> {
         match change {
             AlarmChange::Put(NewAlarm { terms, .. }) => self.configure(&mut alarm, terms),
             AlarmChange::EnableActions(actions_enabled) => {
@@ -322,7 +322,7 @@ impl State {
             AlarmChange::Retag { tags } => alarm.tags = tags,
             AlarmChange::SetState(new) => self.set_alarm_state(&mut alarm, new),
             AlarmChange::Delete => {
-                self.note_configuration(&alarm, "deleted", "Delete");
+                self.record_configuration_event(&alarm, "deleted", "Delete");
                 return None;
             }
         }
@@ -331,7 +331,7 @@ impl State {
 
     fn configure(&mut self, alarm: &mut Alarm, terms: AlarmTerms) {
         (alarm.terms, alarm.configured) = (terms, self.time);
-        self.note_configuration(alarm, "updated", "Update");
+        self.record_configuration_event(alarm, "updated", "Update");
     }
 
     /// Sets the alarm's state. The history entry and the notifications are part of the same command, so they are
@@ -345,7 +345,7 @@ impl State {
             return;
         }
         let summary = format!("Alarm updated from {} to {}", before.name(), value.name());
-        self.note_event(alarm, AlarmEventKind::StateUpdate, summary, history_data);
+        self.record_alarm_event(alarm, AlarmEventKind::StateUpdate, summary, history_data);
         for action in alarm.terms.actions(value).iter().filter(|_| alarm.terms.actions_enabled) {
             if decisions.iter().any(|decision| decision.topic_arn == *action && !decision.is_allowed) {
                 self.note_denied_action(alarm, action);
@@ -355,19 +355,19 @@ impl State {
         }
     }
 
-    fn note_configuration(&mut self, alarm: &Alarm, verb: &str, kind: &str) {
+    fn record_configuration_event(&mut self, alarm: &Alarm, verb: &str, kind: &str) {
         let data = format!(r#"{{"version":"1.0","type":"{kind}"}}"#);
         let summary = format!("Alarm \"{}\" {verb}", alarm.name);
-        self.note_event(alarm, AlarmEventKind::ConfigurationUpdate, summary, data.into());
+        self.record_alarm_event(alarm, AlarmEventKind::ConfigurationUpdate, summary, data.into());
     }
 
-    pub(super) fn note_event(&mut self, alarm: &Alarm, kind: AlarmEventKind, summary: String, data: Arc<str>) {
+    pub(super) fn record_alarm_event(&mut self, alarm: &Alarm, kind: AlarmEventKind, summary: String, data: Arc<str>) {
         let sequence = self.monitoring.alarm_events(&alarm.home).next_back().map_or(0, |last| last.sequence + 1);
         if let Some(oldest) = sequence.checked_sub(limits::ALARM_EVENTS_PER_REGION) {
             self.monitoring.events.remove(&(alarm.home.clone(), oldest));
         }
         let event = AlarmEvent {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             home: alarm.home.clone(),
             sequence,
             alarm: alarm.name.clone(),

@@ -61,7 +61,7 @@ impl State {
             Some(topic) if is_tracked && topic.terms.subscriptions.is_empty() => {
                 ActionOutcome::Failed(NO_SUBSCRIPTIONS)
             }
-            Some(_) if is_tracked && self.is_held() => ActionOutcome::Retrying(HELD),
+            Some(_) if is_tracked && self.is_paused_after_restore() => ActionOutcome::Retrying(HELD),
             Some(_) => ActionOutcome::Succeeded,
         };
         if let Some(topic) = topic.filter(|_| !matches!(outcome, ActionOutcome::Failed(_))) {
@@ -69,13 +69,13 @@ impl State {
             self.add_notice(&topic, text.clone());
         }
         let (summary, data) = outcome.describe(arn, self.time, is_tracked.then_some(&*text.id));
-        self.note_event(alarm, AlarmEventKind::Action, summary, data);
+        self.record_alarm_event(alarm, AlarmEventKind::Action, summary, data);
     }
 
     /// Records in an alarm's history that the policy of a topic rejected its message.
     pub(super) fn note_denied_action(&mut self, alarm: &Alarm, topic_arn: &str) {
         let (summary, data) = ActionOutcome::Failed(DENIED).describe(topic_arn, self.time, None);
-        self.note_event(alarm, AlarmEventKind::Action, summary, data);
+        self.record_alarm_event(alarm, AlarmEventKind::Action, summary, data);
     }
 
     /// Evicts the oldest messages until `text` fits, so that one dead subscriber cannot block alarm notifications to
@@ -98,7 +98,7 @@ impl State {
                 is_fine: false,
                 point: Point::of(self.time, undelivered.into(), 1),
             };
-            self.take_counted_data(home.account, [datum]);
+            self.store_metered_data(home.account, [datum]);
         }
     }
 

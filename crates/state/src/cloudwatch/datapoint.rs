@@ -39,7 +39,7 @@ impl Point {
     }
 
     /// Merges `other` into this point. The distribution is dropped if it would exceed `most_values` distinct values.
-    pub fn add_keeping(&mut self, other: &Self, most_values: usize) {
+    pub fn add_with_limit(&mut self, other: &Self, most_values: usize) {
         let (min, max) = (self.min.min(other.min), self.max.max(other.max));
         let both = (min != max).then(|| self.distribution().zip(other.distribution())).flatten();
         let values = both.map(|(ours, theirs)| merged(ours, theirs)).filter(|values| values.len() <= most_values);
@@ -49,7 +49,7 @@ impl Point {
 
     /// Merges `other` into this point.
     pub fn add(&mut self, other: &Self) {
-        self.add_keeping(other, limits::VALUES_PER_POINT);
+        self.add_with_limit(other, limits::VALUES_PER_POINT);
     }
 
     /// Returns the point's size for quota purposes. A point without a distribution has size 1.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use types::{Namespace, Timestamp, limits};
 
 use super::series::Metric;
-use super::{Monitoring, SINCE, of_home, too_many};
+use super::{Monitoring, SINCE, scan_namespace, too_many};
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -51,7 +51,7 @@ impl Monitoring {
         home: &Namespace,
         name: &str,
     ) -> impl Iterator<Item = &'a Arc<MetricFilter>> + use<'a> {
-        of_home(&self.filters, (home.clone(), name.into())..)
+        scan_namespace(&self.filters, (home.clone(), name.into())..)
     }
 
     pub fn filter(&self, home: &Namespace, name: &str) -> Option<&Arc<MetricFilter>> {
@@ -72,7 +72,7 @@ impl State {
         if known.is_none() && self.monitoring.filters_from(&home, "").count() >= limits::METRIC_FILTERS_PER_REGION {
             return Err(too_many("metric filters", limits::METRIC_FILTERS_PER_REGION));
         }
-        let uid = known.unwrap_or_else(|| self.draw_uid());
+        let uid = known.unwrap_or_else(|| self.allocate_uid());
         self.monitoring.filters.put(MetricFilter { uid, home, name, terms, created: self.time });
         Ok(Applied::Noted)
     }

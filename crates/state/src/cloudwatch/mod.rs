@@ -73,13 +73,13 @@ impl State {
     }
 
     /// Drops all monitoring data, for a downgrade to a level that cannot store it.
-    pub(crate) fn forget_monitoring(&mut self) {
+    pub(crate) fn clear_monitoring(&mut self) {
         self.monitoring = Monitoring::default();
     }
 
     /// Drops subscriptions, queued messages and audit trail positions, all of which belong to the original cluster of a
     /// clone.
-    pub(crate) fn end_notifications(&mut self) {
+    pub(crate) fn clear_notifications(&mut self) {
         for mut topic in self.monitoring.topics.values().map(|topic| topic.as_ref().clone()).collect::<Vec<_>>() {
             topic.terms.subscriptions.clear();
             self.monitoring.topics.put(topic);
@@ -112,7 +112,7 @@ fn remove_where<R: Stored>(table: &mut Table<R>, at_most: usize, is_gone: impl F
 }
 
 /// Returns the records of one account and region, starting at the key `from`.
-fn of_home<'a, K, R>(
+fn scan_namespace<'a, K, R>(
     table: &'a Table<R>,
     from: RangeFrom<(Namespace, K)>,
 ) -> impl Iterator<Item = &'a Arc<R>> + use<'a, K, R>
@@ -125,7 +125,7 @@ where
 }
 
 /// Returns a namespace that sorts before all of the account's regions: no region name sorts before a hyphen.
-fn before_regions(account: AccountId) -> Option<Namespace> {
+fn namespace_lower_bound(account: AccountId) -> Option<Namespace> {
     Region::parse("-").ok().map(|region| Namespace { account, region })
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use types::{ApiError, ErrorCode, Namespace, Timestamp, limits};
 
 use super::alarm_action::{ActionOutcome, OUTCOMES_SINCE};
-use super::{Monitoring, SINCE, Topic, of_home};
+use super::{Monitoring, SINCE, Topic, scan_namespace};
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -111,7 +111,7 @@ impl Monitoring {
 
     /// Returns the messages of one region in publication order.
     pub fn notices_of<'a>(&'a self, home: &Namespace) -> impl Iterator<Item = &'a Arc<Notice>> + use<'a> {
-        of_home(&self.notices, (home.clone(), 0)..)
+        scan_namespace(&self.notices, (home.clone(), 0)..)
     }
 
     /// Returns how many of the oldest messages must be evicted for `text` to fit.
@@ -119,7 +119,7 @@ impl Monitoring {
         let sizes = || self.notices_of(home).map(|notice| notice.text.bytes());
         let (mut count, mut bytes) = sizes().fold((1, text.bytes()), |(count, bytes), size| (count + 1, bytes + size));
         let evicted = sizes().take_while(|size| {
-            let is_full = count > limits::NOTICES_PER_REGION || bytes > limits::NOTICE_BYTES_PER_REGION;
+            let is_full = count > limits::NOTIFICATIONS_PER_REGION || bytes > limits::NOTIFICATION_BYTES_PER_REGION;
             (count, bytes) = (count - 1, bytes - size);
             is_full
         });
@@ -141,7 +141,7 @@ impl State {
     pub(super) fn add_notice(&mut self, topic: &Topic, text: NoticeText) {
         let waiting: Vec<_> = topic.terms.subscriptions.iter().map(|subscription| subscription.id.clone()).collect();
         if !waiting.is_empty() {
-            let (uid, home, topic) = (self.draw_uid(), topic.home.clone(), topic.name.clone());
+            let (uid, home, topic) = (self.allocate_uid(), topic.home.clone(), topic.name.clone());
             self.monitoring.notices.put(Notice { uid, home, topic, text, at: self.time, waiting });
         }
     }

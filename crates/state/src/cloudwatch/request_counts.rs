@@ -63,7 +63,7 @@ impl State {
         }
         self.monitoring.meters.put(Meter { node, through });
         for of_account in data.chunk_by(|one, next| one.home.account == next.home.account) {
-            self.take_counted_data(of_account[0].home.account, of_account.iter().cloned());
+            self.store_metered_data(of_account[0].home.account, of_account.iter().cloned());
         }
         for CountedCalls { home, month, group, name, calls } in calls {
             // Principal names and tags are not retained for a closed account.

@@ -10,7 +10,7 @@ use crate::outcome::Applied;
 use crate::state::State;
 
 /// The maximum number of records of each kind that one command downsamples or removes.
-const AT_ONCE: usize = 1_000;
+const BATCH_SIZE: usize = 1_000;
 
 /// Downsamples or removes one batch of monitoring data that is past its retention period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,10 +21,10 @@ pub struct TidyMonitoring {
 
 impl Monitoring {
     /// Returns `true` if [`TidyMonitoring`] has work to do at `now`.
-    pub fn has_to_tidy(&self, now: Timestamp) -> bool {
+    pub fn needs_tidying(&self, now: Timestamp) -> bool {
         self.series.values().any(|series| self.due_tier(series, now).is_some())
-            || self.events.values().any(|event| is_outdated(event, now))
-            || self.usage.values().next().is_some_and(|usage| is_settled(usage, now))
+            || self.events.values().any(|event| is_event_expired(event, now))
+            || self.usage.values().next().is_some_and(|usage| is_usage_expired(usage, now))
     }
 
     /// Returns the finest tier whose oldest record is due for downsampling.
@@ -40,11 +40,11 @@ impl State {
     pub(crate) fn tidy_monitoring(&mut self, command: &TidyMonitoring) -> Applied {
         let now = self.stamped.min(command.not_after);
         let due = self.monitoring.series.values().filter(|series| self.monitoring.due_tier(series, now).is_some());
-        let due: Vec<Arc<Series>> = due.take(AT_ONCE).cloned().collect();
-        let mut left = AT_ONCE;
+        let due: Vec<Arc<Series>> = due.take(BATCH_SIZE).cloned().collect();
+        let mut left = BATCH_SIZE;
         for mut series in due.into_iter().map(Arc::unwrap_or_clone) {
             while let Some(place) = self.monitoring.due_tier(&series, now).filter(|_| left > 0) {
-                self.fold_oldest(&mut series, place);
+                self.downsample_oldest(&mut series, place);
                 left -= 1;
             }
             match series.weight {
@@ -52,16 +52,16 @@ impl State {
                 _ => drop(self.monitoring.series.put(series)),
             }
         }
-        remove_where(&mut self.monitoring.events, AT_ONCE, |event| is_outdated(event, now));
-        remove_where(&mut self.monitoring.usage, AT_ONCE, |usage| is_settled(usage, now));
+        remove_where(&mut self.monitoring.events, BATCH_SIZE, |event| is_event_expired(event, now));
+        remove_where(&mut self.monitoring.usage, BATCH_SIZE, |usage| is_usage_expired(usage, now));
         Applied::Purged
     }
 }
 
-fn is_outdated(event: &AlarmEvent, now: Timestamp) -> bool {
+fn is_event_expired(event: &AlarmEvent, now: Timestamp) -> bool {
     event.at.plus_days(limits::ALARM_EVENT_DAYS) <= now
 }
 
-fn is_settled(usage: &Usage, now: Timestamp) -> bool {
+fn is_usage_expired(usage: &Usage, now: Timestamp) -> bool {
     usage.month < Month::of(now).minus(limits::USAGE_MONTHS)
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use types::{AccountId, ApiError, ErrorCode, Namespace, Timestamp, limits};
 
-use super::{Monitoring, Point, before_regions};
+use super::{Monitoring, Point, namespace_lower_bound};
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome};
 use crate::state::State;
@@ -24,11 +24,14 @@ const DAY: u64 = 24 * HOUR;
 /// The level from which metric filters have capacity that PutMetricData cannot use.
 const FILTER_RESERVE_SINCE: Level = Level(3);
 /// The size of an account's custom metrics at which PutMetricData is rejected.
-const PUT_LIMIT: Room = Room { series: limits::CUSTOM_SERIES_PER_ACCOUNT, weight: 2 * limits::POINTS_PER_ACCOUNT };
+const PUT_LIMIT: MetricFootprint =
+    MetricFootprint { series: limits::CUSTOM_SERIES_PER_ACCOUNT, weight: 2 * limits::POINTS_PER_ACCOUNT };
 /// The size at which nodes drop and report metric filter points instead of proposing them.
-const FILTER_LIMIT: Room = Room { series: 2 * PUT_LIMIT.series, weight: 3 * limits::POINTS_PER_ACCOUNT };
+const FILTER_LIMIT: MetricFootprint =
+    MetricFootprint { series: 2 * PUT_LIMIT.series, weight: 3 * limits::POINTS_PER_ACCOUNT };
 /// The size at which `apply` drops them. Nodes count concurrently and can overshoot [`FILTER_LIMIT`] together.
-const FILTER_BACKSTOP: Room = Room { series: 2 * FILTER_LIMIT.series, weight: 4 * limits::POINTS_PER_ACCOUNT };
+const FILTER_BACKSTOP: MetricFootprint =
+    MetricFootprint { series: 2 * FILTER_LIMIT.series, weight: 4 * limits::POINTS_PER_ACCOUNT };
 
 /// The resolution tiers, with AWS's retention periods. Source: CloudWatch API reference, `GetMetricData`.
 pub(super) const TIERS: [Tier; 4] = [
@@ -126,7 +129,7 @@ pub struct PutPoints {
 /// The number of series and the total size of their points, for either the custom or the built-in metrics of an
 /// account.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Room {
+pub(super) struct MetricFootprint {
     series: usize,
     weight: u64,
 }
@@ -182,7 +185,7 @@ impl Monitoring {
     }
 
     pub(super) fn series_of(&self, account: AccountId) -> impl Iterator<Item = &Arc<Series>> {
-        let first = before_regions(account).map(|home| (home, Metric::default(), Arc::from("")));
+        let first = namespace_lower_bound(account).map(|home| (home, Metric::default(), Arc::from("")));
         let behind = first.into_iter().flat_map(|first| self.series.range(first..));
         behind.map(|(_, series)| series).take_while(move |series| series.home.account == account)
     }
@@ -200,9 +203,12 @@ impl Monitoring {
         self.series.remove(&series.key());
     }
 
-    pub(super) fn room(&self, account: AccountId, is_custom: bool) -> Room {
+    pub(super) fn footprint(&self, account: AccountId, is_custom: bool) -> MetricFootprint {
         let counted = self.series_of(account).filter(|series| (series.kind == SeriesKind::Custom) == is_custom);
-        counted.fold(Room::default(), |room, one| Room { series: room.series + 1, weight: room.weight + one.weight })
+        counted.fold(MetricFootprint::default(), |room, one| MetricFootprint {
+            series: room.series + 1,
+            weight: room.weight + one.weight,
+        })
     }
 }
 
@@ -211,19 +217,19 @@ impl State {
     /// capacity for their points at all.
     pub fn spare_filter_series(&self, account: AccountId) -> Option<usize> {
         let limit = if self.level() >= FILTER_RESERVE_SINCE { FILTER_LIMIT } else { PUT_LIMIT };
-        let used = self.monitoring.room(account, true);
+        let used = self.monitoring.footprint(account, true);
         (used.weight < limit.weight).then(|| limit.series.saturating_sub(used.series))
     }
 
     /// Stores the points that a node has derived from its audit trail.
-    pub(super) fn take_counted_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>) {
+    pub(super) fn store_metered_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>) {
         let limit = if self.level() >= FILTER_RESERVE_SINCE { FILTER_BACKSTOP } else { PUT_LIMIT };
-        self.take_data(account, data, limit);
+        self.store_metric_data(account, data, limit);
     }
 
     /// Stores all points of a request, or rejects the whole request.
     pub(crate) fn put_points(&mut self, PutPoints { account, data }: PutPoints) -> Outcome {
-        let room = self.monitoring.room(account, true);
+        let room = self.monitoring.footprint(account, true);
         let custom = data.iter().filter(|datum| datum.kind == SeriesKind::Custom);
         let keys: BTreeSet<_> = custom.map(Datum::key).collect();
         let new = keys.iter().filter(|key| !self.monitoring.series.contains_key(*key)).count();
@@ -240,16 +246,16 @@ impl State {
                 2 * limits::POINTS_PER_ACCOUNT
             ));
         }
-        self.take_data(account, data, PUT_LIMIT);
+        self.store_metric_data(account, data, PUT_LIMIT);
         Ok(Applied::Noted)
     }
 
     /// Stores an account's points, dropping custom points that exceed `limit`.
-    fn take_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>, limit: Room) {
+    fn store_metric_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>, limit: MetricFootprint) {
         if !self.is_open(account) {
             return;
         }
-        let mut rooms = [false, true].map(|is_custom| self.monitoring.room(account, is_custom));
+        let mut rooms = [false, true].map(|is_custom| self.monitoring.footprint(account, is_custom));
         let is_full = rooms[1].weight >= limit.weight;
         for datum in data.into_iter().filter(|datum| datum.home.account == account) {
             let is_custom = datum.kind == SeriesKind::Custom;
@@ -260,13 +266,13 @@ impl State {
             let Datum { home, metric, unit, kind, is_fine, point } = datum;
             let mut series = known.map(|known| known.as_ref().clone()).unwrap_or_else(|| {
                 room.series += 1;
-                Series { uid: self.draw_uid(), home, metric, unit, kind, last: point.at, weight: 0 }
+                Series { uid: self.allocate_uid(), home, metric, unit, kind, last: point.at, weight: 0 }
             });
             room.weight -= series.weight.min(room.weight);
             series.last = series.last.max(point.at);
             self.add_points(&mut series, TIERS[usize::from(!is_fine)], [point]);
             if room.weight + series.weight > limits::POINTS_PER_ACCOUNT {
-                self.make_room(&mut series);
+                self.downsample_early(&mut series);
             }
             room.weight += series.weight;
             self.monitoring.series.put(series);
@@ -274,16 +280,16 @@ impl State {
     }
 
     /// Frees space by downsampling the oldest record of the fullest tier early.
-    fn make_room(&mut self, series: &mut Series) {
+    fn downsample_early(&mut self, series: &mut Series) {
         let counted = |place: usize| (self.monitoring.records_of(series.uid, TIERS[place].grain).count(), place);
         // Spare the last two records of a tier, which alarms evaluate.
         if let Some((3.., place)) = (0..TIERS.len()).map(counted).max() {
-            self.fold_oldest(series, place);
+            self.downsample_oldest(series, place);
         }
     }
 
     /// Downsamples the oldest record of a tier into the next tier. In the last tier, the record is dropped.
-    pub(super) fn fold_oldest(&mut self, series: &mut Series, place: usize) {
+    pub(super) fn downsample_oldest(&mut self, series: &mut Series, place: usize) {
         let oldest = self.monitoring.records_of(series.uid, TIERS[place].grain).next().map(|record| record.key());
         let Some(record) = oldest.and_then(|key| self.monitoring.points.remove(&key)) else { return };
         series.weight -= weight(&record.points).min(series.weight);
@@ -298,9 +304,13 @@ impl State {
         while let Some(start) = points.peek().map(|point| floor(point.at, tier.span)) {
             let mut record = match self.monitoring.points.remove(&(series.uid, tier.grain, start)) {
                 Some(record) => Arc::unwrap_or_clone(record),
-                None => {
-                    Points { uid: self.draw_uid(), series: series.uid, grain: tier.grain, start, points: Vec::new() }
-                }
+                None => Points {
+                    uid: self.allocate_uid(),
+                    series: series.uid,
+                    grain: tier.grain,
+                    start,
+                    points: Vec::new(),
+                },
             };
             series.weight -= weight(&record.points).min(series.weight);
             while let Some(point) = points.next_if(|point| floor(point.at, tier.span) == start) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{Namespace, Tag, limits};
 
-use super::{Monitoring, SINCE, of_home, too_many};
+use super::{Monitoring, SINCE, scan_namespace, too_many};
 use crate::cluster::level::Level;
 use crate::iam::Document;
 use crate::outcome::{Applied, Outcome, Refusal};
@@ -96,7 +96,7 @@ impl Monitoring {
 
     /// Returns the topics of an account and region in name order, starting at `name`.
     pub fn topics_from<'a>(&'a self, home: &Namespace, name: &str) -> impl Iterator<Item = &'a Arc<Topic>> + use<'a> {
-        of_home(&self.topics, (home.clone(), name.into())..)
+        scan_namespace(&self.topics, (home.clone(), name.into())..)
     }
 }
 
@@ -114,7 +114,7 @@ impl State {
         if known.is_none() && self.monitoring.topics_from(&home, "").count() >= limits::TOPICS_PER_REGION {
             return Err(too_many("topics", limits::TOPICS_PER_REGION));
         }
-        let uid = known.map_or_else(|| self.draw_uid(), |(uid, _)| uid);
+        let uid = known.map_or_else(|| self.allocate_uid(), |(uid, _)| uid);
         self.monitoring.topics.put(Topic { uid, home, name, terms, changed_at: index });
         Ok(Applied::Noted)
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use types::{AccountId, Month, Namespace, Region, Timestamp, limits};
 
-use super::{Monitoring, before_regions};
+use super::{Monitoring, namespace_lower_bound};
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::table::Stored;
@@ -110,7 +110,7 @@ impl Monitoring {
     }
 
     /// Returns `true` if the account has reached the limit on tag keys for the month.
-    pub fn has_no_room_for_tags(&self, month: Month, account: AccountId) -> bool {
+    pub fn is_tag_key_limit_reached(&self, month: Month, account: AccountId) -> bool {
         let behind = self.usage.range((month, account, UsageGroup::Tag("".into()))..);
         let keys = behind.take_while(|(_, usage)| usage.month == month && usage.account == account);
         keys.count() >= limits::USAGE_TAG_KEYS
@@ -123,7 +123,7 @@ impl State {
         if let Some(trial) = self.monitoring.trials.get(&account) {
             return Some(trial.began);
         }
-        let behind = self.namespaces.range(before_regions(account)?..);
+        let behind = self.namespaces.range(namespace_lower_bound(account)?..);
         let regions = behind.take_while(|(namespace, _)| namespace.account == account);
         regions.filter_map(|(_, index)| self.secret(*index.by_creation.get_min()?)).map(|first| first.created).min()
     }
@@ -151,7 +151,7 @@ impl State {
     }
 
     /// Closes the stretches of a secret and its replicas if `next` is billed differently.
-    pub(crate) fn follow_usage(&mut self, next: &Secret) {
+    pub(crate) fn track_usage_change(&mut self, next: &Secret) {
         let is_changed = |before: &&Arc<Secret>| {
             before.tags != next.tags || before.is_scheduled_for_deletion() != next.is_scheduled_for_deletion()
         };
@@ -207,10 +207,10 @@ impl State {
         let (account, region) = (home.account, &home.region);
         let mut usage = match self.monitoring.usage.remove(&(month, account, group.clone())) {
             Some(usage) => Arc::unwrap_or_clone(usage),
-            None if matches!(group, UsageGroup::Tag(_)) && self.monitoring.has_no_room_for_tags(month, account) => {
+            None if matches!(group, UsageGroup::Tag(_)) && self.monitoring.is_tag_key_limit_reached(month, account) => {
                 return;
             }
-            None => Usage { uid: self.draw_uid(), month, account, group, rows: Vec::new() },
+            None => Usage { uid: self.allocate_uid(), month, account, group, rows: Vec::new() },
         };
         let place =
             |rows: &[UsageRow], name: &str| rows.binary_search_by(|row| (&*row.name, &row.region).cmp(&(name, region)));

@@ -67,14 +67,14 @@ impl Boots {
 
     /// Appends a boot. Does nothing if the sequence is full: a directory that has restarted this often without getting
     /// a report through is still identified by its last recorded boot.
-    pub fn raise(&mut self, nonce: u64) {
+    pub fn push_boot(&mut self, nonce: u64) {
         if self.nonces.len() < Self::MAX && self.last().counter < u64::MAX {
             self.nonces.push(nonce);
         }
     }
 
     /// Drops the boots before `boot`, if `boot` is in this sequence. Returns whether any were dropped.
-    pub fn forget_before(&mut self, boot: Boot) -> bool {
+    pub fn trim_before(&mut self, boot: Boot) -> bool {
         let Some(before) = self.position(boot.counter).filter(|at| *at > 0 && self.nonces[*at] == boot.nonce) else {
             return false;
         };
@@ -135,7 +135,7 @@ impl State {
 
     /// Drops the boot records of nodes that are no longer members. Every node calls this when it applies a membership
     /// change.
-    pub fn keep_boots_of(&mut self, is_member: impl Fn(NodeId) -> bool) {
+    pub fn retain_boots(&mut self, is_member: impl Fn(NodeId) -> bool) {
         let gone: Vec<NodeId> = self.boots.keys().copied().filter(|node| !is_member(*node)).collect();
         for node in gone {
             self.boots.remove(&node);
@@ -210,10 +210,10 @@ mod tests {
     fn rolled_back_copy_contradicts_after_restarts() {
         let copy = boots(5, &[50]);
         let mut original = copy.clone();
-        original.raise(60);
+        original.push_boot(60);
         let mut put_back = copy;
         for nonce in 0..200 {
-            put_back.raise(nonce);
+            put_back.push_boot(nonce);
             if nonce != 60 {
                 assert!(put_back.contradicts(original.last()));
             }
@@ -226,10 +226,10 @@ mod tests {
         let mut line = boots(1, &[1]);
         let mut reported = vec![line.last()];
         for nonce in 2..300 {
-            line.raise(nonce);
+            line.push_boot(nonce);
             reported.push(line.last());
             if nonce % 70 == 0 {
-                line.forget_before(reported[reported.len() - 3]);
+                line.trim_before(reported[reported.len() - 3]);
             }
             assert!(reported.iter().all(|known| !line.contradicts(*known)), "{line:?}");
         }
@@ -239,9 +239,9 @@ mod tests {
     fn trimming_requires_matching_boot() {
         let mut line = boots(5, &[50, 60, 70]);
         for other in [boot(5, 50), boot(6, 61), boot(8, 80), boot(4, 40)] {
-            assert!(!line.forget_before(other), "{other:?}");
+            assert!(!line.trim_before(other), "{other:?}");
         }
-        assert!(line.forget_before(boot(6, 60)));
+        assert!(line.trim_before(boot(6, 60)));
         assert_eq!((line.first(), line.last()), (boot(6, 60), boot(7, 70)));
     }
 
@@ -253,7 +253,7 @@ mod tests {
         assert!(Boots::new(u64::MAX, vec![0]).is_some());
         assert_eq!(Boots::new(u64::MAX, vec![0, 0]), None);
         let mut last = boots(u64::MAX, &[1]);
-        last.raise(2);
+        last.push_boot(2);
         assert_eq!(last.last(), boot(u64::MAX, 1));
     }
 }

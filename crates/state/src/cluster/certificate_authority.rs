@@ -112,7 +112,7 @@ impl State {
     }
 
     /// Replaces the CA for `role` with a first-generation one, in a state that is being restored.
-    pub fn begin_authority(&mut self, role: AuthorityRole, certificate: Arc<str>, key: Arc<[u8]>) {
+    pub fn reset_authority(&mut self, role: AuthorityRole, certificate: Arc<str>, key: Arc<[u8]>) {
         self.authorities.put(Authority { role, number: 1, certificate, key, since: self.time, former: None });
     }
 
@@ -121,15 +121,15 @@ impl State {
         if self.cluster.is_none() || !is_in_order {
             return Err(Refusal::Conflict);
         }
-        command.authorities.iter().try_for_each(|new| self.must_follow(new))?;
+        command.authorities.iter().try_for_each(|new| self.check_next_authority(new))?;
         for new in command.authorities {
-            self.take_authority(new);
+            self.install_authority(new);
         }
         Ok(Applied::BootNoted)
     }
 
     /// Rejects a CA that is not the next generation. Setting the current CA again is allowed.
-    fn must_follow(&self, new: &NewAuthority) -> Result<(), Refusal> {
+    fn check_next_authority(&self, new: &NewAuthority) -> Result<(), Refusal> {
         let Some(known) = self.authority(new.role) else {
             let is_first = new.number == 1 && new.by_former.is_none();
             return if is_first { Ok(()) } else { Err(Refusal::Conflict) };
@@ -140,10 +140,10 @@ impl State {
         if known.number.checked_add(1) != Some(new.number) || new.by_former.is_none() {
             return Err(Refusal::Conflict);
         }
-        if known.former.is_some() { Err(two_are_trusted(new.role).into()) } else { Ok(()) }
+        if known.former.is_some() { Err(previous_ca_still_trusted(new.role).into()) } else { Ok(()) }
     }
 
-    fn take_authority(&mut self, new: NewAuthority) {
+    fn install_authority(&mut self, new: NewAuthority) {
         let NewAuthority { role, number, certificate, key, by_former } = new;
         let known = self.authorities.get(&role);
         if known.is_some_and(|known| known.number == number) {
@@ -159,8 +159,8 @@ impl State {
     pub(crate) fn drop_authority(&mut self, command: DropAuthority) -> Outcome {
         let DropAuthority { role, number } = command;
         let known = self.authorities.get(&role).filter(|known| known.number == number).ok_or(Refusal::Conflict)?;
-        if let Some(node) = self.lacks_certificate_of(role).next().filter(|_| known.former.is_some()) {
-            return Err(is_needed_by(node, role).into());
+        if let Some(node) = self.nodes_missing_certificate(role).next().filter(|_| known.former.is_some()) {
+            return Err(node_needs_previous_ca(node, role).into());
         }
         let alone = Authority { former: None, ..known.as_ref().clone() };
         self.authorities.put(alone);
@@ -176,7 +176,7 @@ impl State {
     }
 }
 
-fn is_needed_by(node: NodeId, role: AuthorityRole) -> ApiError {
+fn node_needs_previous_ca(node: NodeId, role: AuthorityRole) -> ApiError {
     let role = role.name();
     let message = format!(
         "Node {node} has no certificate of the new {role} authority yet. Start it, or take it out with `conclave \
@@ -185,7 +185,7 @@ fn is_needed_by(node: NodeId, role: AuthorityRole) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-fn two_are_trusted(role: AuthorityRole) -> ApiError {
+fn previous_ca_still_trusted(role: AuthorityRole) -> ApiError {
     let role = role.name();
     let message = format!(
         "The {role} authority was changed already, and the one before it is still trusted. `conclave cluster \

@@ -110,7 +110,7 @@ impl State {
 
     /// Returns the members that have no certificate from the current CA for `role`. A member whose server certificate
     /// comes from an external CA does not need one.
-    pub fn lacks_certificate_of(&self, role: AuthorityRole) -> impl Iterator<Item = NodeId> {
+    pub fn nodes_missing_certificate(&self, role: AuthorityRole) -> impl Iterator<Item = NodeId> {
         let number = self.authority(role).map_or(0, |authority| authority.number);
         self.nodes().filter(move |node| {
             let Some(certificates) = self.certificates_of(*node) else { return true };
@@ -123,7 +123,7 @@ impl State {
 
     /// Drops the certificate reports of nodes that are no longer members. Every node calls this when it applies a
     /// membership change.
-    pub fn keep_certificates_of(&mut self, is_member: impl Fn(NodeId) -> bool) {
+    pub fn retain_certificates(&mut self, is_member: impl Fn(NodeId) -> bool) {
         let gone: Vec<NodeId> = self.certificates.keys().copied().filter(|node| !is_member(*node)).collect();
         for node in gone {
             self.certificates.remove(&node);
@@ -131,7 +131,7 @@ impl State {
     }
 
     /// Drops the CAs and certificate reports, which level 1 cannot store.
-    pub(crate) fn forget_certificates(&mut self) {
+    pub(crate) fn clear_certificates(&mut self) {
         self.authorities = Table::default();
         self.certificates = Table::default();
     }
@@ -153,7 +153,7 @@ impl State {
         next.trusted.retain(|known| *known != certificate);
         next.refused.retain(|known| *known != certificate);
         let list = if trusted { &mut next.trusted } else { &mut next.refused };
-        if list.len() >= limits::CLIENT_AUTHORITIES {
+        if list.len() >= limits::CLIENT_CAS {
             return Err(too_many_authorities().into());
         }
         list.push(certificate);
@@ -163,7 +163,7 @@ impl State {
 }
 
 fn too_many_authorities() -> ApiError {
-    let most = limits::CLIENT_AUTHORITIES;
+    let most = limits::CLIENT_CAS;
     let message = format!("The cluster keeps at most {most} authorities of clients that were added, or removed.");
     ApiError::new(ErrorCode::LimitExceeded, message)
 }

@@ -183,10 +183,10 @@ impl State {
     fn reseal_material(&mut self, index: u64, id: &KeyId, number: u32, from: &Arc<[u8]>, to: Arc<[u8]>) {
         let Some(key) = self.keys.by_id.get(id) else {
             // The key has already been destroyed, but this log entry still contains its material.
-            self.keys.destroyed.is_in_log_through(id, index);
+            self.keys.destroyed.extend_last_log_index(id, index);
             return;
         };
-        if key.material_numbered(number) != Some(from) {
+        if key.material_version(number) != Some(from) {
             return;
         }
         let mut material = key.material.clone();

@@ -23,7 +23,7 @@ use crate::store::table::{Check, Stored, Table, ensure};
 /// The number of later releases that still support a level.
 const LATER_RELEASES: u32 = 2;
 /// The maximum number of records that a downgrade error lists.
-const NAMED_RECORDS: usize = 10;
+const MAX_LISTED_RECORDS: usize = 10;
 
 /// A cluster version, which gates the commands and records that may be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,7 +41,7 @@ impl Level {
     }
 
     /// Returns the previous level, or `None` for the first one.
-    pub const fn before(self) -> Option<Self> {
+    pub const fn previous(self) -> Option<Self> {
         if self.0 > Self::FIRST.0 { Some(Self(self.0 - 1)) } else { None }
     }
 }
@@ -62,23 +62,23 @@ pub struct Levels {
 
 impl Levels {
     /// The levels that this binary supports.
-    pub const KNOWN: Self = Self { oldest: Level::FIRST, newest: Level::NEWEST };
+    pub const SUPPORTED: Self = Self { oldest: Level::FIRST, newest: Level::NEWEST };
     /// The levels assumed for a binary that does not report any.
-    pub const UNNAMED: Self = Self { oldest: Level::FIRST, newest: Level::FIRST };
+    pub const LEGACY: Self = Self { oldest: Level::FIRST, newest: Level::FIRST };
 
     /// Returns this binary's levels, capped at `newest`.
     #[must_use]
     pub fn up_to(newest: Level) -> Self {
-        Self { newest: newest.min(Self::KNOWN.newest), ..Self::KNOWN }
+        Self { newest: newest.min(Self::SUPPORTED.newest), ..Self::SUPPORTED }
     }
 
-    pub const fn has(self, level: Level) -> bool {
+    pub const fn contains(self, level: Level) -> bool {
         self.oldest.0 <= level.0 && level.0 <= self.newest.0
     }
 
     /// Checks that the binary supports data at `level`. The error is worded for operators.
-    pub const fn must_have(self, level: Level) -> Result<(), UnknownLevel> {
-        if self.has(level) { Ok(()) } else { Err(UnknownLevel { level, known: self }) }
+    pub const fn check_supported(self, level: Level) -> Result<(), UnknownLevel> {
+        if self.contains(level) { Ok(()) } else { Err(UnknownLevel { level, known: self }) }
     }
 }
 
@@ -101,7 +101,7 @@ pub struct UnknownLevel {
 
 impl fmt::Display for UnknownLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words(&Release::of_this_program()))
+        f.write_str(&self.message(&Release::current()))
     }
 }
 
@@ -109,10 +109,10 @@ impl std::error::Error for UnknownLevel {}
 
 impl UnknownLevel {
     /// Formats the message for a binary of release `own`, whose newest level is [`Level::NEWEST`].
-    fn words(self, own: &Release) -> String {
+    fn message(self, own: &Release) -> String {
         let Self { level, known } = self;
-        let (first, last) = (own.of(level), own.of(Level(level.0.saturating_add(LATER_RELEASES))));
-        let this = own.of(known.newest);
+        let (first, last) = (own.introducing(level), own.introducing(Level(level.0.saturating_add(LATER_RELEASES))));
+        let this = own.introducing(known.newest);
         let refusal = format!(
             "this data has level {level}: conclave {first} to {last} can read that cluster version, but this \
                  binary is {this}. Nothing was changed"
@@ -134,14 +134,14 @@ struct Release {
 }
 
 impl Release {
-    fn of_this_program() -> Self {
+    fn current() -> Self {
         let number = |text: &str| text.parse().unwrap_or_default();
         Self { major: number(env!("CARGO_PKG_VERSION_MAJOR")), minor: number(env!("CARGO_PKG_VERSION_MINOR")) }
     }
 
     /// Returns the release that introduced or will introduce `level`, assuming that this one introduced
     /// [`Level::NEWEST`].
-    fn of(&self, level: Level) -> Self {
+    fn introducing(&self, level: Level) -> Self {
         let minor = self.minor.saturating_add(level.0).saturating_sub(Level::NEWEST.0);
         Self { major: self.major, minor }
     }
@@ -185,7 +185,7 @@ impl State {
 
     /// Rejects a command that requires a higher level than the cluster's, with an error that explains how to raise the
     /// level. Before bootstrap there is no level, because the first command sets it.
-    pub fn must_allow(&self, command: &Command) -> Result<(), Refusal> {
+    pub fn check_level(&self, command: &Command) -> Result<(), Refusal> {
         let (needed, level) = (command.level(), self.level());
         if needed <= level || self.cluster.is_none() {
             return Ok(());
@@ -201,10 +201,10 @@ impl State {
     ///
     /// # Errors
     /// Lists the objects to remove, by the names that users know.
-    pub fn must_allow_downgrade(&self, to: Level) -> Result<(), ApiError> {
+    pub fn check_downgrade(&self, to: Level) -> Result<(), ApiError> {
         let above = self.records_above(to);
-        let describe = |key: &RecordKey| self.describe(key).unwrap_or_else(|| name_of(key));
-        if above.is_empty() { Ok(()) } else { Err(needed_by(self.level(), &above, describe)) }
+        let describe = |key: &RecordKey| self.describe(key).unwrap_or_else(|| record_name(key));
+        if above.is_empty() { Ok(()) } else { Err(downgrade_blocked(self.level(), &above, describe)) }
     }
 
     /// Returns the user-facing name of a record that can block a downgrade.
@@ -239,7 +239,7 @@ impl State {
 
     pub(crate) fn set_level(&mut self, command: &SetLevel) -> Outcome {
         let SetLevel { from, to, held } = *command;
-        let is_a_step = to == from || to == from.next() || Some(to) == from.before();
+        let is_a_step = to == from || to == from.next() || Some(to) == from.previous();
         if self.cluster.is_none() || self.level() != from || !is_a_step {
             return Err(Refusal::Conflict);
         }
@@ -247,34 +247,34 @@ impl State {
             let above = self.records_above(to);
             if !above.is_empty() {
                 // The outcome is replicated, so this text must not differ from that of older releases.
-                return Err(needed_by(from, &above, name_of).into());
+                return Err(downgrade_blocked(from, &above, record_name).into());
             }
             // Stored outcomes may have variants that the lower level cannot represent.
-            self.proposals.forget_all();
+            self.proposals.evict_all();
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
         }
         if to == Level::FIRST {
-            self.forget_certificates();
-            self.forget_monitoring();
-            self.forget_the_past();
+            self.clear_certificates();
+            self.clear_monitoring();
+            self.clear_authors_and_past_rotations();
         }
-        self.take_level(to, held);
+        self.store_level(to, held);
         // Every level can store this outcome.
         Ok(Applied::BootNoted)
     }
 
     /// Sets the level. The first level has no record, so that releases predating levels can read the state.
-    pub(crate) fn take_level(&mut self, level: Level, held: bool) {
+    pub(crate) fn store_level(&mut self, level: Level, held: bool) {
         self.upgrade = (level > Level::FIRST).then(|| Arc::new(Upgrade { level, held }));
     }
 }
 
 /// Builds the error for a downgrade that `records` block.
-fn needed_by(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> String) -> ApiError {
-    let mut names: Vec<String> = records.iter().take(NAMED_RECORDS).map(name).collect();
-    if records.len() > NAMED_RECORDS {
-        names.push(format!("{} more", records.len() - NAMED_RECORDS));
+fn downgrade_blocked(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> String) -> ApiError {
+    let mut names: Vec<String> = records.iter().take(MAX_LISTED_RECORDS).map(name).collect();
+    if records.len() > MAX_LISTED_RECORDS {
+        names.push(format!("{} more", records.len() - MAX_LISTED_RECORDS));
     }
     let message =
         format!("Level {level} is in use, and cannot be taken back while these are there: {}.", names.join(", "));
@@ -282,7 +282,7 @@ fn needed_by(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> S
 }
 
 /// Returns a readable name for a record: its kind in lower case, followed by its UID unless it is a singleton.
-fn name_of(key: &RecordKey) -> String {
+fn record_name(key: &RecordKey) -> String {
     let mut name = String::new();
     for letter in format!("{:?}", key.kind).chars() {
         if letter.is_uppercase() && !name.is_empty() {
@@ -312,7 +312,7 @@ mod tests {
 
     fn refused(level: u32, oldest: u32, newest: u32) -> String {
         let known = Levels { oldest: Level(oldest), newest: Level(newest) };
-        known.must_have(Level(level)).unwrap_err().words(&OWN)
+        known.check_supported(Level(level)).unwrap_err().message(&OWN)
     }
 
     #[test]
@@ -331,16 +331,16 @@ mod tests {
     #[test]
     fn levels_display_as_range() {
         assert_eq!(Levels { oldest: Level(2), newest: Level(4) }.to_string(), "levels 2-4");
-        assert_eq!(Levels::UNNAMED.to_string(), "level 1");
+        assert_eq!(Levels::LEGACY.to_string(), "level 1");
     }
 
     #[test]
     fn downgrade_error_names_blocking_records() {
         let key = |kind, id| RecordKey { kind, id, part: 0 };
         let above = vec![key(RecordKind::RotationJob, 7), key(RecordKind::Keyring, 0)];
-        let refusal = needed_by(Level(2), &above, name_of);
+        let refusal = downgrade_blocked(Level(2), &above, record_name);
         assert!(refusal.message.ends_with("while these are there: rotation job 7, keyring."), "{}", refusal.message);
         let many: Vec<_> = (1..=12).map(|id| key(RecordKind::Grant, id)).collect();
-        assert!(needed_by(Level(2), &many, name_of).message.ends_with("grant 10, 2 more."));
+        assert!(downgrade_blocked(Level(2), &many, record_name).message.ends_with("grant 10, 2 more."));
     }
 }

@@ -117,7 +117,7 @@ impl std::fmt::Debug for ChangeAccount {
 
 impl Account {
     /// Returns the end of the recovery window if the account is closed.
-    pub const fn ends(&self) -> Option<Timestamp> {
+    pub const fn recovery_deadline(&self) -> Option<Timestamp> {
         match self.state {
             AccountState::Closed { ends } => Some(ends),
             AccountState::Open | AccountState::Purging | AccountState::Purged => None,
@@ -177,7 +177,7 @@ impl State {
     }
 
     /// Records that a root credential of the account was revoked, so that commands authorized earlier conflict.
-    pub(crate) fn outdate_root(&mut self, index: u64, id: AccountId) {
+    pub(crate) fn mark_root_changed(&mut self, index: u64, id: AccountId) {
         match (&mut self.cluster, self.accounts.get(&id)) {
             (Some(cluster), _) if cluster.account == id => Arc::make_mut(cluster).root_changed_at = index,
             (_, Some(account)) => {
@@ -195,22 +195,22 @@ impl State {
         }
         let next = match change {
             AccountChange::Create(new) => return self.create_account(index, id, new),
-            AccountChange::Close { window_days } => match self.changeable(id)?.state {
+            AccountChange::Close { window_days } => match self.modifiable_account(id)?.state {
                 AccountState::Open => AccountState::Closed { ends: self.time.plus_days(window_days) },
                 _ => return Err(not_open(id).into()),
             },
-            AccountChange::Reopen => match self.changeable(id)?.state {
+            AccountChange::Reopen => match self.modifiable_account(id)?.state {
                 AccountState::Closed { .. } => AccountState::Open,
                 _ => return Err(not_closed(id).into()),
             },
         };
-        let account = Account { state: next, changed_at: index, ..self.changeable(id)?.as_ref().clone() };
+        let account = Account { state: next, changed_at: index, ..self.modifiable_account(id)?.as_ref().clone() };
         self.accounts.put(account);
         Ok(Applied::AccountChanged)
     }
 
     /// Returns the tenant account to modify. Fails for the first account and for unknown IDs.
-    fn changeable(&self, id: AccountId) -> Result<&Arc<Account>, ApiError> {
+    fn modifiable_account(&self, id: AccountId) -> Result<&Arc<Account>, ApiError> {
         if self.is_first_account(id) {
             return Err(ApiError::new(ErrorCode::InvalidRequest, FIRST_ACCOUNT));
         }
@@ -233,11 +233,11 @@ impl State {
             // The proposer retries with a new access key ID.
             return Err(Refusal::Conflict);
         }
-        let (uid, created) = (self.draw_uid(), self.time);
+        let (uid, created) = (self.allocate_uid(), self.time);
         let account = Account { uid, id, name, created, state: AccountState::Open, changed_at: index };
         self.accounts.put(account);
         let access_key = AccessKey {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             id: access_key_id,
             secret: access_key_secret,
             owner: Owner::Root(id),
@@ -246,7 +246,7 @@ impl State {
             changed_at: index,
         };
         self.put_access_key(access_key);
-        let (uid, holder) = (self.draw_uid(), Holder::Root(id));
+        let (uid, holder) = (self.allocate_uid(), Holder::Root(id));
         self.put_binding(Binding { uid, name: certificate, holder, pinned_ca: None, created, changed_at: index });
         Ok(Applied::AccountChanged)
     }

@@ -22,7 +22,7 @@ use super::user::User;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 
-type Performed = Result<(), Refusal>;
+type ChangeResult = Result<(), Refusal>;
 
 impl State {
     /// Applies an IAM change at the log index `index`.
@@ -93,12 +93,12 @@ impl State {
         Ok(Applied::Identity(IdentityApplied { at: self.time, version }))
     }
 
-    fn create_user(&mut self, index: u64, account: AccountId, new: NewUser) -> Performed {
+    fn create_user(&mut self, index: u64, account: AccountId, new: NewUser) -> ChangeResult {
         let NewUser { id, name, path, boundary, tags } = new;
-        self.must_be_new(account, id, IdentityKind::User, &name.folded())?;
+        self.check_new_identity(account, id, IdentityKind::User, &name.folded())?;
         let tags = tags::with(&[], tags)?;
         let user = User {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             account,
             id,
             path,
@@ -115,20 +115,26 @@ impl State {
         Ok(())
     }
 
-    fn update_user(&mut self, index: u64, id: &UniqueId, name: Option<UserName>, path: Option<IamPath>) -> Performed {
+    fn update_user(
+        &mut self,
+        index: u64,
+        id: &UniqueId,
+        name: Option<UserName>,
+        path: Option<IamPath>,
+    ) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
         let mut next = user.as_ref().clone();
         next.name = name.unwrap_or(next.name);
         next.path = path.unwrap_or(next.path);
-        self.must_be_free(next.account, *id, &next.name.folded())?;
+        self.check_identity_name_available(next.account, *id, &next.name.folded())?;
         if next.arn() != user.arn() {
-            next.uid = self.draw_uid();
+            next.uid = self.allocate_uid();
         }
         self.replace_user(index, next);
         Ok(())
     }
 
-    fn delete_user(&mut self, id: &UniqueId) -> Performed {
+    fn delete_user(&mut self, id: &UniqueId) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
         if self.access_keys_of(&Owner::User(*id)).next().is_some() {
             return Err(IdentityRefusal::MustDeleteAccessKeys.into());
@@ -143,16 +149,16 @@ impl State {
             let text = "Cannot delete entity, must delete login profile first.";
             return Err(types::ApiError::new(types::ErrorCode::DeleteConflict, text).into());
         }
-        self.must_have_nothing(id, &user.permissions)?;
+        self.check_identity_deletable(id, &user.permissions)?;
         self.identities.remove_user(id);
         Ok(())
     }
 
-    fn create_group(&mut self, index: u64, account: AccountId, new: NewGroup) -> Performed {
+    fn create_group(&mut self, index: u64, account: AccountId, new: NewGroup) -> ChangeResult {
         let NewGroup { id, name, path } = new;
-        self.must_be_new(account, id, IdentityKind::Group, &name.folded())?;
+        self.check_new_identity(account, id, IdentityKind::Group, &name.folded())?;
         let group = Group {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             account,
             id,
             path,
@@ -165,27 +171,33 @@ impl State {
         Ok(())
     }
 
-    fn update_group(&mut self, index: u64, id: &UniqueId, name: Option<GroupName>, path: Option<IamPath>) -> Performed {
+    fn update_group(
+        &mut self,
+        index: u64,
+        id: &UniqueId,
+        name: Option<GroupName>,
+        path: Option<IamPath>,
+    ) -> ChangeResult {
         let group = self.group(id).ok_or(Refusal::Conflict)?;
         let mut next = Group { changed_at: index, ..group.as_ref().clone() };
         next.name = name.unwrap_or(next.name);
         next.path = path.unwrap_or(next.path);
-        self.must_be_free(next.account, *id, &next.name.folded())?;
+        self.check_identity_name_available(next.account, *id, &next.name.folded())?;
         self.identities.put_group(next);
         Ok(())
     }
 
-    fn delete_group(&mut self, id: &UniqueId) -> Performed {
+    fn delete_group(&mut self, id: &UniqueId) -> ChangeResult {
         let group = self.group(id).ok_or(Refusal::Conflict)?;
         if self.members(group, None).next().is_some() {
             return Err(IdentityRefusal::MustRemoveUsers.into());
         }
-        self.must_have_nothing(id, &group.permissions)?;
+        self.check_identity_deletable(id, &group.permissions)?;
         self.identities.remove_group(id);
         Ok(())
     }
 
-    fn join_group(&mut self, index: u64, id: &UniqueId, group: UniqueId) -> Performed {
+    fn join_group(&mut self, index: u64, id: &UniqueId, group: UniqueId) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
         self.group(&group).ok_or(Refusal::Conflict)?;
         let Err(place) = user.groups.binary_search(&group) else { return Ok(()) };
@@ -198,7 +210,7 @@ impl State {
         Ok(())
     }
 
-    fn leave_group(&mut self, index: u64, id: &UniqueId, group: &UniqueId) -> Performed {
+    fn leave_group(&mut self, index: u64, id: &UniqueId, group: &UniqueId) -> ChangeResult {
         let user = self.user(id).ok_or(Refusal::Conflict)?;
         let Ok(place) = user.groups.binary_search(group) else { return Ok(()) };
         let mut next = user.as_ref().clone();
@@ -207,13 +219,13 @@ impl State {
         Ok(())
     }
 
-    fn create_role(&mut self, index: u64, account: AccountId, new: NewRole) -> Performed {
+    fn create_role(&mut self, index: u64, account: AccountId, new: NewRole) -> ChangeResult {
         let NewRole { id, name, path, trust, description, max_session_secs, boundary, tags } = new;
-        self.must_be_new(account, id, IdentityKind::Role, &name.folded())?;
+        self.check_new_identity(account, id, IdentityKind::Role, &name.folded())?;
         let trust = self.trust_policy(account, trust)?;
         let tags = tags::with(&[], tags)?;
         let role = Role {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             account,
             id,
             path,
@@ -232,19 +244,19 @@ impl State {
         Ok(())
     }
 
-    fn delete_role(&mut self, id: &UniqueId) -> Performed {
+    fn delete_role(&mut self, id: &UniqueId) -> ChangeResult {
         let role = self.role(id).ok_or(Refusal::Conflict)?;
-        self.must_have_nothing(id, &role.permissions)?;
+        self.check_identity_deletable(id, &role.permissions)?;
         self.identities.remove_role(id);
         Ok(())
     }
 
     fn create_policy(&mut self, index: u64, account: AccountId, new: NewPolicy) -> Result<u32, Refusal> {
         let NewPolicy { id, name, path, description, document, tags } = new;
-        self.must_be_new(account, id, IdentityKind::Policy, &name.folded())?;
+        self.check_new_identity(account, id, IdentityKind::Policy, &name.folded())?;
         let document = self.managed_document(account, document)?;
         let tags = tags::with(&[], tags)?;
-        let identity = PolicyIdentity { uid: self.draw_uid(), account, id, path, name };
+        let identity = PolicyIdentity { uid: self.allocate_uid(), account, id, path, name };
         let mut policy = ManagedPolicy::new(identity, document, self.time, index);
         policy.description = description.filter(|text| !text.is_empty());
         policy.tags = tags;
@@ -253,7 +265,7 @@ impl State {
         Ok(version)
     }
 
-    fn delete_policy(&mut self, id: &UniqueId) -> Performed {
+    fn delete_policy(&mut self, id: &UniqueId) -> ChangeResult {
         let policy = self.managed_policy(id).ok_or(Refusal::Conflict)?;
         let (reference, account) = (PolicyRef::Customer(*id), policy.account);
         if self.attachment_count(reference, account) > 0 {
@@ -294,7 +306,7 @@ impl State {
         Ok(number)
     }
 
-    fn delete_policy_version(&mut self, id: &UniqueId, number: u32) -> Performed {
+    fn delete_policy_version(&mut self, id: &UniqueId, number: u32) -> ChangeResult {
         let policy = self.managed_policy(id).ok_or(Refusal::Conflict)?;
         policy.version(number).ok_or(IdentityRefusal::NoSuchVersion)?;
         if policy.default_version == number {
@@ -307,7 +319,7 @@ impl State {
         Ok(())
     }
 
-    fn set_default_version(&mut self, index: u64, id: &UniqueId, number: u32) -> Performed {
+    fn set_default_version(&mut self, index: u64, id: &UniqueId, number: u32) -> ChangeResult {
         let policy = self.managed_policy(id).ok_or(Refusal::Conflict)?;
         policy.version(number).ok_or(IdentityRefusal::NoSuchVersion)?;
         if policy.default_version != number {
@@ -325,7 +337,7 @@ impl State {
         id: &UniqueId,
         name: PolicyName,
         text: Arc<str>,
-    ) -> Performed {
+    ) -> ChangeResult {
         let mut next = self.permissions(id).ok_or(Refusal::Conflict)?.clone();
         let quota = match id.kind() {
             IdentityKind::User => limits::USER_INLINE_CHARS,
@@ -345,7 +357,7 @@ impl State {
         Ok(())
     }
 
-    fn delete_inline_policy(&mut self, index: u64, id: &UniqueId, name: &PolicyName) -> Performed {
+    fn delete_inline_policy(&mut self, index: u64, id: &UniqueId, name: &PolicyName) -> ChangeResult {
         let mut next = self.permissions(id).ok_or(Refusal::Conflict)?.clone();
         let before = next.inline.len();
         next.inline.retain(|policy| policy.name != *name);
@@ -356,7 +368,7 @@ impl State {
         Ok(())
     }
 
-    fn attach_policy(&mut self, index: u64, id: &UniqueId, policy: PolicyRef) -> Performed {
+    fn attach_policy(&mut self, index: u64, id: &UniqueId, policy: PolicyRef) -> ChangeResult {
         if !self.has_managed_policy(policy) {
             return Err(Refusal::Conflict);
         }
@@ -372,7 +384,7 @@ impl State {
         Ok(())
     }
 
-    fn detach_policy(&mut self, index: u64, id: &UniqueId, policy: PolicyRef) -> Performed {
+    fn detach_policy(&mut self, index: u64, id: &UniqueId, policy: PolicyRef) -> ChangeResult {
         let mut next = self.permissions(id).ok_or(Refusal::Conflict)?.clone();
         let place = next.attached.iter().position(|attached| *attached == policy);
         next.attached.remove(place.ok_or(IdentityRefusal::NoSuchAttachment)?);
@@ -380,7 +392,7 @@ impl State {
         Ok(())
     }
 
-    fn set_boundary(&mut self, index: u64, id: &UniqueId, boundary: Option<PolicyRef>) -> Performed {
+    fn set_boundary(&mut self, index: u64, id: &UniqueId, boundary: Option<PolicyRef>) -> ChangeResult {
         let before = match id.kind() {
             IdentityKind::User => self.user(id).ok_or(Refusal::Conflict)?.boundary,
             IdentityKind::Role => self.role(id).ok_or(Refusal::Conflict)?.boundary,
@@ -404,7 +416,7 @@ impl State {
         index: u64,
         id: &UniqueId,
         change: impl FnOnce(&[Tag]) -> Result<Vec<Tag>, IdentityRefusal>,
-    ) -> Performed {
+    ) -> ChangeResult {
         match id.kind() {
             IdentityKind::User => {
                 let user = self.user(id).ok_or(Refusal::Conflict)?;
@@ -427,7 +439,7 @@ impl State {
         Ok(())
     }
 
-    fn create_access_key(&mut self, index: u64, owner: Owner, id: AccessKeyId, secret: Arc<[u8]>) -> Performed {
+    fn create_access_key(&mut self, index: u64, owner: Owner, id: AccessKeyId, secret: Arc<[u8]>) -> ChangeResult {
         if self.access_key(&id).is_some() {
             // The proposer retries with a new ID.
             return Err(Refusal::Conflict);
@@ -435,30 +447,30 @@ impl State {
         if self.access_keys_of(&owner).count() >= limits::ACCESS_KEYS_PER_USER {
             return Err(IdentityRefusal::AccessKeyQuota.into());
         }
-        let (uid, created) = (self.draw_uid(), self.time);
+        let (uid, created) = (self.allocate_uid(), self.time);
         self.put_access_key(AccessKey { uid, id, secret, owner, active: true, created, changed_at: index });
         Ok(())
     }
 
-    fn update_access_key(&mut self, index: u64, id: &AccessKeyId, active: bool) -> Performed {
+    fn update_access_key(&mut self, index: u64, id: &AccessKeyId, active: bool) -> ChangeResult {
         let key = self.access_key(id).ok_or(Refusal::Conflict)?;
         if key.active != active {
             let next = AccessKey { active, changed_at: index, ..key.as_ref().clone() };
             let owner = next.owner;
             self.put_access_key(next);
-            self.outdate_owner(index, &owner);
+            self.mark_owner_changed(index, &owner);
         }
         Ok(())
     }
 
-    fn delete_access_key(&mut self, index: u64, id: &AccessKeyId) -> Performed {
+    fn delete_access_key(&mut self, index: u64, id: &AccessKeyId) -> ChangeResult {
         let owner = self.access_key(id).ok_or(Refusal::Conflict)?.owner;
         self.remove_access_key(id);
-        self.outdate_owner(index, &owner);
+        self.mark_owner_changed(index, &owner);
         Ok(())
     }
 
-    fn bind_certificate(&mut self, index: u64, account: AccountId, new: NewBinding) -> Performed {
+    fn bind_certificate(&mut self, index: u64, account: AccountId, new: NewBinding) -> ChangeResult {
         let NewBinding { name, holder, pinned_ca, spares_roots } = new;
         if name.text().is_empty() || name.text().len() > limits::CERTIFICATE_NAME_BYTES {
             return Err(IdentityRefusal::BadCertificateName.into());
@@ -466,7 +478,7 @@ impl State {
         if self.binding(&name).is_some() {
             return Err(IdentityRefusal::EntityAlreadyExists.into());
         }
-        if self.has_no_place_for_a_binding(account, spares_roots) {
+        if self.is_binding_quota_reached(account, spares_roots) {
             return Err(IdentityRefusal::BindingQuota.into());
         }
         let fits = match &holder {
@@ -477,13 +489,13 @@ impl State {
         if !fits {
             return Err(IdentityRefusal::WrongKind.into());
         }
-        let (uid, created) = (self.draw_uid(), self.time);
+        let (uid, created) = (self.allocate_uid(), self.time);
         self.put_binding(Binding { uid, name, holder, pinned_ca, created, changed_at: index });
         Ok(())
     }
 
     /// Returns `true` if the cluster-wide or per-tenant limit on certificate bindings is reached.
-    fn has_no_place_for_a_binding(&self, account: AccountId, spares_roots: bool) -> bool {
+    fn is_binding_quota_reached(&self, account: AccountId, spares_roots: bool) -> bool {
         let index = &self.identities.index.bindings;
         // Every account starts with a root certificate, and there can be as many accounts as the limit allows bindings.
         let spared = if spares_roots { index.count() } else { 0 };
@@ -494,12 +506,12 @@ impl State {
         bound >= limits::CERTIFICATE_BINDINGS / 2 || index.len(&account) >= limits::TENANT_CERTIFICATE_BINDINGS
     }
 
-    fn unbind_certificate(&mut self, index: u64, name: &CertificateName) -> Performed {
+    fn unbind_certificate(&mut self, index: u64, name: &CertificateName) -> ChangeResult {
         let binding = self.binding(name).ok_or(Refusal::Conflict)?.clone();
         self.remove_binding(&binding);
         match &binding.holder {
-            Holder::Root(account) => self.outdate_owner(index, &Owner::Root(*account)),
-            Holder::User(id) => self.outdate_owner(index, &Owner::User(*id)),
+            Holder::Root(account) => self.mark_owner_changed(index, &Owner::Root(*account)),
+            Holder::User(id) => self.mark_owner_changed(index, &Owner::User(*id)),
             Holder::Role { role, .. } => self.change_role(index, role, |_| ())?,
         }
         Ok(())
@@ -510,7 +522,7 @@ impl State {
     /// # Correctness
     /// Revocation compares the log index of the state on which a session was issued, not clocks. No node can have
     /// issued a session on this state yet.
-    fn revoke_sessions(&mut self, index: u64, of: &UniqueId) -> Performed {
+    fn revoke_sessions(&mut self, index: u64, of: &UniqueId) -> ChangeResult {
         match of.kind() {
             IdentityKind::User => {
                 let user = self.user(of).ok_or(Refusal::Conflict)?;
@@ -525,9 +537,9 @@ impl State {
 
     /// Marks the owner as changed when it loses a credential, because that credential may have authenticated a request
     /// that is still in flight.
-    fn outdate_owner(&mut self, index: u64, owner: &Owner) {
+    fn mark_owner_changed(&mut self, index: u64, owner: &Owner) {
         match owner {
-            Owner::Root(account) => self.outdate_root(index, *account),
+            Owner::Root(account) => self.mark_root_changed(index, *account),
             Owner::User(id) => {
                 if let Some(user) = self.user(id).cloned() {
                     self.replace_user(index, Arc::unwrap_or_clone(user));
@@ -540,7 +552,7 @@ impl State {
         self.identities.put_user(User { changed_at: index, ..user });
     }
 
-    fn change_role(&mut self, index: u64, id: &UniqueId, change: impl FnOnce(&mut Role)) -> Performed {
+    fn change_role(&mut self, index: u64, id: &UniqueId, change: impl FnOnce(&mut Role)) -> ChangeResult {
         let role = self.role(id).ok_or(Refusal::Conflict)?;
         let mut next = Role { changed_at: index, ..role.as_ref().clone() };
         change(&mut next);
@@ -564,7 +576,13 @@ impl State {
 
     /// Checks that the ID is unused and of the right kind, that the name is available, and that the quota allows
     /// another identity.
-    fn must_be_new(&self, account: AccountId, id: UniqueId, kind: IdentityKind, folded: &Arc<str>) -> Performed {
+    fn check_new_identity(
+        &self,
+        account: AccountId,
+        id: UniqueId,
+        kind: IdentityKind,
+        folded: &Arc<str>,
+    ) -> ChangeResult {
         let identities = &self.identities;
         let is_taken = identities.users.contains_key(&id)
             || identities.groups.contains_key(&id)
@@ -573,7 +591,7 @@ impl State {
         if is_taken || id.kind() != kind {
             return Err(Refusal::Conflict);
         }
-        self.must_be_free(account, id, folded)?;
+        self.check_identity_name_available(account, id, folded)?;
         let (most, refusal) = match kind {
             IdentityKind::User => (limits::USERS_PER_ACCOUNT, IdentityRefusal::UserQuota),
             IdentityKind::Group => (limits::GROUPS_PER_ACCOUNT, IdentityRefusal::GroupQuota),
@@ -584,7 +602,7 @@ impl State {
     }
 
     /// Checks that no other identity of the same kind has the name.
-    fn must_be_free(&self, account: AccountId, id: UniqueId, folded: &Arc<str>) -> Performed {
+    fn check_identity_name_available(&self, account: AccountId, id: UniqueId, folded: &Arc<str>) -> ChangeResult {
         match self.named(account, id.kind(), folded) {
             Some(known) if *known != id => Err(IdentityRefusal::EntityAlreadyExists.into()),
             _ => Ok(()),
@@ -592,7 +610,7 @@ impl State {
     }
 
     /// Checks that an identity has no policies or certificate bindings left, so that it can be deleted.
-    fn must_have_nothing(&self, id: &UniqueId, permissions: &Permissions) -> Performed {
+    fn check_identity_deletable(&self, id: &UniqueId, permissions: &Permissions) -> ChangeResult {
         if !permissions.attached.is_empty() {
             return Err(IdentityRefusal::MustDetachPolicies.into());
         }
@@ -607,15 +625,15 @@ impl State {
 
     fn trust_policy(&self, account: AccountId, text: Arc<str>) -> Result<Document, Refusal> {
         let refusal = IdentityRefusal::TrustPolicyTooLong;
-        self.sized_document(account, text, Kind::Trust, limits::TRUST_POLICY_CHARS, refusal)
+        self.size_checked_document(account, text, Kind::Trust, limits::TRUST_POLICY_CHARS, refusal)
     }
 
     fn managed_document(&self, account: AccountId, text: Arc<str>) -> Result<Document, Refusal> {
         let refusal = IdentityRefusal::PolicyTooLong;
-        self.sized_document(account, text, Kind::Identity, limits::MANAGED_POLICY_CHARS, refusal)
+        self.size_checked_document(account, text, Kind::Identity, limits::MANAGED_POLICY_CHARS, refusal)
     }
 
-    fn sized_document(
+    fn size_checked_document(
         &self,
         account: AccountId,
         text: Arc<str>,

@@ -18,7 +18,7 @@ use super::permissions::{Permissions, PolicyRef};
 use super::role::Role;
 use super::user::User;
 use crate::state::State;
-use crate::store::multimap::Lists;
+use crate::store::multimap::MultiMap;
 
 /// Maps lower-case names to IDs.
 pub(crate) type Names = OrdMap<Arc<str>, UniqueId>;
@@ -28,32 +28,32 @@ pub(crate) struct IdentityIndex {
     /// Names by account and identity kind.
     pub(super) names: OrdMap<(AccountId, IdentityKind), Names>,
     /// The lower-case names of each group's users.
-    pub(super) members: Lists<UniqueId, Arc<str>>,
+    pub(super) members: MultiMap<UniqueId, Arc<str>>,
     /// The identities that each managed policy is attached to. Keyed by account as well, because a built-in policy can
     /// be attached in any account.
-    pub(super) attached: Lists<(PolicyRef, AccountId), UniqueId>,
+    pub(super) attached: MultiMap<(PolicyRef, AccountId), UniqueId>,
     /// The identities that use each managed policy as their permissions boundary, by account.
-    pub(super) bounded: Lists<(PolicyRef, AccountId), UniqueId>,
+    pub(super) bounded: MultiMap<(PolicyRef, AccountId), UniqueId>,
     /// The total number of managed policy versions in each account.
     pub(super) policy_versions: OrdMap<AccountId, usize>,
-    pub(super) keys: Lists<Owner, AccessKeyId>,
+    pub(super) keys: MultiMap<Owner, AccessKeyId>,
     /// The bound certificate names of each account.
-    pub(super) bindings: Lists<AccountId, CertificateName>,
+    pub(super) bindings: MultiMap<AccountId, CertificateName>,
     /// The bound certificate names of each user or role. The ID is `None` for root.
-    pub(super) bindings_of: Lists<(AccountId, Option<UniqueId>), CertificateName>,
+    pub(super) bindings_of: MultiMap<(AccountId, Option<UniqueId>), CertificateName>,
     /// The serial numbers of each account's MFA devices.
-    pub(super) mfa_devices: Lists<AccountId, Arc<str>>,
+    pub(super) mfa_devices: MultiMap<AccountId, Arc<str>>,
     /// The serial numbers of each user's MFA devices.
-    pub(super) mfa_devices_of: Lists<UniqueId, Arc<str>>,
+    pub(super) mfa_devices_of: MultiMap<UniqueId, Arc<str>>,
     /// The ARNs of each account's identity providers.
-    pub(super) oidc_providers: Lists<AccountId, Arc<str>>,
+    pub(super) oidc_providers: MultiMap<AccountId, Arc<str>>,
 }
 
 /// Whether a record is added to an index or removed from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Entry {
-    Comes,
-    Goes,
+pub(super) enum IndexOp {
+    Insert,
+    Remove,
 }
 
 impl IdentityIndex {
@@ -61,44 +61,44 @@ impl IdentityIndex {
     pub(crate) fn of(state: &State) -> Self {
         let mut index = Self::default();
         let identities = &state.identities;
-        identities.users.values().for_each(|user| index.user(user, Entry::Comes));
-        identities.groups.values().for_each(|group| index.group(group, Entry::Comes));
-        identities.roles.values().for_each(|role| index.role(role, Entry::Comes));
-        identities.policies.values().for_each(|policy| index.policy(policy, Entry::Comes));
-        identities.access_keys.values().for_each(|key| index.access_key(key, Entry::Comes));
-        identities.mfa_devices.values().for_each(|device| index.mfa_device(device, Entry::Comes));
-        identities.oidc_providers.values().for_each(|provider| index.oidc_provider(provider, Entry::Comes));
+        identities.users.values().for_each(|user| index.user(user, IndexOp::Insert));
+        identities.groups.values().for_each(|group| index.group(group, IndexOp::Insert));
+        identities.roles.values().for_each(|role| index.role(role, IndexOp::Insert));
+        identities.policies.values().for_each(|policy| index.policy(policy, IndexOp::Insert));
+        identities.access_keys.values().for_each(|key| index.access_key(key, IndexOp::Insert));
+        identities.mfa_devices.values().for_each(|device| index.mfa_device(device, IndexOp::Insert));
+        identities.oidc_providers.values().for_each(|provider| index.oidc_provider(provider, IndexOp::Insert));
         for binding in identities.bindings.values() {
             if let Some(account) = state.account_of_holder(&binding.holder) {
-                index.binding(account, binding, Entry::Comes);
+                index.binding(account, binding, IndexOp::Insert);
             }
         }
         index
     }
 
-    pub(super) fn user(&mut self, user: &User, entry: Entry) {
+    pub(super) fn user(&mut self, user: &User, entry: IndexOp) {
         let name = user.name.folded();
         user.groups.iter().for_each(|group| change(&mut self.members, *group, name.clone(), entry));
         self.name(user.account, user.id, name, entry);
         self.permissions(user.account, user.id, &user.permissions, user.boundary, entry);
     }
 
-    pub(super) fn group(&mut self, group: &Group, entry: Entry) {
+    pub(super) fn group(&mut self, group: &Group, entry: IndexOp) {
         self.name(group.account, group.id, group.name.folded(), entry);
         self.permissions(group.account, group.id, &group.permissions, None, entry);
     }
 
-    pub(super) fn role(&mut self, role: &Role, entry: Entry) {
+    pub(super) fn role(&mut self, role: &Role, entry: IndexOp) {
         self.name(role.account, role.id, role.name.folded(), entry);
         self.permissions(role.account, role.id, &role.permissions, role.boundary, entry);
     }
 
-    pub(super) fn policy(&mut self, policy: &ManagedPolicy, entry: Entry) {
+    pub(super) fn policy(&mut self, policy: &ManagedPolicy, entry: IndexOp) {
         self.name(policy.account, policy.id, policy.name.folded(), entry);
         let before = self.policy_versions.get(&policy.account).copied().unwrap_or_default();
         let versions = match entry {
-            Entry::Comes => before + policy.versions.len(),
-            Entry::Goes => before.saturating_sub(policy.versions.len()),
+            IndexOp::Insert => before + policy.versions.len(),
+            IndexOp::Remove => before.saturating_sub(policy.versions.len()),
         };
         if versions > 0 {
             self.policy_versions.insert(policy.account, versions);
@@ -107,24 +107,24 @@ impl IdentityIndex {
         }
     }
 
-    pub(super) fn access_key(&mut self, key: &AccessKey, entry: Entry) {
+    pub(super) fn access_key(&mut self, key: &AccessKey, entry: IndexOp) {
         change(&mut self.keys, key.owner, key.id.clone(), entry);
     }
 
     /// `account` must be the account of the bound principal.
-    pub(super) fn binding(&mut self, account: AccountId, binding: &Binding, entry: Entry) {
+    pub(super) fn binding(&mut self, account: AccountId, binding: &Binding, entry: IndexOp) {
         change(&mut self.bindings, account, binding.name.clone(), entry);
         change(&mut self.bindings_of, (account, binding.holder.id()), binding.name.clone(), entry);
     }
 
-    pub(super) fn mfa_device(&mut self, device: &MfaDevice, entry: Entry) {
+    pub(super) fn mfa_device(&mut self, device: &MfaDevice, entry: IndexOp) {
         change(&mut self.mfa_devices, device.account, device.serial.clone(), entry);
         if let Some(enabled) = device.enabled {
             change(&mut self.mfa_devices_of, enabled.user, device.serial.clone(), entry);
         }
     }
 
-    pub(super) fn oidc_provider(&mut self, provider: &OidcProvider, entry: Entry) {
+    pub(super) fn oidc_provider(&mut self, provider: &OidcProvider, entry: IndexOp) {
         change(&mut self.oidc_providers, provider.account, provider.facts.arn.clone(), entry);
     }
 
@@ -134,19 +134,19 @@ impl IdentityIndex {
         id: UniqueId,
         permissions: &Permissions,
         boundary: Option<PolicyRef>,
-        entry: Entry,
+        entry: IndexOp,
     ) {
         permissions.attached.iter().for_each(|policy| change(&mut self.attached, (*policy, account), id, entry));
         boundary.iter().for_each(|policy| change(&mut self.bounded, (*policy, account), id, entry));
     }
 
-    fn name(&mut self, account: AccountId, id: UniqueId, folded: Arc<str>, entry: Entry) {
+    fn name(&mut self, account: AccountId, id: UniqueId, folded: Arc<str>, entry: IndexOp) {
         let of = (account, id.kind());
         match entry {
-            Entry::Comes => {
+            IndexOp::Insert => {
                 self.names.entry(of).or_default().insert(folded, id);
             }
-            Entry::Goes => {
+            IndexOp::Remove => {
                 let Some(names) = self.names.get_mut(&of) else { return };
                 names.remove(&folded);
                 if names.is_empty() {
@@ -157,9 +157,9 @@ impl IdentityIndex {
     }
 }
 
-fn change<K: Ord + Clone, V: Ord + Clone>(lists: &mut Lists<K, V>, key: K, value: V, entry: Entry) {
+fn change<K: Ord + Clone, V: Ord + Clone>(lists: &mut MultiMap<K, V>, key: K, value: V, entry: IndexOp) {
     match entry {
-        Entry::Comes => lists.insert(key, value),
-        Entry::Goes => lists.remove(key, value),
+        IndexOp::Insert => lists.insert(key, value),
+        IndexOp::Remove => lists.remove(key, value),
     }
 }

@@ -13,16 +13,16 @@ type Checked = Result<(), BrokenInvariant>;
 
 impl State {
     /// Returns the accounts that own identities, possibly with duplicates.
-    pub(crate) fn owners_of_identities(&self) -> impl Iterator<Item = AccountId> {
+    pub(crate) fn identity_accounts(&self) -> impl Iterator<Item = AccountId> {
         let devices = self.identities.mfa_devices.values().map(|device| device.account);
         let providers = self.identities.oidc_providers.values().map(|provider| provider.account);
         self.identities.index.names.keys().map(|(account, _)| *account).chain(devices).chain(providers)
     }
 
     /// Checks that the index matches the records, and that names are unique within each kind.
-    pub(crate) fn invariant_identities_are_found(&self) -> Checked {
+    pub(crate) fn check_identity_index(&self) -> Checked {
         let identities = &self.identities;
-        let of_user = || RecordKey::single(RecordKind::User);
+        let of_user = || RecordKey::singleton(RecordKind::User);
         require(identities.index == IdentityIndex::of(self), of_user, "does not match the identity index")?;
         let named: usize = identities.index.names.values().map(|names| names.len()).sum();
         let records =

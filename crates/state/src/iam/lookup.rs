@@ -103,7 +103,7 @@ impl State {
     }
 
     /// Returns the identities in `account` that use `policy`, either attached or as a permissions boundary.
-    pub fn concerned_by(
+    pub fn identities_using_policy(
         &self,
         policy: PolicyRef,
         account: AccountId,
@@ -157,7 +157,7 @@ impl State {
             Owner::Root(account) => Some(Principal::Root(account)),
             Owner::User(id) => self.user(&id).map(|user| user.principal()),
         };
-        principal.filter(|principal| self.is_somebody(principal))
+        principal.filter(|principal| self.is_principal_active(principal))
     }
 
     pub fn binding(&self, name: &CertificateName) -> Option<&Arc<Binding>> {
@@ -213,16 +213,16 @@ impl State {
             Holder::User(id) => self.user(id).map(|user| user.principal()),
             Holder::Role { role, session } => self.role(role).map(|role| role.session(session.clone())),
         };
-        principal.filter(|principal| self.is_somebody(principal))
+        principal.filter(|principal| self.is_principal_active(principal))
     }
 
     /// Returns `true` if the principal's account is open, or if it has no account.
-    pub fn is_somebody(&self, principal: &Principal) -> bool {
+    pub fn is_principal_active(&self, principal: &Principal) -> bool {
         principal.account().is_none_or(|account| self.is_open(account))
     }
 
     pub fn role_of_arn(&self, arn: &str) -> Option<&Arc<Role>> {
-        let (account, tail) = of_iam(arn)?;
+        let (account, tail) = split_iam_arn(arn)?;
         let (path, name) = path_and_name(tail, "role")?;
         let role = self.role_named(account, &RoleName::parse(name).ok()?);
         role.filter(|role| role.path.as_str() == path && self.is_open(account))
@@ -230,12 +230,12 @@ impl State {
 
     /// Returns the ID of the user or role that `arn` names. A session ARN resolves to its role.
     pub fn id_of_arn(&self, arn: &str) -> Option<UniqueId> {
-        if let Some((account, tail)) = of_service(arn, "sts") {
+        if let Some((account, tail)) = split_global_arn(arn, "sts") {
             let (role, session) = tail.strip_prefix("assumed-role/")?.split_once('/')?;
             let is_session = !session.is_empty() && !session.contains('/');
             return Some(self.role_named(account, &RoleName::parse(role).ok()?)?.id).filter(|_| is_session);
         }
-        let (account, tail) = of_iam(arn)?;
+        let (account, tail) = split_iam_arn(arn)?;
         if let Some((path, name)) = path_and_name(tail, "user") {
             let user = self.user_named(account, &UserName::parse(name).ok()?)?;
             return Some(user.id).filter(|_| user.path.as_str() == path);
@@ -245,11 +245,11 @@ impl State {
 }
 
 /// Splits an IAM ARN into its account and resource.
-pub(super) fn of_iam(arn: &str) -> Option<(AccountId, &str)> {
-    of_service(arn, "iam")
+pub(super) fn split_iam_arn(arn: &str) -> Option<(AccountId, &str)> {
+    split_global_arn(arn, "iam")
 }
 
-fn of_service<'a>(arn: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
+fn split_global_arn<'a>(arn: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
     let (account, tail) = arn.strip_prefix("arn:aws:")?.strip_prefix(service)?.strip_prefix("::")?.split_once(':')?;
     Some((account.parse().ok()?, tail))
 }

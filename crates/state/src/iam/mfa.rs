@@ -93,16 +93,16 @@ debug_as_name!(MfaDevice, NewMfaDevice);
 impl MfaDevice {
     /// Returns the device after one more failed attempt. From the fifth failure on it is locked out, for twice as long
     /// each time.
-    fn failed(&self, now: Timestamp) -> Self {
+    fn after_failure(&self, now: Timestamp) -> Self {
         let failures = self.failures.saturating_add(1);
-        Self { failures, rests_until: now.plus(rest_after(failures)), ..self.clone() }
+        Self { failures, rests_until: now.plus(lockout_duration(failures)), ..self.clone() }
     }
 }
 
 /// Returns the lockout duration after `failures` consecutive wrong codes or passwords.
-pub(crate) fn rest_after(failures: u32) -> Duration {
-    failures.checked_sub(limits::FREE_MFA_FAILURES).map_or(Duration::ZERO, |doublings| {
-        limits::FIRST_MFA_REST.saturating_mul(1 << doublings.min(16)).min(limits::LONGEST_MFA_REST)
+pub(crate) fn lockout_duration(failures: u32) -> Duration {
+    failures.checked_sub(limits::MFA_FAILURES_BEFORE_LOCKOUT).map_or(Duration::ZERO, |doublings| {
+        limits::INITIAL_MFA_LOCKOUT.saturating_mul(1 << doublings.min(16)).min(limits::MAX_MFA_LOCKOUT)
     })
 }
 
@@ -141,7 +141,7 @@ impl State {
         }
         let tags = tags::with(&[], tags)?;
         let device = MfaDevice {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             account,
             serial,
             seed,
@@ -185,13 +185,13 @@ impl State {
                     return Err(IdentityRefusal::MfaDevicesPerUserQuota.into());
                 }
                 let enabled = Some(EnabledFor { user, at: self.time });
-                MfaDevice { enabled, changed_at: index, ..device.shown(drift, step)? }
+                MfaDevice { enabled, changed_at: index, ..device.consume_code(drift, step)? }
             }
             MfaChange::Deactivate => MfaDevice { enabled: None, changed_at: index, ..device.as_ref().clone() },
-            MfaChange::Resync { drift, step } => MfaDevice { changed_at: index, ..device.shown(drift, step)? },
+            MfaChange::Resync { drift, step } => MfaDevice { changed_at: index, ..device.consume_code(drift, step)? },
             _ if self.time < device.rests_until => return Err(IdentityRefusal::MfaDeviceRests.into()),
-            MfaChange::Use { step, .. } => device.shown(device.drift, step)?,
-            MfaChange::Fail => device.failed(self.time),
+            MfaChange::Use { step, .. } => device.consume_code(device.drift, step)?,
+            MfaChange::Fail => device.after_failure(self.time),
         };
         self.identities.put_mfa_device(next);
         Ok(())
@@ -200,7 +200,7 @@ impl State {
 
 impl MfaDevice {
     /// Returns the device after consuming the code for `step`, which cannot be used again.
-    fn shown(&self, drift: i64, step: u64) -> Result<Self, IdentityRefusal> {
+    fn consume_code(&self, drift: i64, step: u64) -> Result<Self, IdentityRefusal> {
         if step <= self.last_step {
             return Err(IdentityRefusal::MfaCodeUsed);
         }

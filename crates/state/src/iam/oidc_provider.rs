@@ -99,7 +99,7 @@ impl State {
             return Err(IdentityRefusal::OidcProviderQuota.into());
         }
         let facts = facts.checked()?;
-        let uid = self.draw_uid();
+        let uid = self.allocate_uid();
         let provider = OidcProvider { uid, account, facts, review: None, created: self.time, changed_at: index };
         self.identities.put_oidc_provider(provider);
         Ok(())

@@ -60,39 +60,39 @@ impl Permissions {
     }
 
     /// Appends all inline and attached policies to `into`.
-    pub(super) fn collect<'a>(&'a self, state: &'a State, into: &mut Vec<HeldPolicy<'a>>) {
-        into.extend(self.inline.iter().map(|inline| held(inline.name.as_str(), &inline.document)));
-        into.extend(self.attached.iter().filter_map(|attached| state.managed_named(*attached)));
+    pub(super) fn collect<'a>(&'a self, state: &'a State, into: &mut Vec<LoadedPolicy<'a>>) {
+        into.extend(self.inline.iter().map(|inline| load_policy(inline.name.as_str(), &inline.document)));
+        into.extend(self.attached.iter().filter_map(|attached| state.load_managed_policy(*attached)));
     }
 }
 
 /// A parsed policy with the name that authorization decisions report. Keeps the policy in memory while it is evaluated.
 #[derive(Clone, Debug)]
-pub struct HeldPolicy<'a> {
+pub struct LoadedPolicy<'a> {
     /// The policy's name or ARN.
     pub name: &'a str,
     pub policy: Arc<Policy>,
 }
 
-impl HeldPolicy<'_> {
+impl LoadedPolicy<'_> {
     /// Borrows the policy for evaluation.
     pub fn named(&self) -> Named<'_> {
         Named { name: self.name, policy: &self.policy }
     }
 }
 
-fn held<'a>(name: &'a str, document: &'a Document) -> HeldPolicy<'a> {
-    HeldPolicy { name, policy: document.parsed() }
+fn load_policy<'a>(name: &'a str, document: &'a Document) -> LoadedPolicy<'a> {
+    LoadedPolicy { name, policy: document.parsed() }
 }
 
 impl State {
     /// Returns the default version of a managed policy, parsed and named by its ARN.
-    pub fn managed_named(&self, policy: PolicyRef) -> Option<HeldPolicy<'_>> {
+    pub fn load_managed_policy(&self, policy: PolicyRef) -> Option<LoadedPolicy<'_>> {
         match policy {
-            PolicyRef::BuiltIn(policy) => Some(HeldPolicy { name: policy.arn(), policy: policy.policy().clone() }),
+            PolicyRef::BuiltIn(policy) => Some(LoadedPolicy { name: policy.arn(), policy: policy.policy().clone() }),
             PolicyRef::Customer(id) => {
                 let policy = self.managed_policy(&id)?;
-                Some(held(policy.arn(), &policy.default_version()?.document))
+                Some(load_policy(policy.arn(), &policy.default_version()?.document))
             }
         }
     }
@@ -112,7 +112,7 @@ impl State {
         if let Some(name) = arn.strip_prefix(BuiltInPolicy::ARN_PREFIX) {
             return BuiltInPolicy::named(name).map(PolicyRef::BuiltIn);
         }
-        let (account, tail) = super::lookup::of_iam(arn)?;
+        let (account, tail) = super::lookup::split_iam_arn(arn)?;
         let (path, name) = super::lookup::path_and_name(tail, "policy")?;
         let policy = self.managed_policy_named(account, &PolicyName::parse(name).ok()?)?;
         (policy.path.as_str() == path).then_some(PolicyRef::Customer(policy.id))

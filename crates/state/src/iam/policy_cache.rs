@@ -62,11 +62,11 @@ impl Source {
 /// The most recently parsed policies, bounded by the total size of their sources.
 struct Cache {
     most_bytes: usize,
-    kept: Mutex<Kept>,
+    kept: Mutex<CacheEntries>,
 }
 
 #[derive(Default)]
-struct Kept {
+struct CacheEntries {
     policies: BTreeMap<Source, Arc<Policy>>,
     /// The keys of `policies`, oldest first.
     order: VecDeque<Source>,
@@ -97,7 +97,7 @@ impl Cache {
     }
 }
 
-impl Kept {
+impl CacheEntries {
     /// Inserts a policy and returns those that were evicted to make space.
     fn add(&mut self, source: Source, policy: Arc<Policy>, most_bytes: usize) -> Vec<Arc<Policy>> {
         self.bytes += source.bytes();

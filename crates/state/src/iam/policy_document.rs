@@ -120,7 +120,7 @@ impl State {
     /// `MalformedPolicyDocument`, or `InvalidPrincipal` if a principal does not exist.
     pub(super) fn document(&self, account: AccountId, text: Arc<str>, kind: Kind) -> Result<Document, IdentityRefusal> {
         let policy = Policy::parse(&text, kind).map_err(|_| IdentityRefusal::MalformedPolicyDocument)?;
-        let principals = self.principals_of(&policy, account).ok_or(IdentityRefusal::InvalidPrincipal)?;
+        let principals = self.resolve_principals(&policy, account).ok_or(IdentityRefusal::InvalidPrincipal)?;
         Ok(Document::new(text, kind, principals))
     }
 
@@ -133,7 +133,7 @@ impl State {
         let Ok(policy) = Policy::parse(&text, Kind::Resource) else {
             return Ok(Document::of_resource(text, Vec::new()));
         };
-        let principals = self.principals_of(&policy, account).ok_or_else(unknown_principal)?;
+        let principals = self.resolve_principals(&policy, account).ok_or_else(unknown_principal)?;
         Ok(Document::of_resource(text, principals))
     }
 
@@ -141,12 +141,12 @@ impl State {
     ///
     /// An account must not learn whether a principal exists in another account, so missing ones there are skipped and
     /// never match.
-    fn principals_of(&self, policy: &Policy, account: AccountId) -> Option<Vec<(Arc<str>, UniqueId)>> {
+    fn resolve_principals(&self, policy: &Policy, account: AccountId) -> Option<Vec<(Arc<str>, UniqueId)>> {
         let mut principals = Vec::new();
         for arn in policy.principals_to_resolve() {
             match self.id_of_arn(arn) {
                 Some(id) => principals.push((Arc::from(arn), id)),
-                None if is_of_another(arn, account) => {}
+                None if is_cross_account(arn, account) => {}
                 None => return None,
             }
         }
@@ -156,13 +156,13 @@ impl State {
 
 /// Returns `true` if a policy names principals outside `account`. Storing the same text twice may then give different
 /// results, which the account must not be able to observe.
-pub(crate) fn names_others(text: &str, account: AccountId) -> bool {
+pub(crate) fn names_cross_account_principals(text: &str, account: AccountId) -> bool {
     let policy = Policy::parse(text, Kind::Resource);
-    policy.is_ok_and(|policy| policy.principals_to_resolve().into_iter().any(|arn| is_of_another(arn, account)))
+    policy.is_ok_and(|policy| policy.principals_to_resolve().into_iter().any(|arn| is_cross_account(arn, account)))
 }
 
 /// Returns `true` if `arn` belongs to an account other than `account`.
-pub(crate) fn is_of_another(arn: &str, account: AccountId) -> bool {
+pub(crate) fn is_cross_account(arn: &str, account: AccountId) -> bool {
     let of = arn.split(':').nth(4).and_then(|account| account.parse::<AccountId>().ok());
     of.is_some_and(|of| of != account)
 }

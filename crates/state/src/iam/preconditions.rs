@@ -11,7 +11,7 @@ use super::access_key::Owner;
 use super::certificate_binding::Holder;
 use super::command::IdentityChange;
 use super::mfa::MfaChange;
-use super::permissions::{HeldPolicy, Permissions, PolicyRef};
+use super::permissions::{LoadedPolicy, Permissions, PolicyRef};
 use crate::command::Command;
 use crate::state::State;
 
@@ -20,9 +20,9 @@ use crate::state::State;
 #[derive(Clone, Debug, Default)]
 pub struct PrincipalPolicies<'a> {
     /// The principal's own policies and those of its groups.
-    pub identity: Vec<HeldPolicy<'a>>,
+    pub identity: Vec<LoadedPolicy<'a>>,
     /// The permissions boundary, which limits what the identity policies can allow.
-    pub boundary: Option<HeldPolicy<'a>>,
+    pub boundary: Option<LoadedPolicy<'a>>,
 }
 
 impl State {
@@ -49,7 +49,7 @@ impl State {
         let boundary = match boundary {
             None => None,
             // Fail closed: treating a missing boundary as no boundary would lift its restrictions.
-            Some(boundary) => Some(self.managed_named(boundary)?),
+            Some(boundary) => Some(self.load_managed_policy(boundary)?),
         };
         Some(PrincipalPolicies { identity, boundary })
     }

@@ -11,16 +11,16 @@ use std::sync::Arc;
 use policy::{Policy, PrincipalPattern, Principals, replace_principals};
 use types::{AccountId, UniqueId};
 
-use super::policy_document::{Document, is_of_another};
+use super::policy_document::{Document, is_cross_account};
 use crate::kms::Grant;
 use crate::state::State;
 
 impl State {
     /// Returns the text of one of `account`'s policies, with renamed and deleted principals substituted.
-    pub fn shown(&self, account: AccountId, document: &Document) -> Arc<str> {
+    pub fn render_policy(&self, account: AccountId, document: &Document) -> Arc<str> {
         let principals = document.principals().iter();
         let changed: Vec<(&str, String)> = principals
-            .filter(|(arn, id)| !is_of_another(arn, account) && self.id_of_arn(arn) != Some(*id))
+            .filter(|(arn, id)| !is_cross_account(arn, account) && self.id_of_arn(arn) != Some(*id))
             .map(|(arn, id)| (&**arn, self.arn_or_id(id)))
             .collect();
         if changed.is_empty() {
@@ -32,14 +32,14 @@ impl State {
 
     /// Returns the display form of the principal that `grant` names as `arn`. A grant does not follow a rename: it
     /// becomes unusable, and shows the principal's unique ID instead.
-    pub fn shown_principal<'g>(&self, grant: &'g Grant, arn: &'g str) -> &'g str {
+    pub fn render_grant_principal<'g>(&self, grant: &'g Grant, arn: &'g str) -> &'g str {
         let named = grant.principals.iter().find(|(known, _)| **known == *arn);
-        let is_known = self.number_of_arn(arn).is_some_and(|number| number < grant.uid);
+        let is_known = self.uid_of_arn(arn).is_some_and(|number| number < grant.uid);
         named.filter(|_| !is_known).map_or(arn, |(_, id)| id.as_str())
     }
 
     /// Returns the first unique ID in a new policy that does not belong to an existing user or role.
-    pub fn gone_principal<'p>(&self, policy: &'p Policy) -> Option<&'p str> {
+    pub fn unknown_principal_id<'p>(&self, policy: &'p Policy) -> Option<&'p str> {
         let patterns = policy.statements().iter().filter_map(|statement| statement.principals.as_ref());
         let ids = patterns.flat_map(|(Principals::Are(patterns) | Principals::AreNot(patterns))| patterns);
         ids.filter_map(|pattern| match pattern {

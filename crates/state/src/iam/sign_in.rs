@@ -12,7 +12,7 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Stored, Table};
 
-const TOO_MANY_ENDS: &str = "This principal or its account has used too many links and sign-outs in the last day. Sign in \
+const TOO_MANY_SIGN_OUTS: &str = "This principal or its account has used too many links and sign-outs in the last day. Sign in \
                              with a password or a key; `conclave iam revoke-sessions` ends all sessions of a user.";
 
 /// The session ID of the entry that identifies the sign-out list. Real session IDs start with `ASIA`.
@@ -129,7 +129,7 @@ impl State {
     }
 
     /// Returns whether a console session or sign-in link has been revoked. Always true below level 2.
-    pub fn has_ended_session(&self, id: &AccessKeyId) -> bool {
+    pub fn is_session_revoked(&self, id: &AccessKeyId) -> bool {
         self.level() == Level::FIRST || self.sign_ins.ended.contains_key(id)
     }
 
@@ -158,7 +158,7 @@ impl State {
             self.sign_ins.profiles.remove(&user);
             return Ok(Applied::Noted);
         };
-        let (uid, created) = known.map_or_else(|| (self.draw_uid(), self.time), |known| (known.uid, known.created));
+        let (uid, created) = known.map_or_else(|| (self.allocate_uid(), self.time), |known| (known.uid, known.created));
         let (failures, rests_until) = (0, Timestamp::ZERO);
         self.sign_ins.profiles.put(LoginProfile {
             uid,
@@ -178,14 +178,14 @@ impl State {
         let known = known.filter(|known| known.changed_at == command.decided_on && known.rests_until <= self.time);
         let known = known.ok_or(Refusal::Conflict)?;
         let failures = if command.is_right { 0 } else { known.failures.saturating_add(1) };
-        let rests_until = self.time.plus(crate::iam::rest_after(failures));
+        let rests_until = self.time.plus(crate::iam::lockout_duration(failures));
         self.sign_ins.profiles.put(LoginProfile { failures, rests_until, ..known.as_ref().clone() });
         Ok(Applied::Noted)
     }
 
     pub(crate) fn end_session(&mut self, command: EndSession) -> Outcome {
         let EndSession { account, id, until, not_after, holder } = command;
-        if self.has_ended_session(&id) {
+        if self.is_session_revoked(&id) {
             return Err(Refusal::Conflict);
         }
         // Records are retained for an extra day, for nodes whose clocks are behind.
@@ -199,13 +199,13 @@ impl State {
                 of_holder += usize::from(ended.holder == holder);
             }
         }
-        if of_holder >= limits::ENDED_SESSIONS_PER_HOLDER || of_account >= limits::ENDED_SESSIONS_PER_ACCOUNT {
-            return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_ENDS).into());
+        if of_holder >= limits::REVOKED_SESSIONS_PER_PRINCIPAL || of_account >= limits::REVOKED_SESSIONS_PER_ACCOUNT {
+            return Err(ApiError::new(ErrorCode::LimitExceeded, TOO_MANY_SIGN_OUTS).into());
         }
         for id in &over {
             self.sign_ins.ended.remove(id);
         }
-        let uid = self.draw_uid();
+        let uid = self.allocate_uid();
         self.sign_ins.ended.put(EndedSession { uid, account, id, until, holder });
         Ok(Applied::Noted)
     }

@@ -7,7 +7,7 @@ use types::AccessKeyId;
 use super::access_key::{AccessKey, LastUse};
 use super::certificate_binding::Binding;
 use super::group::Group;
-use super::index::{Entry, IdentityIndex};
+use super::index::{IdentityIndex, IndexOp};
 use super::managed_policy::ManagedPolicy;
 use super::mfa::MfaDevice;
 use super::oidc_provider::OidcProvider;
@@ -41,15 +41,15 @@ macro_rules! put_and_remove {
                 pub(super) fn $put(&mut self, record: $record) {
                     let record = Arc::new(record);
                     if let Some(before) = self.$map.put(record.clone()) {
-                        self.index.$index(&before, Entry::Goes);
+                        self.index.$index(&before, IndexOp::Remove);
                     }
-                    self.index.$index(&record, Entry::Comes);
+                    self.index.$index(&record, IndexOp::Insert);
                 }
 
                 /// Removes a record, updates the index, and returns the record.
                 pub(super) fn $remove(&mut self, key: &<$record as Stored>::Key) -> Option<Arc<$record>> {
                     let before = self.$map.remove(key)?;
-                    self.index.$index(&before, Entry::Goes);
+                    self.index.$index(&before, IndexOp::Remove);
                     Some(before)
                 }
             )+
@@ -71,7 +71,7 @@ impl Identities {
     ///
     /// Last-used records are ignored because authorization does not read them. MFA devices and identity providers are
     /// ignored because they only matter when a session is issued.
-    pub(crate) fn grant_the_same_as(&self, earlier: &Self) -> bool {
+    pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
         let Self {
             users,
             groups,
@@ -96,13 +96,13 @@ impl Identities {
 impl State {
     /// Inserts or replaces an access key.
     pub(crate) fn put_access_key(&mut self, key: AccessKey) {
-        self.identities.index.access_key(&key, Entry::Comes);
+        self.identities.index.access_key(&key, IndexOp::Insert);
         self.identities.access_keys.put(key);
     }
 
     pub(super) fn remove_access_key(&mut self, id: &AccessKeyId) {
         if let Some(key) = self.identities.access_keys.remove(id) {
-            self.identities.index.access_key(&key, Entry::Goes);
+            self.identities.index.access_key(&key, IndexOp::Remove);
             self.identities.last_uses.remove(id);
         }
     }
@@ -110,7 +110,7 @@ impl State {
     /// Inserts a binding. The bound principal must exist.
     pub(crate) fn put_binding(&mut self, binding: Binding) {
         if let Some(account) = self.account_of_holder(&binding.holder) {
-            self.identities.index.binding(account, &binding, Entry::Comes);
+            self.identities.index.binding(account, &binding, IndexOp::Insert);
         }
         self.identities.bindings.put(binding);
     }
@@ -119,7 +119,7 @@ impl State {
     pub(super) fn remove_binding(&mut self, binding: &Binding) {
         self.identities.bindings.remove(&binding.name);
         if let Some(account) = self.account_of_holder(&binding.holder) {
-            self.identities.index.binding(account, binding, Entry::Goes);
+            self.identities.index.binding(account, binding, IndexOp::Remove);
         }
     }
 }

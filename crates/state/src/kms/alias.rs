@@ -74,16 +74,16 @@ impl Aliases {
         if let Some(before) = self.by_uid.get(&alias.uid).cloned() {
             self.remove(&before);
         }
-        self.enter(&alias);
+        self.add_to_indexes(&alias);
         self.by_uid.put(alias);
     }
 
     /// Rebuilds the indexes after loading.
     pub(crate) fn index(&mut self) {
-        self.by_uid.clone().values().for_each(|alias| self.enter(alias));
+        self.by_uid.clone().values().for_each(|alias| self.add_to_indexes(alias));
     }
 
-    fn enter(&mut self, alias: &Alias) {
+    fn add_to_indexes(&mut self, alias: &Alias) {
         self.by_name.entry(alias.namespace.clone()).or_default().insert(alias.name.clone(), alias.uid);
         let name = (alias.namespace.clone(), alias.name.clone());
         self.by_key.entry(alias.key).or_default().insert(name);
@@ -110,7 +110,7 @@ impl Aliases {
     }
 
     /// Returns `true` if the indexes match the records exactly.
-    pub(crate) fn are_found(&self) -> bool {
+    pub(crate) fn is_index_consistent(&self) -> bool {
         let is_found = |(uid, alias): (&u64, &Arc<Alias>)| {
             let name = (alias.namespace.clone(), alias.name.clone());
             alias.uid == *uid
@@ -165,12 +165,12 @@ impl State {
 
     pub(crate) fn create_alias(&mut self, index: u64, command: CreateAlias) -> Outcome {
         let CreateAlias { namespace, name, key } = command;
-        self.can_be_named(&namespace, &name, key)?;
+        self.check_new_alias(&namespace, &name, key)?;
         if self.alias(&namespace, &name).is_some() {
             return Err(KeyRefusal::AliasExists.into());
         }
         self.add_alias(index, namespace, name, key);
-        self.note_renamed(index, key);
+        self.mark_aliases_changed(index, key);
         Ok(Applied::KeyChanged { key })
     }
 
@@ -180,13 +180,13 @@ impl State {
             return Err(KeyRefusal::AliasReserved.into());
         }
         let alias = self.alias(&namespace, &name).ok_or(Refusal::Conflict)?.clone();
-        self.must_take_names(&namespace, key)?;
+        self.check_alias_target(&namespace, key)?;
         if alias.key != key {
-            self.can_be_named(&namespace, &name, key)?;
+            self.check_new_alias(&namespace, &name, key)?;
             let updated = Alias { key, updated: self.time, changed_at: index, ..alias.as_ref().clone() };
             self.keys.aliases.put(updated);
-            self.note_renamed(index, alias.key);
-            self.note_renamed(index, key);
+            self.mark_aliases_changed(index, alias.key);
+            self.mark_aliases_changed(index, key);
         }
         Ok(Applied::KeyChanged { key })
     }
@@ -197,22 +197,22 @@ impl State {
         }
         let alias = self.alias(&command.namespace, &command.name).ok_or(Refusal::Conflict)?.clone();
         self.keys.aliases.remove(&alias);
-        self.note_renamed(index, alias.key);
+        self.mark_aliases_changed(index, alias.key);
         Ok(Applied::KeyChanged { key: alias.key })
     }
 
     /// Invalidates earlier authorization decisions on a key whose aliases have changed, because policy conditions may
     /// reference them.
-    fn note_renamed(&mut self, index: u64, key: KeyId) {
+    fn mark_aliases_changed(&mut self, index: u64, key: KeyId) {
         let Some(key) = self.keys.by_id.get(&key) else { return };
-        let narrowed_at = if key.policy_looks_at_labels() { index } else { key.narrowed_at };
+        let narrowed_at = if key.policy_uses_tags_or_aliases() { index } else { key.narrowed_at };
         let next = EncryptionKey { tagged_at: index, narrowed_at, ..key.as_ref().clone() };
         self.put_key(next);
     }
 
     /// Adds an alias. The name must be available.
     pub(super) fn add_alias(&mut self, index: u64, namespace: Namespace, name: AliasName, key: KeyId) {
-        let uid = self.draw_uid();
+        let uid = self.allocate_uid();
         let alias = Alias { uid, namespace, name, key, created: self.time, updated: self.time, changed_at: index };
         self.keys.aliases.put(alias);
     }
@@ -224,8 +224,8 @@ impl State {
     }
 
     /// Checks that a customer alias may point to `key`. This applies even if the alias already points to it.
-    fn must_take_names(&self, namespace: &Namespace, key: KeyId) -> Result<(), Refusal> {
-        let found = self.keys.by_id.get(&key).filter(|key| key.is_found_in(namespace)).ok_or(Refusal::Conflict)?;
+    fn check_alias_target(&self, namespace: &Namespace, key: KeyId) -> Result<(), Refusal> {
+        let found = self.keys.by_id.get(&key).filter(|key| key.is_visible_in(namespace)).ok_or(Refusal::Conflict)?;
         if found.manager == KeyManager::Service {
             return Err(KeyRefusal::OfTheService.into());
         }
@@ -236,11 +236,11 @@ impl State {
     }
 
     /// Checks that `name` is not reserved and that `key` can take another alias.
-    fn can_be_named(&self, namespace: &Namespace, name: &AliasName, key: KeyId) -> Result<(), Refusal> {
+    fn check_new_alias(&self, namespace: &Namespace, name: &AliasName, key: KeyId) -> Result<(), Refusal> {
         if name.is_reserved() {
             return Err(KeyRefusal::AliasReserved.into());
         }
-        self.must_take_names(namespace, key)?;
+        self.check_alias_target(namespace, key)?;
         if self.keys.aliases.count_of(&key) >= self.quota(Quota::AliasesPerKey) {
             return Err(KeyRefusal::AliasQuota.into());
         }
@@ -261,7 +261,7 @@ impl Stored for Alias {
     }
 
     fn check(&self, state: &State) -> Check {
-        let is_named = state.keys.by_id.get(&self.key).is_some_and(|key| key.is_found_in(&self.namespace));
+        let is_named = state.keys.by_id.get(&self.key).is_some_and(|key| key.is_visible_in(&self.namespace));
         ensure(is_named, "refers to a key that does not exist")?;
         let is_in_order = self.created <= self.updated && self.updated <= state.time;
         ensure(is_in_order, "has inconsistent timestamps")

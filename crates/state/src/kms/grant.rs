@@ -14,7 +14,7 @@ use types::{AccountId, KeyId, Namespace, Principal, Region, Timestamp, UniqueId}
 use super::grant_index::GrantUses;
 use super::refusal::KeyRefusal;
 use crate::cluster::quotas::Quota;
-use crate::iam::is_of_another;
+use crate::iam::is_cross_account;
 use crate::invariants::BrokenInvariant;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
@@ -164,20 +164,20 @@ pub struct Grant {
 debug_as_name!(Grant, NewGrant, GrantTerms, GrantConstraints);
 
 /// The account and region in which a key is visible. `None` means all regions.
-pub(crate) type Place = (AccountId, Option<Region>);
+pub(crate) type KeyScope = (AccountId, Option<Region>);
 
 /// All grants, with their indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Grants {
     pub(crate) by_uid: Table<Grant>,
-    by_key: OrdMap<KeyId, OfKey>,
+    by_key: OrdMap<KeyId, KeyGrants>,
     /// The retiring principal and UID of each grant, by the account and region of its key.
-    by_retiring: OrdMap<Place, OrdSet<(Arc<str>, u64)>>,
+    by_retiring: OrdMap<KeyScope, OrdSet<(Arc<str>, u64)>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct OfKey {
-    place: Place,
+struct KeyGrants {
+    place: KeyScope,
     by_id: OrdMap<GrantId, u64>,
     in_order: OrdSet<u64>,
     by_grantee: OrdSet<(Arc<str>, u64)>,
@@ -192,7 +192,7 @@ impl Grants {
     }
 
     /// Returns the existing named grant with the same name and parameters.
-    fn same_as(&self, key: &KeyId, terms: &GrantTerms) -> Option<&Arc<Grant>> {
+    fn find_identical(&self, key: &KeyId, terms: &GrantTerms) -> Option<&Arc<Grant>> {
         terms.name.as_ref()?;
         self.by_uid.get(self.by_key.get(key)?.named.get(terms)?)
     }
@@ -207,13 +207,13 @@ impl Grants {
     }
 
     /// Inserts a grant for a key that is visible in `place`.
-    fn put(&mut self, grant: Grant, place: &Place) {
-        self.enter(&grant, place);
+    fn put(&mut self, grant: Grant, place: &KeyScope) {
+        self.add_to_indexes(&grant, place);
         self.by_uid.put(grant);
     }
 
-    fn enter(&mut self, grant: &Grant, place: &Place) {
-        let of_key = self.by_key.entry(grant.key).or_insert_with(|| OfKey::new(place.clone()));
+    fn add_to_indexes(&mut self, grant: &Grant, place: &KeyScope) {
+        let of_key = self.by_key.entry(grant.key).or_insert_with(|| KeyGrants::new(place.clone()));
         of_key.by_id.insert(grant.id, grant.uid);
         of_key.in_order.insert(grant.uid);
         of_key.by_grantee.insert((grant.terms.grantee.clone(), grant.uid));
@@ -249,10 +249,10 @@ impl Grants {
     }
 
     /// Returns `true` if the indexes match the records exactly.
-    pub(crate) fn are_found(&self) -> bool {
+    pub(crate) fn is_index_consistent(&self) -> bool {
         let is_found = |(uid, grant): (&u64, &Arc<Grant>)| {
             let retiring = grant.terms.retiring.as_ref();
-            let same = self.same_as(&grant.key, &grant.terms);
+            let same = self.find_identical(&grant.key, &grant.terms);
             let of_key = self.by_key.get(&grant.key);
             let is_retirable = |retiring: &Arc<str>| {
                 let there = of_key.and_then(|of_key| self.by_retiring.get(&of_key.place));
@@ -267,7 +267,7 @@ impl Grants {
         };
         let mut uses = OrdMap::<KeyId, GrantUses>::new();
         self.by_uid.values().for_each(|grant| uses.entry(grant.key).or_default().insert(grant));
-        let count = |of: fn(&OfKey) -> usize| self.by_key.values().map(of).sum::<usize>();
+        let count = |of: fn(&KeyGrants) -> usize| self.by_key.values().map(of).sum::<usize>();
         let grants = || self.by_uid.values().map(|grant| &grant.terms);
         self.by_uid.iter().all(is_found)
             && count(|of_key| of_key.by_id.len()) == self.by_uid.len()
@@ -282,15 +282,15 @@ impl Grants {
     }
 }
 
-impl OfKey {
-    fn new(place: Place) -> Self {
+impl KeyGrants {
+    fn new(place: KeyScope) -> Self {
         let (by_id, in_order, by_grantee, named, uses) = Default::default();
         Self { place, by_id, in_order, by_grantee, named, uses }
     }
 }
 
 /// Returns the UIDs greater than `after` that the index lists under `text`.
-fn behind<'a>(
+fn uids_after<'a>(
     entries: Option<&'a OrdSet<(Arc<str>, u64)>>,
     text: &str,
     after: Option<u64>,
@@ -324,7 +324,7 @@ impl State {
         after: Option<u64>,
     ) -> impl Iterator<Item = &'a Arc<Grant>> + use<'a> {
         let of_key = self.keys.grants.by_key.get(key).map(|of_key| &of_key.by_grantee);
-        behind(of_key, grantee, after).filter_map(|uid| self.keys.grants.by_uid.get(&uid))
+        uids_after(of_key, grantee, after).filter_map(|uid| self.keys.grants.by_uid.get(&uid))
     }
 
     pub fn grant_count(&self, key: &KeyId) -> usize {
@@ -341,7 +341,7 @@ impl State {
     ) -> impl Iterator<Item = &'a Arc<Grant>> + use<'a> {
         let there = |region| {
             let retirable = self.keys.grants.by_retiring.get(&(namespace.account, region));
-            behind(retirable, principal, after)
+            uids_after(retirable, principal, after)
         };
         let uids = merged(there(Some(namespace.region.clone())), there(None));
         let grants = uids.filter_map(|uid| self.keys.grants.by_uid.get(&uid));
@@ -350,15 +350,15 @@ impl State {
     }
 
     /// Returns the destroyed keys that still have grants. These grants are removed in batches.
-    pub fn gone_keys_with_grants(&self) -> impl Iterator<Item = KeyId> {
+    pub fn destroyed_keys_with_grants(&self) -> impl Iterator<Item = KeyId> {
         self.keys.left_grants.iter().copied()
     }
 
     /// Creates a grant. The caller has checked that the key's state allows it.
     pub(super) fn create_grant(&mut self, issuer: &Principal, key: KeyId, new: NewGrant) -> Outcome {
         let NewGrant { id, terms, keeps_principals } = new;
-        if let Some(same) = self.keys.grants.same_as(&key, &terms).cloned() {
-            if !self.is_of_a_namesake(&same) {
+        if let Some(same) = self.keys.grants.find_identical(&key, &terms).cloned() {
+            if !self.predates_grantee(&same) {
                 return Ok(Applied::Granted { key, grant: same.id });
             }
             // The existing grant was for a previous owner of the name and is no longer usable.
@@ -371,11 +371,11 @@ impl State {
             // The proposer retries with a new ID.
             return Err(Refusal::Conflict);
         }
-        let place = self.keys.by_id.get(&key).map(|key| key.place()).ok_or(Refusal::Conflict)?;
+        let place = self.keys.by_id.get(&key).map(|key| key.scope()).ok_or(Refusal::Conflict)?;
         let arns = [Some(&terms.grantee), terms.retiring.as_ref()].into_iter().flatten();
-        let own = arns.filter(|arn| keeps_principals && !is_of_another(arn, place.0));
+        let own = arns.filter(|arn| keeps_principals && !is_cross_account(arn, place.0));
         let principals = own.filter_map(|arn| Some((arn.clone(), self.id_of_arn(arn)?))).collect();
-        let (uid, created) = (self.draw_uid(), self.time);
+        let (uid, created) = (self.allocate_uid(), self.time);
         let grant = Grant { uid, id, key, terms, issuer: issuer.clone(), created, principals };
         self.keys.grants.put(grant, &place);
         Ok(Applied::Granted { key, grant: id })
@@ -383,18 +383,18 @@ impl State {
 
     /// Returns `true` if the grantee is newer than the grant, which means that the grant was made for a previous user
     /// or role with the same name.
-    fn is_of_a_namesake(&self, grant: &Grant) -> bool {
-        self.number_of_arn(&grant.terms.grantee).is_some_and(|uid| uid > grant.uid)
+    fn predates_grantee(&self, grant: &Grant) -> bool {
+        self.uid_of_arn(&grant.terms.grantee).is_some_and(|uid| uid > grant.uid)
     }
 
     /// Returns the UID of the user or role that `arn` names. A rename changes the UID.
-    pub(crate) fn number_of_arn(&self, arn: &str) -> Option<u64> {
+    pub(crate) fn uid_of_arn(&self, arn: &str) -> Option<u64> {
         let id = self.id_of_arn(arn)?;
         self.user(&id).map(|user| user.uid).or_else(|| self.role(&id).map(|role| role.uid))
     }
 
     /// Removes a grant and returns it, or `None` if it does not exist.
-    pub(super) fn end_grant(&mut self, key: &KeyId, id: &GrantId) -> Option<Arc<Grant>> {
+    pub(super) fn remove_grant(&mut self, key: &KeyId, id: &GrantId) -> Option<Arc<Grant>> {
         let grant = self.grant(key, id)?.clone();
         self.keys.grants.remove(&grant);
         Some(grant)
@@ -420,7 +420,7 @@ impl State {
     pub(crate) fn index_grants(&mut self) -> Result<(), BrokenInvariant> {
         for grant in self.keys.grants.by_uid.clone().values() {
             let place = match (self.keys.by_id.get(&grant.key), self.destroyed_key(&grant.key)) {
-                (Some(key), _) => key.place(),
+                (Some(key), _) => key.scope(),
                 (None, Some(gone)) => {
                     let place = (gone.account, gone.region.clone());
                     self.keys.left_grants.insert(grant.key);
@@ -431,7 +431,7 @@ impl State {
                     return Err(BrokenInvariant { key, why: "refers to a key that does not exist" });
                 }
             };
-            self.keys.grants.enter(grant, &place);
+            self.keys.grants.add_to_indexes(grant, &place);
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use crate::state::State;
 use crate::store::table::Table;
 
 /// The cost of one index lookup, in evaluation steps.
-const STEPS_PER_LOOK: u64 = 256;
+const STEPS_PER_LOOKUP: u64 = 256;
 
 /// A use of a key that a grant may permit.
 #[derive(Clone, Copy, Debug)]
@@ -74,15 +74,15 @@ enum Group<'a> {
     /// Grants for operations that take no encryption context.
     WithoutContext,
     /// Grants that permit `CreateGrant`, by their constraints.
-    Making(&'a GrantConstraints),
+    CreateGrant(&'a GrantConstraints),
     /// Grants that accept any context.
-    Free,
+    Unconstrained,
     /// Grants that require exactly this context.
     Equals(&'a [Pair<'a>]),
     /// Grants that accept any context containing these pairs.
     Subset(&'a [Pair<'a>]),
     /// Grants whose subset constraint has these pairs as a proper prefix.
-    Begins(&'a [Pair<'a>]),
+    Prefix(&'a [Pair<'a>]),
 }
 
 impl Group<'_> {
@@ -121,13 +121,13 @@ fn groups(terms: &GrantTerms) -> Vec<u64> {
         add(Group::WithoutContext);
     }
     if operations.contains(&GrantOperation::CreateGrant) {
-        add(Group::Making(constraints));
+        add(Group::CreateGrant(constraints));
     }
     if !operations.iter().any(|operation| has_context(*operation)) {
         return groups;
     }
     match (constraints.subset.as_ref().filter(|pairs| !pairs.is_empty()), &constraints.equals) {
-        (None, None) => add(Group::Free),
+        (None, None) => add(Group::Unconstrained),
         (subset, Some(equals)) => {
             // If `equals` does not include `subset`, no context satisfies both.
             if subset.is_none_or(|subset| subset.iter().all(|(key, value)| equals.get(key) == Some(value))) {
@@ -137,7 +137,7 @@ fn groups(terms: &GrantTerms) -> Vec<u64> {
         (Some(subset), None) => {
             let pairs = pairs(subset);
             add(Group::Subset(&pairs));
-            (0..pairs.len()).filter_map(|length| pairs.get(..length)).for_each(|begun| add(Group::Begins(begun)));
+            (0..pairs.len()).filter_map(|length| pairs.get(..length)).for_each(|begun| add(Group::Prefix(begun)));
         }
     }
     groups
@@ -159,14 +159,14 @@ impl<'s> Search<'s, '_> {
         match (self.wanted.operation, self.wanted.granting) {
             (GrantOperation::CreateGrant, Some(new)) => {
                 let free = GrantConstraints::default();
-                self.of(Group::Making(&free)).or_else(|| self.of(Group::Making(&new.constraints)))
+                self.of(Group::CreateGrant(&free)).or_else(|| self.of(Group::CreateGrant(&new.constraints)))
             }
             (operation, _) if !has_context(operation) => self.of(Group::WithoutContext),
             _ => {
                 let context = self.wanted.context.into_iter().flatten();
                 let context: Vec<Pair<'_>> = context.map(|(key, value)| (key.as_str(), value.as_str())).collect();
                 let of_one = || self.of(Group::Equals(&context));
-                self.of(Group::Free).or_else(of_one).or_else(|| self.of_parts(&mut Vec::new(), &context))
+                self.of(Group::Unconstrained).or_else(of_one).or_else(|| self.find_subset(&mut Vec::new(), &context))
             }
         }
     }
@@ -175,7 +175,7 @@ impl<'s> Search<'s, '_> {
     fn of(&self, group: Group<'_>) -> Option<&'s Arc<Grant>> {
         let (group, needed) = (group.of(self.grantee), self.wanted.operations());
         let (mut operations, mut first) = (needed, self.first);
-        while let Some((_, found, uid)) = self.look(group, operations, first) {
+        while let Some((_, found, uid)) = self.seek(group, operations, first) {
             if found != operations {
                 // This is the first entry with a different operation mask. Its UID may be below `self.first`.
                 (operations, first) = (found, self.first);
@@ -195,12 +195,12 @@ impl<'s> Search<'s, '_> {
     }
 
     /// Searches for a subset constraint that consists of `begun` followed by some of `pairs`.
-    fn of_parts<'c>(&self, begun: &mut Vec<Pair<'c>>, pairs: &[Pair<'c>]) -> Option<&'s Arc<Grant>> {
-        self.look(Group::Begins(begun).of(self.grantee), 0, 0)?;
+    fn find_subset<'c>(&self, begun: &mut Vec<Pair<'c>>, pairs: &[Pair<'c>]) -> Option<&'s Arc<Grant>> {
+        self.seek(Group::Prefix(begun).of(self.grantee), 0, 0)?;
         for (place, pair) in pairs.iter().enumerate() {
             begun.push(*pair);
             let rest = pairs.get(place + 1..).unwrap_or_default();
-            let found = self.of(Group::Subset(begun)).or_else(|| self.of_parts(begun, rest));
+            let found = self.of(Group::Subset(begun)).or_else(|| self.find_subset(begun, rest));
             begun.pop();
             if found.is_some() {
                 return found;
@@ -211,10 +211,10 @@ impl<'s> Search<'s, '_> {
 
     /// Returns the first entry of `group` at or after the given position. Returns `None` if there is none or the step
     /// budget is exhausted.
-    fn look(&self, group: u64, operations: u16, uid: u64) -> Option<(u64, u16, u64)> {
-        self.steps.take(STEPS_PER_LOOK);
+    fn seek(&self, group: u64, operations: u16, uid: u64) -> Option<(u64, u16, u64)> {
+        self.steps.take(STEPS_PER_LOOKUP);
         let next = self.uses.range((group, operations, uid)..).next().copied();
-        next.filter(|(of, ..)| *of == group && !self.steps.are_spent())
+        next.filter(|(of, ..)| *of == group && !self.steps.is_exhausted())
     }
 }
 

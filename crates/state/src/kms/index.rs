@@ -31,9 +31,9 @@ impl KeyIndex {
     }
 
     fn insert(&mut self, key: &EncryptionKey) {
-        self.listed.entry(key.place()).or_default().insert(key.id);
+        self.listed.entry(key.scope()).or_default().insert(key.id);
         if key.manager == KeyManager::Service {
-            self.of_service.entry(key.place()).or_default().insert(key.id);
+            self.of_service.entry(key.scope()).or_default().insert(key.id);
         }
         if let Some(end) = key.deletion_date() {
             self.going.insert((end, key.id));
@@ -44,7 +44,7 @@ impl KeyIndex {
     }
 
     fn remove(&mut self, key: &EncryptionKey) {
-        let place = key.place();
+        let place = key.scope();
         for keys in [&mut self.listed, &mut self.of_service] {
             if let Some(there) = keys.get_mut(&place) {
                 there.remove(&key.id);

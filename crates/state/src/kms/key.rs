@@ -115,7 +115,7 @@ pub struct EndedGrant {
 
 impl EndedGrant {
     /// Returns `true` if the grant may have applied to `principal`, directly or through its role or account.
-    fn may_be_of(&self, principal: &Principal) -> bool {
+    fn may_apply_to(&self, principal: &Principal) -> bool {
         let of_account = !self.grantee.starts_with("arn:") || self.grantee.ends_with(":root");
         let of_role = || match principal {
             Principal::Session(session) => *session.role_arn() == *self.grantee,
@@ -145,12 +145,12 @@ impl EncryptionKey {
     }
 
     /// Returns the encrypted key material with this version number. Versions start at 1.
-    pub fn material_numbered(&self, number: u32) -> Option<&Arc<[u8]>> {
+    pub fn material_version(&self, number: u32) -> Option<&Arc<[u8]>> {
         self.material.get(usize::try_from(number.checked_sub(1)?).ok()?)
     }
 
     /// Returns the rotations with the key material version that each one created, oldest first.
-    pub fn rotated(&self) -> impl DoubleEndedIterator<Item = (u32, MaterialRotation)> {
+    pub fn rotation_history(&self) -> impl DoubleEndedIterator<Item = (u32, MaterialRotation)> {
         let first = self.material.len().saturating_sub(self.rotations.len());
         self.rotations.iter().enumerate().map(move |(at, rotation)| {
             let number = u32::try_from(first + at + 1).unwrap_or(u32::MAX);
@@ -167,28 +167,28 @@ impl EncryptionKey {
     ///
     /// Changes that only add access or only affect metadata do not require authorizing again, and neither does the
     /// removal of another principal's grant. Otherwise a stream of such changes could starve writes under the key.
-    pub(crate) fn is_usable_as_since(&self, principal: &Principal, decided_at: u64) -> bool {
+    pub(crate) fn is_still_usable_by(&self, principal: &Principal, decided_at: u64) -> bool {
         let tags_hold = match principal {
             // Only the key policy applies to root, and `narrowed_at` already covers the tags that it references.
             Principal::Root(_) | Principal::System => true,
             Principal::User(_) | Principal::Session(_) => self.tagged_at <= decided_at,
         };
         let mut ended_since = self.ended_grants.iter().filter(|grant| grant.at > decided_at);
-        self.narrowed_at <= decided_at && tags_hold && ended_since.all(|grant| !grant.may_be_of(principal))
+        self.narrowed_at <= decided_at && tags_hold && ended_since.all(|grant| !grant.may_apply_to(principal))
     }
 
     /// Records that a grant to `grantee` was removed at the log index `at`.
-    pub(super) fn note_ended_grant(&mut self, grantee: Arc<str>, at: u64) {
+    pub(super) fn record_removed_grant(&mut self, grantee: Arc<str>, at: u64) {
         self.ended_grants.retain(|ended| ended.grantee != grantee);
         self.ended_grants.push(EndedGrant { grantee, at });
-        if self.ended_grants.len() > limits::ENDED_GRANTS_PER_KEY {
+        if self.ended_grants.len() > limits::REVOKED_GRANTS_PER_KEY {
             let forgotten = self.ended_grants.remove(0);
             self.narrowed_at = self.narrowed_at.max(forgotten.at);
         }
     }
 
     /// Returns `true` if the key policy may reference tags or aliases.
-    pub(super) fn policy_looks_at_labels(&self) -> bool {
+    pub(super) fn policy_uses_tags_or_aliases(&self) -> bool {
         let looks = |policy: &str| {
             let policy = policy.to_ascii_lowercase();
             // A JSON escape could spell the condition key differently.
@@ -198,12 +198,12 @@ impl EncryptionKey {
     }
 
     /// Returns the account and region in which the key is visible.
-    pub(crate) fn place(&self) -> (AccountId, Option<Region>) {
+    pub(crate) fn scope(&self) -> (AccountId, Option<Region>) {
         (self.account, self.region.clone())
     }
 
     /// Returns `true` if requests in `namespace` can refer to the key.
-    pub fn is_found_in(&self, namespace: &Namespace) -> bool {
+    pub fn is_visible_in(&self, namespace: &Namespace) -> bool {
         self.account == namespace.account && self.region.as_ref().is_none_or(|region| *region == namespace.region)
     }
 }

@@ -34,11 +34,11 @@ impl State {
         if command.tags.len() > self.quota(Quota::TagsPerKey) {
             return Err(KeyRefusal::TagQuota.into());
         }
-        command.policy.as_deref().map_or(Ok(()), |policy| self.must_be_short(policy, 0))?;
+        command.policy.as_deref().map_or(Ok(()), |policy| self.check_key_policy_size(policy, 0))?;
         let policy = command.policy.map(|policy| self.resource_document(namespace.account, policy)).transpose()?;
         let counted_from = self.time;
         let made = EncryptionKey {
-            uid: self.draw_uid(),
+            uid: self.allocate_uid(),
             id: key,
             account: namespace.account,
             region: Some(namespace.region.clone()),
@@ -66,10 +66,11 @@ impl State {
     pub(crate) fn change_key(&mut self, index: u64, principal: &Principal, command: ChangeKey) -> Outcome {
         let ChangeKey { key: id, change } = command;
         let key = self.keys.by_id.get(&id).ok_or(Refusal::Conflict)?.clone();
-        permitted(&key, &change)?;
+        check_change_allowed(&key, &change)?;
         let mut next = key.as_ref().clone();
         let mut applied = Applied::KeyChanged { key: id };
-        let (narrows, is_tagged) = (narrows(&change), matches!(change, KeyChange::Tag(_) | KeyChange::Untag(_)));
+        let (narrows, is_tagged) =
+            (may_revoke_access(&change), matches!(change, KeyChange::Tag(_) | KeyChange::Untag(_)));
         match change {
             KeyChange::Description(description) => next.description = description,
             KeyChange::Enable => next.state = KeyState::Enabled,
@@ -90,16 +91,16 @@ impl State {
             }
             KeyChange::Policy(policy) => {
                 let before = key.policy.as_ref().map_or(0, |policy| policy.text().len());
-                self.must_be_short(&policy, before)?;
+                self.check_key_policy_size(&policy, before)?;
                 next.policy = Some(self.resource_document(key.account, policy)?);
             }
-            KeyChange::Tag(tags) => next.tags = tagged(&key.tags, tags, self.quota(Quota::TagsPerKey))?,
+            KeyChange::Tag(tags) => next.tags = merge_tags(&key.tags, tags, self.quota(Quota::TagsPerKey))?,
             KeyChange::Untag(keys) => next.tags.retain(|tag| !keys.contains(&tag.key)),
             KeyChange::Grant(grant) => return self.create_grant(principal, id, grant),
             KeyChange::Revoke(grant) | KeyChange::Retire(grant) => {
-                let grant = self.end_grant(&id, &grant).ok_or(Refusal::Conflict)?;
+                let grant = self.remove_grant(&id, &grant).ok_or(Refusal::Conflict)?;
                 next.changed_at = index;
-                next.note_ended_grant(grant.terms.grantee.clone(), index);
+                next.record_removed_grant(grant.terms.grantee.clone(), index);
             }
             KeyChange::Rewrap => {
                 self.begin_rewrap(&key);
@@ -108,7 +109,7 @@ impl State {
         }
         if next != *key {
             next.changed_at = index;
-            if narrows || is_tagged && key.policy_looks_at_labels() {
+            if narrows || is_tagged && key.policy_uses_tags_or_aliases() {
                 next.narrowed_at = index;
             }
             if is_tagged {
@@ -124,7 +125,7 @@ impl State {
     }
 
     /// Rejects a policy that exceeds both the quota and the size of the previous policy.
-    fn must_be_short(&self, policy: &str, before: usize) -> Result<(), KeyRefusal> {
+    fn check_key_policy_size(&self, policy: &str, before: usize) -> Result<(), KeyRefusal> {
         let most = self.quota(Quota::KeyPolicyBytes).max(before);
         if policy.len() > most { Err(KeyRefusal::PolicyTooLong) } else { Ok(()) }
     }
@@ -160,13 +161,13 @@ impl State {
     pub(crate) fn key_unchanged_since(&self, id: &KeyId, principal: &Principal, decided_at: u64) -> bool {
         self.keys.by_id.get(id).is_some_and(|key| {
             // Aliases are often created concurrently, and most policies do not reference them.
-            let labels_hold = key.tagged_at <= decided_at || !self.asks_of_keys(principal);
+            let labels_hold = key.tagged_at <= decided_at || !self.has_key_conditions(principal);
             key.changed_at <= decided_at && key.narrowed_at <= decided_at && labels_hold
         })
     }
 
     /// Rejects a write under a key that is not enabled.
-    pub(crate) fn must_be_enabled(&self, id: &KeyId) -> Result<(), Refusal> {
+    pub(crate) fn check_key_enabled(&self, id: &KeyId) -> Result<(), Refusal> {
         let key = self.keys.by_id.get(id).ok_or(Refusal::Conflict)?;
         match key.state {
             KeyState::Enabled => Ok(()),
@@ -178,31 +179,33 @@ impl State {
 
 /// The key states in which a change to a customer managed key is allowed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Takes {
+enum AllowedStates {
     Always,
     /// Unless the key is pending deletion.
-    UntilDeletion,
+    UnlessPendingDeletion,
     WhileEnabled,
     /// Only while the key is pending deletion.
-    BeforeDeletion,
+    WhilePendingDeletion,
 }
 
-const fn takes(change: &KeyChange) -> Takes {
+const fn allowed_states(change: &KeyChange) -> AllowedStates {
     match change {
-        KeyChange::Policy(_) | KeyChange::Revoke(_) | KeyChange::Retire(_) => Takes::Always,
+        KeyChange::Policy(_) | KeyChange::Revoke(_) | KeyChange::Retire(_) => AllowedStates::Always,
         KeyChange::Description(_)
         | KeyChange::Enable
         | KeyChange::Disable
         | KeyChange::ScheduleDeletion { .. }
         | KeyChange::Tag(_)
-        | KeyChange::Untag(_) => Takes::UntilDeletion,
-        KeyChange::Rotation(_) | KeyChange::Rotate(_) | KeyChange::Grant(_) | KeyChange::Rewrap => Takes::WhileEnabled,
-        KeyChange::CancelDeletion => Takes::BeforeDeletion,
+        | KeyChange::Untag(_) => AllowedStates::UnlessPendingDeletion,
+        KeyChange::Rotation(_) | KeyChange::Rotate(_) | KeyChange::Grant(_) | KeyChange::Rewrap => {
+            AllowedStates::WhileEnabled
+        }
+        KeyChange::CancelDeletion => AllowedStates::WhilePendingDeletion,
     }
 }
 
 /// Returns `true` if the change may revoke access from any principal that uses the key.
-const fn narrows(change: &KeyChange) -> bool {
+const fn may_revoke_access(change: &KeyChange) -> bool {
     match change {
         // Rotation counts because the rewrap job that it starts would miss a data key written later under the old
         // material.
@@ -221,7 +224,7 @@ const fn narrows(change: &KeyChange) -> bool {
 }
 
 /// Returns `true` if the change is allowed on a service-managed key: only the service's own maintenance and grants are.
-const fn service_keys_take(change: &KeyChange) -> bool {
+const fn is_allowed_on_service_key(change: &KeyChange) -> bool {
     matches!(
         change,
         KeyChange::Rotate(RotateKey { kind: RotationKind::Automatic, .. })
@@ -232,22 +235,24 @@ const fn service_keys_take(change: &KeyChange) -> bool {
     )
 }
 
-fn permitted(key: &EncryptionKey, change: &KeyChange) -> Result<(), KeyRefusal> {
-    if key.manager == KeyManager::Service && !service_keys_take(change) {
+fn check_change_allowed(key: &EncryptionKey, change: &KeyChange) -> Result<(), KeyRefusal> {
+    if key.manager == KeyManager::Service && !is_allowed_on_service_key(change) {
         return Err(KeyRefusal::OfTheService);
     }
-    match (takes(change), key.state) {
-        (Takes::WhileEnabled, KeyState::Disabled) => Err(KeyRefusal::Disabled),
-        (Takes::UntilDeletion | Takes::WhileEnabled, KeyState::PendingDeletion { .. }) => {
+    match (allowed_states(change), key.state) {
+        (AllowedStates::WhileEnabled, KeyState::Disabled) => Err(KeyRefusal::Disabled),
+        (AllowedStates::UnlessPendingDeletion | AllowedStates::WhileEnabled, KeyState::PendingDeletion { .. }) => {
             Err(KeyRefusal::PendingDeletion)
         }
-        (Takes::BeforeDeletion, KeyState::Enabled | KeyState::Disabled) => Err(KeyRefusal::NotPendingDeletion),
+        (AllowedStates::WhilePendingDeletion, KeyState::Enabled | KeyState::Disabled) => {
+            Err(KeyRefusal::NotPendingDeletion)
+        }
         _ => Ok(()),
     }
 }
 
 /// Returns `tags` merged with `new`. Existing keys keep their position, and new ones are appended.
-fn tagged(tags: &[Tag], new: Vec<Tag>, most: usize) -> Result<Vec<Tag>, KeyRefusal> {
+fn merge_tags(tags: &[Tag], new: Vec<Tag>, most: usize) -> Result<Vec<Tag>, KeyRefusal> {
     let mut next = tags.to_vec();
     for tag in new {
         match next.iter_mut().find(|known| known.key == tag.key) {

@@ -30,6 +30,6 @@ pub use replica_wraps::{RegionWrap, RegionWraps, ReplicaWrap, UsedWrap, VersionW
 pub use rewrap::{KeyVersion, Rewrap, RewrapDataKeys, RewrapJob};
 
 pub(crate) use index::KeyIndex;
-pub(crate) use preconditions::{Uses, UsesKeys};
+pub(crate) use preconditions::{KeyDependencies, UsesKeys};
 pub(crate) use rewrap::rewrap_labelled;
 pub(crate) use store::Keys;

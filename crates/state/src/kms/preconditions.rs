@@ -38,14 +38,14 @@ impl State {
             }
             _ => true,
         };
-        let Uses { rewrap, replicas, .. } = command.uses();
+        let KeyDependencies { rewrap, replicas, .. } = command.uses();
         let mut wraps = rewrap.into_iter().chain(replicas.iter().filter_map(|to| to.wraps.as_ref()));
         key_of_secret_holds
             && self.aliases_unchanged_since(command, principal, decided_at)
-            && wraps.all(|wraps| self.unopened_unchanged_since(wraps, decided_at))
-            && keys_of(command).all(|key| match is_about_keys(command) {
+            && wraps.all(|wraps| self.unusable_keys_unchanged_since(wraps, decided_at))
+            && required_keys(command).all(|key| match is_key_management(command) {
                 true => self.key_unchanged_since(key, principal, decided_at),
-                false => self.keys.by_id.get(key).is_some_and(|key| key.is_usable_as_since(principal, decided_at)),
+                false => self.keys.by_id.get(key).is_some_and(|key| key.is_still_usable_by(principal, decided_at)),
             })
     }
 
@@ -91,14 +91,18 @@ impl State {
     }
 
     /// Rejects a command that wraps a data key with a key that is not enabled.
-    pub(crate) fn keys_of_values_are_enabled(&self, command: &Command) -> Result<(), Refusal> {
-        if is_about_keys(command) { Ok(()) } else { keys_of(command).try_for_each(|key| self.must_be_enabled(key)) }
+    pub(crate) fn check_wrapping_keys_enabled(&self, command: &Command) -> Result<(), Refusal> {
+        if is_key_management(command) {
+            Ok(())
+        } else {
+            required_keys(command).try_for_each(|key| self.check_key_enabled(key))
+        }
     }
 }
 
 /// The encryption keys that a command uses.
 #[derive(Default)]
-pub(crate) struct Uses<'a> {
+pub(crate) struct KeyDependencies<'a> {
     /// The key that the command operates on.
     named: Option<&'a KeyId>,
     value: Option<&'a SealedValue>,
@@ -110,86 +114,90 @@ pub(crate) struct Uses<'a> {
 
 /// A command that changes an encryption key or wraps something with one.
 pub(crate) trait UsesKeys {
-    fn uses(&self) -> Uses<'_>;
+    fn uses(&self) -> KeyDependencies<'_>;
 }
 
 impl UsesKeys for CreateSecret {
-    fn uses(&self) -> Uses<'_> {
-        Uses { value: self.value.as_ref(), replicas: &self.add_replicas.regions, ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies {
+            value: self.value.as_ref(),
+            replicas: &self.add_replicas.regions,
+            ..KeyDependencies::default()
+        }
     }
 }
 
 impl UsesKeys for PutSecretValue {
-    fn uses(&self) -> Uses<'_> {
-        Uses { value: Some(&self.value), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { value: Some(&self.value), ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for UpdateSecret {
-    fn uses(&self) -> Uses<'_> {
-        Uses { value: self.value.as_ref(), rewrap: self.rewrap.as_ref(), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { value: self.value.as_ref(), rewrap: self.rewrap.as_ref(), ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for ReplicateSecretToRegions {
-    fn uses(&self) -> Uses<'_> {
-        Uses { replicas: &self.add.regions, ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { replicas: &self.add.regions, ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for RewrapDataKeys {
-    fn uses(&self) -> Uses<'_> {
-        Uses { named: Some(&self.to.key), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { named: Some(&self.to.key), ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for WrapForReplica {
-    fn uses(&self) -> Uses<'_> {
-        Uses { for_replica: Some(self), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { for_replica: Some(self), ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for ChangeKey {
-    fn uses(&self) -> Uses<'_> {
-        Uses { named: Some(&self.key), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { named: Some(&self.key), ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for CreateAlias {
-    fn uses(&self) -> Uses<'_> {
-        Uses { named: Some(&self.key), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { named: Some(&self.key), ..KeyDependencies::default() }
     }
 }
 
 impl UsesKeys for UpdateAlias {
-    fn uses(&self) -> Uses<'_> {
-        Uses { named: Some(&self.key), ..Uses::default() }
+    fn uses(&self) -> KeyDependencies<'_> {
+        KeyDependencies { named: Some(&self.key), ..KeyDependencies::default() }
     }
 }
 
 /// Returns `true` if `command` changes a key or alias rather than wrapping anything.
-const fn is_about_keys(command: &Command) -> bool {
+const fn is_key_management(command: &Command) -> bool {
     matches!(command, Command::ChangeKey(_) | Command::CreateAlias(_) | Command::UpdateAlias(_))
 }
 
 /// Returns the keys that must exist and be unchanged for `command` to apply.
-fn keys_of(command: &Command) -> impl Iterator<Item = &KeyId> {
-    let Uses { named, value, rewrap, replicas, for_replica } = command.uses();
+fn required_keys(command: &Command) -> impl Iterator<Item = &KeyId> {
+    let KeyDependencies { named, value, rewrap, replicas, for_replica } = command.uses();
     let wraps = rewrap.into_iter().chain(replicas.iter().filter_map(|to| to.wraps.as_ref()));
-    let wrapped = wraps.flat_map(wrapping).chain(for_replica.into_iter().flat_map(wrapping_later));
-    named.into_iter().chain(value.into_iter().flat_map(sealing)).chain(wrapped)
+    let wrapped = wraps.flat_map(keys_of_wraps).chain(for_replica.into_iter().flat_map(keys_of_replica_wraps));
+    named.into_iter().chain(value.into_iter().flat_map(keys_of_value)).chain(wrapped)
 }
 
-fn sealing(value: &SealedValue) -> impl Iterator<Item = &KeyId> {
+fn keys_of_value(value: &SealedValue) -> impl Iterator<Item = &KeyId> {
     iter::once(&value.key).chain(value.replica_wraps.iter().map(|wrap| &wrap.by.key))
 }
 
 /// Returns the keys that unwrapped or wrapped a data key.
-fn wrapping(wraps: &VersionWraps) -> impl Iterator<Item = &KeyId> {
+fn keys_of_wraps(wraps: &VersionWraps) -> impl Iterator<Item = &KeyId> {
     let opened = wraps.versions.iter().filter(|wrap| wrap.wrapped_key.is_some());
     iter::once(&wraps.by.key).chain(opened.map(|wrap| &wrap.from.key))
 }
 
-fn wrapping_later(command: &WrapForReplica) -> impl Iterator<Item = &KeyId> {
+fn keys_of_replica_wraps(command: &WrapForReplica) -> impl Iterator<Item = &KeyId> {
     iter::once(&command.by.key).chain(command.wraps.iter().map(|wrap| &wrap.from.key))
 }

@@ -69,14 +69,14 @@ impl DestroyedKeys {
 
     /// Records that the log entry at `index` also contains the material of a destroyed key. Does nothing if the key has
     /// no tombstone.
-    pub(crate) fn is_in_log_through(&mut self, id: &KeyId, index: u64) {
+    pub(crate) fn extend_last_log_index(&mut self, id: &KeyId, index: u64) {
         let Some(known) = self.by_id.get(id).and_then(|uid| self.by_uid.get(uid)) else { return };
         let later = DestroyedKey { index: known.index.max(index), ..known.as_ref().clone() };
         self.by_uid.put(later);
     }
 
     /// Evicts the oldest tombstones that exceed the limit and returns their key IDs.
-    fn forget_oldest(&mut self) -> Vec<KeyId> {
+    fn evict_excess(&mut self) -> Vec<KeyId> {
         let mut forgotten = Vec::new();
         while self.by_uid.len() > limits::DESTROYED_KEYS
             && let Some((uid, oldest)) = self.by_uid.get_min().cloned()
@@ -89,7 +89,7 @@ impl DestroyedKeys {
     }
 
     /// Returns `true` if `by_id` matches the records exactly.
-    pub(crate) fn are_found(&self) -> bool {
+    pub(crate) fn is_index_consistent(&self) -> bool {
         let is_found = |(uid, key): (&u64, &Arc<DestroyedKey>)| key.uid == *uid && self.by_id.get(&key.id) == Some(uid);
         self.by_uid.iter().all(is_found) && self.by_id.len() == self.by_uid.len()
     }
@@ -108,7 +108,7 @@ impl State {
     /// immediately. To keep the command short, it removes a limited number of grants and leaves the rest to later
     /// commands.
     pub(crate) fn purge_keys(&mut self, index: u64, command: &PurgeKeys) -> Applied {
-        if self.is_held() {
+        if self.is_paused_after_restore() {
             return Applied::Purged;
         }
         let now = self.stamped.min(command.not_after);
@@ -121,7 +121,7 @@ impl State {
             }
             grants -= self.drop_grants_of(id, grants);
         }
-        self.forget_destroyed_keys();
+        self.evict_key_tombstones();
         Applied::Purged
     }
 
@@ -133,12 +133,12 @@ impl State {
             self.destroy(index, key);
             self.drop_grants_of(&key.id, 0);
         }
-        self.forget_destroyed_keys();
+        self.evict_key_tombstones();
         keys.len()
     }
 
-    fn forget_destroyed_keys(&mut self) {
-        for id in self.keys.destroyed.forget_oldest() {
+    fn evict_key_tombstones(&mut self) {
+        for id in self.keys.destroyed.evict_excess() {
             // Without the tombstone, the account and region of these grants would be unknown.
             self.drop_grants_of(&id, usize::MAX);
         }
@@ -148,8 +148,8 @@ impl State {
         self.remove_key(key);
         self.drop_aliases_of(&key.id);
         self.drop_rewrap_of(key);
-        let (account, region) = key.place();
-        let destroyed = DestroyedKey { uid: self.draw_uid(), id: key.id, account, region, at: self.time, index };
+        let (account, region) = key.scope();
+        let destroyed = DestroyedKey { uid: self.allocate_uid(), id: key.id, account, region, at: self.time, index };
         self.keys.destroyed.put(destroyed);
     }
 }

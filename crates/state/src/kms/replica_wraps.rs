@@ -169,7 +169,7 @@ impl State {
         let mut next = self.secrets.get(&replica.primary).ok_or(Refusal::Conflict)?.as_ref().clone();
         let (mut count, region) = (0, replica.region.clone());
         for ReplicaWrap { part, from, wrapped_key } in wraps {
-            let Some(entry) = next.versions.of_part(part) else { continue };
+            let Some(entry) = next.versions.find_by_part(part) else { continue };
             let Some(value) = entry.version.value.as_ref().filter(|value| value.wrapped_by() == from) else { continue };
             if value.replica_wraps.of(&region).is_none() {
                 let wrap = RegionWrap { region: region.clone(), by, wrapped_key };
@@ -186,7 +186,7 @@ impl State {
     }
 
     /// Returns `true` if the keys of all versions that could not be unwrapped are unchanged since `decided_at`.
-    pub(super) fn unopened_unchanged_since(&self, wraps: &VersionWraps, decided_at: u64) -> bool {
+    pub(super) fn unusable_keys_unchanged_since(&self, wraps: &VersionWraps, decided_at: u64) -> bool {
         let mut unopened = wraps.versions.iter().filter(|wrap| wrap.wrapped_key.is_none());
         let is_same = |key: &EncryptionKey| key.changed_at.max(key.tagged_at) <= decided_at;
         // A destroyed key cannot become usable again.
@@ -194,7 +194,7 @@ impl State {
     }
 
     /// Updates the index of replicas that are missing a wrap.
-    pub(crate) fn note_wraps(&mut self, replica: &Replica, primary: &Secret) {
+    pub(crate) fn track_missing_wraps(&mut self, replica: &Replica, primary: &Secret) {
         if replica.lacks_wraps(primary) {
             self.replicas.unwrapped.insert(replica.uid);
         } else {
@@ -216,7 +216,7 @@ impl Replica {
 impl Secret {
     /// Checks that the wraps for a new replica cover exactly the versions that have values, under their current keys.
     /// Fails with `Conflict` otherwise.
-    pub(crate) fn must_have_exactly(&self, wraps: &VersionWraps) -> Result<(), Refusal> {
+    pub(crate) fn check_wraps_match(&self, wraps: &VersionWraps) -> Result<(), Refusal> {
         let mut wrapped = wraps.versions.iter();
         let with_values =
             self.versions.iter().filter_map(|entry| Some((&entry.version.id, entry.version.value.as_ref()?)));
@@ -236,7 +236,7 @@ impl Secret {
     /// that the key needed for that has been destroyed.
     pub(crate) fn add_wraps(&mut self, region: &Region, wraps: &VersionWraps, is_there: impl Fn(&KeyId) -> bool) {
         for wrap in &wraps.versions {
-            let Some(entry) = self.versions.of_id(&wrap.version) else { continue };
+            let Some(entry) = self.versions.find_by_id(&wrap.version) else { continue };
             let Some(value) = &entry.version.value else { continue };
             let replica_wraps = match wrap.wrapped_key.clone() {
                 Some(wrapped_key) => {
@@ -277,13 +277,13 @@ impl SealedValue {
     pub(crate) fn of_region(&self, region: &Region) -> Self {
         let mut value = Self { replica_wraps: RegionWraps::default(), ..self.clone() };
         if let Some(wrap) = self.replica_wraps.of(region) {
-            value = value.wrapped_anew(wrap.by, wrap.wrapped_key.clone());
+            value = value.with_wrapped_key(wrap.by, wrap.wrapped_key.clone());
         }
         value
     }
 
     /// Replaces the wrap for the secret's own region.
-    pub(super) fn wrapped_anew(self, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
+    pub(super) fn with_wrapped_key(self, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         let KeyVersion { key, material } = by;
         Self { key, material, wrapped_key, ..self }
     }
@@ -299,7 +299,7 @@ impl SealedValue {
     /// Replaces the wrap for a replica's region, or for the secret's own region if `region` is `None`.
     pub(super) fn rewrapped_in(&self, region: Option<&Region>, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         match region {
-            None => self.clone().wrapped_anew(by, wrapped_key),
+            None => self.clone().with_wrapped_key(by, wrapped_key),
             Some(region) => {
                 let wrap = RegionWrap { region: region.clone(), by, wrapped_key };
                 Self { replica_wraps: self.replica_wraps.with(wrap), ..self.clone() }

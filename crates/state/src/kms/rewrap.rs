@@ -132,7 +132,7 @@ impl State {
         if !goes_on || next.is_some_and(|next| next <= cursor) {
             return Err(Refusal::Conflict);
         }
-        self.must_be_enabled(&to.key)?;
+        self.check_key_enabled(&to.key)?;
         let mut rewrapped = 0;
         for of_one in rewraps.chunk_by(|one, next| one.secret == next.secret) {
             rewrapped += self.rewrap_versions(to, of_one);
@@ -159,7 +159,7 @@ impl State {
         let mut count = 0;
         for Rewrap { part, from, wrapped_key, .. } in rewraps {
             let from = KeyVersion { key: to.key, material: *from };
-            let Some(entry) = next.versions.of_part(*part) else { continue };
+            let Some(entry) = next.versions.find_by_part(*part) else { continue };
             let value = entry.version.value.as_ref();
             let Some(value) = value.filter(|value| value.wrapped_in(region.as_ref()) == Some(from)) else { continue };
             let value = value.rewrapped_in(region.as_ref(), to, wrapped_key.clone());
@@ -202,7 +202,7 @@ fn is_wrapped_by(version: &Version, by: KeyVersion) -> bool {
 /// Returns a copy of the version with its wrapped data key replaced.
 fn rewrapped(entry: &VersionEntry, to: KeyVersion, wrapped_key: Arc<[u8]>) -> VersionEntry {
     let version = entry.version.as_ref();
-    let value = version.value.clone().map(|value| value.wrapped_anew(to, wrapped_key));
+    let value = version.value.clone().map(|value| value.with_wrapped_key(to, wrapped_key));
     VersionEntry::new(Arc::new(Version { value, ..version.clone() }), entry.last_accessed)
 }
 

@@ -28,7 +28,7 @@ pub(crate) struct Keys {
 impl Keys {
     /// Returns `true` if the key, alias and grant tables are pointer-equal to those in `earlier`. Authorization does
     /// not depend on the other fields.
-    pub(crate) fn grant_the_same_as(&self, earlier: &Self) -> bool {
+    pub(crate) fn is_authorization_unchanged(&self, earlier: &Self) -> bool {
         let Self { by_id, aliases, grants, index: _, left_grants: _, destroyed: _, rewraps: _ } = self;
         by_id.ptr_eq(&earlier.by_id)
             && aliases.by_uid.ptr_eq(&earlier.aliases.by_uid)

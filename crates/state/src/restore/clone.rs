@@ -18,12 +18,12 @@ impl State {
     /// Access keys and passwords are revoked, and rotation, replication and notifications are disabled. The caller must
     /// then start a new epoch.
     #[must_use]
-    pub fn for_another_cluster(mut self, keys: Vec<Resealed>) -> Self {
+    pub fn into_cloned_cluster(mut self, keys: Vec<Resealed>) -> Self {
         self.reseal(0, Reseal { keys });
         self.deactivate_access_keys();
-        self.end_rotations();
-        self.end_replication();
-        self.end_notifications();
+        self.disable_all_rotations();
+        self.remove_all_replicas();
+        self.clear_notifications();
         self.sign_ins = SignIns::default();
         self.trails = Table::default();
         (self.keyring, self.founding) = (None, None);
@@ -31,7 +31,7 @@ impl State {
         self
     }
 
-    fn end_rotations(&mut self) {
+    fn disable_all_rotations(&mut self) {
         let rotates = |secret: &&Arc<Secret>| secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
         let rotated: Vec<_> = self.secrets.values().filter(rotates).cloned().collect();
         for secret in rotated {
@@ -42,7 +42,7 @@ impl State {
         self.rotations = Rotations::default();
     }
 
-    fn end_replication(&mut self) {
+    fn remove_all_replicas(&mut self) {
         let primaries: BTreeSet<_> = self.replicas.by_uid.values().map(|replica| replica.primary).collect();
         for primary in primaries {
             self.drop_replicas_of(primary);

@@ -19,13 +19,13 @@ use crate::cluster::keyring::Keyring;
 use crate::cluster::level::Level;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::proposal_results::Proposals;
-use crate::secrets::change_history::Changes;
+use crate::secrets::change_history::ChangeHistory;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
 /// The number of log indexes reserved for an epoch. The next epoch starts at a multiple of this. No cluster writes this
 /// many entries after its last backup.
-const INDEXES_OF_A_LIFE: u64 = 1 << 40;
+const INDEXES_PER_EPOCH: u64 = 1 << 40;
 /// The level that introduced restores.
 const SINCE: Level = Level(2);
 /// The first level that stores [`Founding::ancestors`].
@@ -82,7 +82,7 @@ pub struct FormerMember {
 /// The parameters of a restore. They take into account everything that is left of the cluster, including backups newer
 /// than the restored one.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct RestoreParams {
     /// Generated for the new epoch.
     pub lineage: Lineage,
     pub at: Timestamp,
@@ -128,7 +128,7 @@ impl State {
     }
 
     /// Returns `true` if rotations and scheduled deletions are paused until an operator resumes them.
-    pub fn is_held(&self) -> bool {
+    pub fn is_paused_after_restore(&self) -> bool {
         self.founding.as_ref().is_some_and(|founding| founding.held)
     }
 
@@ -164,16 +164,16 @@ impl State {
     /// Returns the initial state of a new epoch, which starts at the log index in its [`Founding`]. Returns `None` if
     /// the state was never bootstrapped.
     #[must_use]
-    pub fn found(mut self, found: Found) -> Option<Self> {
-        let Found { lineage, at, from_index, last_epoch, last_index, level, former, keyring } = found;
+    pub fn start_epoch(mut self, found: RestoreParams) -> Option<Self> {
+        let RestoreParams { lineage, at, from_index, last_epoch, last_index, level, former, keyring } = found;
         self.cluster.as_ref()?;
         let epoch = last_epoch.max(self.epoch()).saturating_add(1);
         let last_index = last_index.max(from_index).max(self.last_index());
-        let index = (last_index | (INDEXES_OF_A_LIFE - 1)).saturating_add(1);
+        let index = (last_index | (INDEXES_PER_EPOCH - 1)).saturating_add(1);
         self.proposals = Proposals { forgotten_through: index, ..Proposals::default() };
         (self.boots, self.certificates) = (Table::default(), Table::default());
-        self.changes = Changes::default();
-        self.take_level(level.max(self.level()).max(SINCE), false);
+        self.changes = ChangeHistory::default();
+        self.store_level(level.max(self.level()).max(SINCE), false);
         self.keyring = keyring.map(|(sealed, terms)| {
             let (revision, retired_at) =
                 self.keyring.as_ref().map_or((0, 0), |before| (before.revision, before.retired_at));
@@ -195,7 +195,7 @@ impl State {
         applied.max(founded).max(self.proposals.forgotten_through)
     }
 
-    pub(crate) fn end_hold(&mut self, command: &Resume) -> Outcome {
+    pub(crate) fn resume_after_restore(&mut self, command: &Resume) -> Outcome {
         let founding = self.founding.as_mut().filter(|founding| founding.epoch == command.epoch);
         Arc::make_mut(founding.ok_or(Refusal::Conflict)?).held = false;
         Ok(Applied::BootNoted)

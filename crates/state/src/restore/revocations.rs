@@ -21,11 +21,11 @@ use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::builder::{StateBuilder, UnexpectedRecord};
 use crate::store::record::{Counters, Record, RecordKey, RecordKind};
-use crate::store::table::{Each, Rows, Stored, Table};
+use crate::store::table::{BoxedIter, Rows, Stored, Table};
 
 /// Counts of the identities, credentials and keys that are valid in an earlier state but not in a later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ended {
+pub struct RevocationCounts {
     /// Accounts that were closed.
     pub accounts: usize,
     /// Users that were deleted.
@@ -48,7 +48,7 @@ pub struct Ended {
 
 impl State {
     /// Counts what has been revoked since `earlier`.
-    pub fn ended_since(&self, earlier: &Self) -> Ended {
+    pub fn revocations_since(&self, earlier: &Self) -> RevocationCounts {
         let (now, then) = (&self.identities, &earlier.identities);
         let is_closed = |id: &&AccountId| earlier.is_open(**id) && !self.is_open(**id);
         let is_active = |key: &AccessKey| now.access_keys.get(&key.id).is_some_and(|now| now.active);
@@ -58,16 +58,16 @@ impl State {
         let is_deactivated = |device: &&Arc<MfaDevice>| {
             device.enabled.is_some() && self.mfa_device(&device.serial).and_then(|now| now.enabled) != device.enabled
         };
-        Ended {
+        RevocationCounts {
             accounts: earlier.accounts.keys().filter(is_closed).count(),
-            users: gone(&now.users, &then.users),
-            roles: gone(&now.roles, &then.roles),
+            users: count_removed(&now.users, &then.users),
+            roles: count_removed(&now.roles, &then.roles),
             access_keys: then.access_keys.values().filter(lets_nobody_in).count(),
-            bindings: gone(&now.bindings, &then.bindings),
+            bindings: count_removed(&now.bindings, &then.bindings),
             passwords: earlier.sign_ins.profiles.values().filter(is_replaced).count(),
             mfa_devices: then.mfa_devices.values().filter(is_deactivated).count(),
-            identity_providers: gone(&now.oidc_providers, &then.oidc_providers),
-            encryption_keys: gone(&self.keys.by_id, &earlier.keys.by_id),
+            identity_providers: count_removed(&now.oidc_providers, &then.oidc_providers),
+            encryption_keys: count_removed(&self.keys.by_id, &earlier.keys.by_id),
         }
     }
 
@@ -79,22 +79,22 @@ impl State {
     /// # Errors
     /// [`UnexpectedRecord`] if the two states are inconsistent.
     pub fn with_secrets_of(&self, earlier: &Self) -> Result<Self, UnexpectedRecord> {
-        let way = WayBack::new(self, earlier);
+        let way = RestoreMerge::new(self, earlier);
         let mut builder = StateBuilder::default();
         for (key, record) in RecordKind::all().flat_map(|kind| way.records(kind)) {
             builder.push(key, record)?;
         }
         let mut state = builder.finish()?;
-        state.rewrap_as_of(earlier);
+        state.restart_stale_rewraps(earlier);
         Ok(state)
     }
 
-    pub fn active_access_keys(&self) -> usize {
+    pub fn active_access_key_count(&self) -> usize {
         self.identities.access_keys.values().filter(|key| key.active).count()
     }
 
     /// Starts a rewrap job for each key whose data keys may still be wrapped with older key material in `earlier`.
-    fn rewrap_as_of(&mut self, earlier: &Self) {
+    fn restart_stale_rewraps(&mut self, earlier: &Self) {
         let was_done = |key: &EncryptionKey| {
             let then = earlier.encryption_key(&key.id).and_then(|then| earlier.rewrap_job(then));
             then.is_some_and(|job| job.material == key.newest_material() && job.finished.is_some())
@@ -106,18 +106,18 @@ impl State {
 }
 
 /// Counts the records that are in `then` but not in `now`.
-fn gone<R: Stored>(now: &Table<R>, then: &Table<R>) -> usize {
+fn count_removed<R: Stored>(now: &Table<R>, then: &Table<R>) -> usize {
     then.keys().filter(|key| !now.contains_key(*key)).count()
 }
 
 /// Merges the secrets of an earlier state into the newest one.
-struct WayBack<'a> {
+struct RestoreMerge<'a> {
     newest: &'a State,
     earlier: &'a State,
     policies: BTreeMap<SecretUid, ResourcePolicy>,
 }
 
-impl<'a> WayBack<'a> {
+impl<'a> RestoreMerge<'a> {
     fn new(newest: &'a State, earlier: &'a State) -> Self {
         let mut way = Self { newest, earlier, policies: BTreeMap::new() };
         way.policies = way.policies();
@@ -125,16 +125,20 @@ impl<'a> WayBack<'a> {
     }
 
     /// Returns the merged records of one kind, in key order.
-    fn records(&self, kind: RecordKind) -> Each<'_, (RecordKey, Record)> {
+    fn records(&self, kind: RecordKind) -> BoxedIter<'_, (RecordKey, Record)> {
         match kind {
             RecordKind::Counters => Box::new(iter::once(self.counters())),
             RecordKind::Secret => Box::new(self.secrets().map(|secret| Record::secret(secret))),
             RecordKind::Version => Box::new(self.secrets().flat_map(|secret| {
                 secret.versions.iter().map(move |entry| Record::version(secret.uid, &entry.version))
             })),
-            RecordKind::Replica => self.of_kept_secrets(&self.earlier.replicas.by_uid, |replica| replica.primary),
-            RecordKind::RotationJob => self.of_kept_secrets(&self.earlier.rotations.jobs, |job| job.secret),
-            RecordKind::PastRotations => self.of_kept_secrets(&self.earlier.past_rotations, |past| past.secret),
+            RecordKind::Replica => {
+                self.records_of_restored_secrets(&self.earlier.replicas.by_uid, |replica| replica.primary)
+            }
+            RecordKind::RotationJob => self.records_of_restored_secrets(&self.earlier.rotations.jobs, |job| job.secret),
+            RecordKind::PastRotations => {
+                self.records_of_restored_secrets(&self.earlier.past_rotations, |past| past.secret)
+            }
             RecordKind::ResourcePolicy => Box::new(self.policies.iter().map(move |(secret, policy)| {
                 (RecordKey::numbered(kind, secret.0), Record::ResourcePolicy(Arc::new(policy.clone())))
             })),
@@ -193,11 +197,11 @@ impl<'a> WayBack<'a> {
             next_uid: newest.next_uid.max(earlier.next_uid),
             forgotten_through: newest.last_index().max(earlier.last_index()),
         };
-        (RecordKey::single(RecordKind::Counters), Record::Counters(counters))
+        (RecordKey::singleton(RecordKind::Counters), Record::Counters(counters))
     }
 
     fn secrets(&self) -> impl Iterator<Item = &Arc<Secret>> + Send {
-        self.earlier.secrets.values().filter(move |secret| self.is_kept(secret))
+        self.earlier.secrets.values().filter(move |secret| self.is_restorable(secret))
     }
 
     /// Returns the newest resource policy of each secret that still exists, and the earlier policy of each secret that
@@ -209,7 +213,7 @@ impl<'a> WayBack<'a> {
         };
         let mut policies = BTreeMap::new();
         let mut take = |secret: &Arc<Secret>, policy: &ResourcePolicy| {
-            if self.is_kept(secret) {
+            if self.is_restorable(secret) {
                 policies.insert(secret.uid, ResourcePolicy { secret: secret.uid, ..policy.clone() });
             }
         };
@@ -227,13 +231,13 @@ impl<'a> WayBack<'a> {
     }
 
     /// Returns the records of an earlier table that belong to restored secrets.
-    fn of_kept_secrets<R: Stored>(
+    fn records_of_restored_secrets<R: Stored>(
         &self,
         table: &Table<R>,
         secret_of: fn(&R) -> SecretUid,
-    ) -> Each<'static, (RecordKey, Record)> {
+    ) -> BoxedIter<'static, (RecordKey, Record)> {
         let is_kept =
-            |record: &R| self.earlier.secrets.get(&secret_of(record)).is_some_and(|secret| self.is_kept(secret));
+            |record: &R| self.earlier.secrets.get(&secret_of(record)).is_some_and(|secret| self.is_restorable(secret));
         let mut kept = table.clone();
         for record in table.values().filter(|record| !is_kept(record)) {
             kept.remove(&record.key());
@@ -242,7 +246,7 @@ impl<'a> WayBack<'a> {
     }
 
     /// Returns `true` if the secret's account has not been purged.
-    fn is_kept(&self, secret: &Secret) -> bool {
+    fn is_restorable(&self, secret: &Secret) -> bool {
         let account = secret.namespace.account;
         let has_data = |state| matches!(state, AccountState::Open | AccountState::Closed { .. });
         self.newest.is_first_account(account)

@@ -14,7 +14,7 @@ use types::{SecretArn, StagingLabel, Timestamp, VersionId};
 
 use crate::apply::written;
 use crate::outcome::{Applied, Outcome};
-use crate::refusals::{no_rotation_function, rotation_is_incomplete, token_of_a_value};
+use crate::refusals::{no_rotation_function, rotation_is_incomplete, rotation_token_in_use};
 use crate::rotation::job::{RotationJob, RotationTask};
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
@@ -79,20 +79,21 @@ debug_as_name!(RotateSecret, CancelRotateSecret);
 
 impl Secret {
     /// Returns the version of an incomplete rotation.
-    pub fn rotating(&self) -> Option<&VersionId> {
-        self.holder(&StagingLabel::Pending).filter(|pending| self.holder(&StagingLabel::Current) != Some(pending))
+    pub fn pending_rotation(&self) -> Option<&VersionId> {
+        self.version_with_label(&StagingLabel::Pending)
+            .filter(|pending| self.version_with_label(&StagingLabel::Current) != Some(pending))
     }
 
     /// Returns whether AWSCURRENT is newer than the version of an incomplete rotation. If so, the secret has since been
     /// given a new value, which may point to a different server.
     pub fn has_outdated_rotation(&self) -> bool {
-        self.rotating().is_some_and(|pending| self.is_newer_than(pending))
+        self.pending_rotation().is_some_and(|pending| self.is_newer_than(pending))
     }
 
     /// Returns whether AWSCURRENT is newer than `version`, or `false` if that version no longer exists.
     pub fn is_newer_than(&self, version: &VersionId) -> bool {
         let part = |id| self.version(id).map(|entry| entry.version.part);
-        let current = self.holder(&StagingLabel::Current).and_then(part);
+        let current = self.version_with_label(&StagingLabel::Current).and_then(part);
         part(version).is_some_and(|part| current > Some(part))
     }
 }
@@ -101,7 +102,7 @@ impl State {
     /// Restores AWSPENDING after a new value has removed it, if a test is using the version or the target service may
     /// already have its value. A rollback needs the label.
     pub(crate) fn keep_pending(&self, before: &Secret, labels: &mut Labels) {
-        let Some(pending) = before.rotating() else { return };
+        let Some(pending) = before.pending_rotation() else { return };
         let has_value = before.version(pending).is_some_and(|entry| entry.version.value.is_some());
         let is_needed =
             |job: &Arc<RotationJob>| job.token == *pending && (job.is_set || job.task == RotationTask::Test);
@@ -122,7 +123,7 @@ impl State {
             return if is_retry {
                 Ok(written(secret, Some(token)))
             } else {
-                Err(token_of_a_value(&token, &target).into())
+                Err(rotation_token_in_use(&token, &target).into())
             };
         }
         let asked = |job: &&Arc<RotationJob>| immediately && job.request.as_ref() == Some(&token);
@@ -130,7 +131,7 @@ impl State {
             return Ok(written(secret, Some(job.token.clone())));
         }
         let tests =
-            |job: &Arc<RotationJob>| job.is_under_way() && (&job.token, job.task) == (&token, RotationTask::Test);
+            |job: &Arc<RotationJob>| job.is_in_progress() && (&job.token, job.task) == (&token, RotationTask::Test);
         let is_so = |now: &Arc<Rotation>| {
             function.as_ref().is_none_or(|function| *function == now.function)
                 && rules.as_ref().is_none_or(|rules| now.rules.as_ref() == Some(rules))
@@ -143,11 +144,11 @@ impl State {
             return Ok(written(secret, None));
         }
         let before = secret.rotation.as_ref();
-        let left = secret.rotating().cloned();
+        let left = secret.pending_rotation().cloned();
         // The new rotation reuses the version of a cancelled one.
         let was_cancelled = before.is_some_and(|rotation| !rotation.enabled);
         let job = self.rotations.jobs.get(&secret.uid);
-        let is_busy = job.is_some_and(|job| job.is_under_way());
+        let is_busy = job.is_some_and(|job| job.is_in_progress());
         let was_tested = job.is_some_and(|job| job.task == RotationTask::Test);
         if left.is_some() && (!was_cancelled || is_busy) {
             return Err(rotation_is_incomplete().into());
@@ -175,10 +176,10 @@ impl State {
             Some(left) if immediately => self.resume(uid, left, Some(token)),
             // The incomplete rotation resumes automatically if needed. A test cannot run alongside it.
             Some(_) => {}
-            None if immediately => self.note_rotate_secret(uid, token, RotationTask::Rotate),
+            None if immediately => self.start_rotation_job(uid, token, RotationTask::Rotate),
             // A rotation also ends with a test once its value is AWSCURRENT, and repairs any problem it finds.
             None if is_busy && !was_tested => {}
-            None => self.note_rotate_secret(uid, token, RotationTask::Test),
+            None => self.start_rotation_job(uid, token, RotationTask::Test),
         }
         Ok(applied)
     }
@@ -186,7 +187,7 @@ impl State {
     pub(crate) fn cancel_rotate_secret(&mut self, command: &CancelRotateSecret) -> Outcome {
         let secret = self.live_secret(&command.target)?;
         let Some(rotation) = secret.rotation.as_deref() else { return Ok(written(secret, None)) };
-        let applied: Applied = written(secret, secret.rotating().cloned());
+        let applied: Applied = written(secret, secret.pending_rotation().cloned());
         if rotation.enabled {
             let cancelled = Rotation { enabled: false, ..rotation.clone() };
             let next = Secret { rotation: Some(Arc::new(cancelled)), ..secret.as_ref().clone() };
@@ -200,13 +201,13 @@ impl State {
 ///
 /// Any new current value restarts the schedule. If the value came from the rotation, the rotation is also recorded as
 /// complete.
-pub(crate) fn follow(before: &Secret, next: &mut Secret, now: Timestamp) {
-    let current = next.holder(&StagingLabel::Current);
+pub(crate) fn update_rotation_times(before: &Secret, next: &mut Secret, now: Timestamp) {
+    let current = next.version_with_label(&StagingLabel::Current);
     let Some(rotation) = next.rotation.as_deref().filter(|rotation| rotation.enabled) else { return };
-    if current == before.holder(&StagingLabel::Current) {
+    if current == before.version_with_label(&StagingLabel::Current) {
         return;
     }
-    let has_ended = current.is_some() && current == before.rotating();
+    let has_ended = current.is_some() && current == before.pending_rotation();
     let last_rotated = if has_ended { Some(now) } else { rotation.last_rotated };
     next.rotation = Some(Arc::new(Rotation { counted_from: now, last_rotated, ..rotation.clone() }));
 }

@@ -22,7 +22,7 @@ use crate::rotation::config::Rotation;
 use crate::rotation::rotator::RegisteredRotator;
 use crate::secrets::labels;
 use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
-use crate::secrets::version_quota::make_room;
+use crate::secrets::version_quota::evict_for_new_version;
 use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
@@ -115,46 +115,46 @@ pub struct RotationJob {
 }
 
 impl RotationJob {
-    pub const fn is_under_way(&self) -> bool {
+    pub const fn is_in_progress(&self) -> bool {
         self.ended.is_none()
     }
 
     /// Returns whether the rotation must be resumed: it stopped early, and the target service may have the new value
     /// while applications still get the old one. A cancelled rotation resumes once rotation is enabled again.
-    pub fn has_to_go_on(&self, secret: &Secret) -> bool {
-        self.was_left_behind() && self.has_left_a_value(secret) && self.is_wanted(secret)
+    pub fn needs_resume(&self, secret: &Secret) -> bool {
+        self.failed_or_cancelled() && self.pending_value_may_be_set(secret) && self.is_allowed_to_run(secret)
     }
 
     /// Returns whether the secret's value must be set on the target service again: the secret was given a different
     /// value, possibly an earlier one, while the service may have the rotation's value.
-    pub fn has_to_go_back(&self, secret: &Secret) -> bool {
-        self.was_overtaken(secret) && self.is_wanted(secret)
+    pub fn needs_rollback(&self, secret: &Secret) -> bool {
+        self.was_superseded_after_set(secret) && self.is_allowed_to_run(secret)
     }
 
-    /// Like [`Self::has_to_go_back`], but also true if rotation is disabled or the secret is scheduled for deletion.
-    pub fn was_overtaken(&self, secret: &Secret) -> bool {
-        matches!(self.ended, Some((_, RotationResult::Superseded))) && self.has_left_a_value(secret)
+    /// Like [`Self::needs_rollback`], but also true if rotation is disabled or the secret is scheduled for deletion.
+    pub fn was_superseded_after_set(&self, secret: &Secret) -> bool {
+        matches!(self.ended, Some((_, RotationResult::Superseded))) && self.pending_value_may_be_set(secret)
     }
 
     /// Returns whether the target service may have this rotation's value even though the rotation neither succeeded nor
     /// was rolled back.
-    pub fn may_be_in_force(&self, secret: &Secret) -> bool {
+    pub fn may_be_set_on_target(&self, secret: &Secret) -> bool {
         let has_its_place =
             matches!(self.ended, None | Some((_, RotationResult::Succeeded | RotationResult::RolledBack)));
-        let is_current = secret.holder(&StagingLabel::Current) == Some(&self.token);
+        let is_current = secret.version_with_label(&StagingLabel::Current) == Some(&self.token);
         self.is_set && !has_its_place && !is_current && secret.version(&self.token).is_some()
     }
 
-    const fn was_left_behind(&self) -> bool {
+    const fn failed_or_cancelled(&self) -> bool {
         matches!(self.ended, Some((_, RotationResult::Failed | RotationResult::Cancelled)))
     }
 
     /// Returns whether the target service may have the AWSPENDING value.
-    fn has_left_a_value(&self, secret: &Secret) -> bool {
-        self.is_set && self.task != RotationTask::Test && secret.rotating() == Some(&self.token)
+    fn pending_value_may_be_set(&self, secret: &Secret) -> bool {
+        self.is_set && self.task != RotationTask::Test && secret.pending_rotation() == Some(&self.token)
     }
 
-    fn is_wanted(&self, secret: &Secret) -> bool {
+    fn is_allowed_to_run(&self, secret: &Secret) -> bool {
         // A rollback is useful even if rotation is disabled.
         let is_on = |rotation: &Arc<Rotation>| rotation.enabled || self.task == RotationTask::RollBack;
         !secret.is_scheduled_for_deletion() && secret.rotation.as_ref().is_some_and(is_on)
@@ -270,7 +270,7 @@ impl State {
     }
 
     /// Returns the secrets that rotate on a schedule, starting at UID `first`.
-    pub fn rotating_from(&self, first: SecretUid) -> impl Iterator<Item = &Arc<Secret>> {
+    pub fn auto_rotating_from(&self, first: SecretUid) -> impl Iterator<Item = &Arc<Secret>> {
         self.rotations.configured.range(first..).filter_map(|(uid, _)| self.secrets.get(uid))
     }
 
@@ -284,7 +284,7 @@ impl State {
         let secret = self.live_secret(&target)?.clone();
         match change {
             RotationChange::Begin { counted_from, until } => self.begin_rotation(&secret, token, counted_from, until),
-            RotationChange::Sample => self.sample(&secret, &token),
+            RotationChange::Sample => self.create_test_version(&secret, &token),
             RotationChange::Done(step) => self.step_done(&secret, &token, step),
             RotationChange::Failed { step, reason, retry_at } => {
                 let mut job = self.job_at(&secret, &token, step)?;
@@ -308,7 +308,7 @@ impl State {
     }
 
     /// Starts the first rotation or the test of a configuration. Idempotent for the same token and task.
-    pub(crate) fn note_rotate_secret(&mut self, secret: SecretUid, token: VersionId, task: RotationTask) {
+    pub(crate) fn start_rotation_job(&mut self, secret: SecretUid, token: VersionId, task: RotationTask) {
         let known = self.rotations.jobs.get(&secret).is_some_and(|job| job.token == token && job.task == task);
         if !known {
             self.put_job(RotationJob::new(secret, token, task, self.stamped));
@@ -324,13 +324,13 @@ impl State {
     ) -> Outcome {
         let is_due = |rotation: &Arc<Rotation>| rotation.enabled && rotation.counted_from == counted_from;
         let before = self.rotations.jobs.get(&secret.uid).cloned();
-        let is_busy = before.as_ref().is_some_and(|job| job.is_under_way());
-        if is_busy || self.is_held() || !secret.rotation.as_ref().is_some_and(is_due) {
+        let is_busy = before.as_ref().is_some_and(|job| job.is_in_progress());
+        if is_busy || self.is_paused_after_restore() || !secret.rotation.as_ref().is_some_and(is_due) {
             return Err(Refusal::Conflict);
         }
         let mut job = RotationJob::new(secret.uid, token.clone(), RotationTask::Rotate, self.stamped);
         job.until = Some(until);
-        if let Some(pending) = secret.rotating() {
+        if let Some(pending) = secret.pending_rotation() {
             if *pending != token {
                 return Err(Refusal::Conflict);
             }
@@ -366,10 +366,10 @@ impl State {
             return Err(Refusal::Conflict);
         }
         let mut next = secret.clone();
-        make_room(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
+        evict_for_new_version(&mut next, self.time, self.quota(Quota::VersionsPerSecret))?;
         labels::place(&mut next.labels, StagingLabel::Pending, token);
         let placeholder = Version {
-            part: next.draw_part(),
+            part: next.allocate_part(),
             id: token.clone(),
             created: self.time,
             value: None,
@@ -380,9 +380,9 @@ impl State {
         Ok(next)
     }
 
-    fn sample(&mut self, secret: &Arc<Secret>, token: &VersionId) -> Outcome {
+    fn create_test_version(&mut self, secret: &Arc<Secret>, token: &VersionId) -> Outcome {
         let job = self.job_at(secret, token, RotationStep::TestSecret)?;
-        if job.task != RotationTask::Test || secret.rotating().is_some() {
+        if job.task != RotationTask::Test || secret.pending_rotation().is_some() {
             return Err(Refusal::Conflict);
         }
         let next = self.with_placeholder(secret, token)?;
@@ -394,7 +394,10 @@ impl State {
     fn step_done(&mut self, secret: &Arc<Secret>, token: &VersionId, step: RotationStep) -> Outcome {
         let mut job = self.job_at(secret, token, step)?;
         let is_last = job.task.step_after(step).is_none();
-        if is_last && job.task == RotationTask::Rotate && secret.holder(&StagingLabel::Current) != Some(token) {
+        if is_last
+            && job.task == RotationTask::Rotate
+            && secret.version_with_label(&StagingLabel::Current) != Some(token)
+        {
             return Err(Refusal::Conflict);
         }
         // A rollback may repeat a step, and it counts failures across all its steps.
@@ -421,12 +424,12 @@ impl State {
 
     fn retry(&mut self, secret: &Arc<Secret>, token: VersionId) -> Outcome {
         let before = self.rotations.jobs.get(&secret.uid).cloned();
-        if let Some(job) = before.as_deref().filter(|job| job.is_under_way() && job.token == token) {
+        if let Some(job) = before.as_deref().filter(|job| job.is_in_progress() && job.token == token) {
             let job = RotationJob { failures: 0, retry_at: None, until: None, ..job.clone() };
             self.put_job(job);
             return Ok(written(secret, Some(token)));
         }
-        if secret.rotating() != Some(&token) {
+        if secret.pending_rotation() != Some(&token) {
             return Err(Refusal::Conflict);
         }
         let Some(rotation) = secret.rotation.as_deref() else { return Err(Refusal::Conflict) };
@@ -452,12 +455,12 @@ impl State {
     }
 
     fn roll_back(&mut self, secret: &Arc<Secret>, token: VersionId) -> Outcome {
-        if secret.rotating() != Some(&token) {
+        if secret.pending_rotation() != Some(&token) {
             return Err(Refusal::Conflict);
         }
         let before = self.rotations.jobs.get(&secret.uid).cloned();
         let before = before.as_deref().filter(|job| job.token == token);
-        match before.filter(|job| job.is_under_way()).map(|job| job.task) {
+        match before.filter(|job| job.is_in_progress()).map(|job| job.task) {
             Some(RotationTask::Test) => return Err(Refusal::Conflict),
             // A retry of the same request.
             Some(RotationTask::RollBack) => return Ok(written(secret, Some(token))),
@@ -477,7 +480,7 @@ impl State {
     /// Returns whether a rotation is about to make `version` AWSCURRENT.
     pub(crate) fn is_finishing(&self, secret: &Secret, version: Option<&VersionId>) -> bool {
         let is_it = |job: &&Arc<RotationJob>| {
-            job.is_under_way()
+            job.is_in_progress()
                 && (job.task, job.step) == (RotationTask::Rotate, RotationStep::FinishSecret)
                 && Some(&job.token) == version
         };
@@ -487,12 +490,12 @@ impl State {
     /// Returns the in-progress job if it creates version `token` and is at `step`. Otherwise fails with Conflict.
     fn job_at(&self, secret: &Secret, token: &VersionId, step: RotationStep) -> Result<RotationJob, Refusal> {
         let job = self.rotations.jobs.get(&secret.uid);
-        let job = job.filter(|job| job.is_under_way() && job.token == *token && job.step == step);
+        let job = job.filter(|job| job.is_in_progress() && job.token == *token && job.step == step);
         job.map(|job| job.as_ref().clone()).ok_or(Refusal::Conflict)
     }
 
     fn put_job(&mut self, job: RotationJob) {
-        self.keep_rotation_before(&job);
+        self.archive_previous_rotation(&job);
         self.rotations.jobs.put(job);
     }
 
@@ -500,7 +503,7 @@ impl State {
     fn end_job(&mut self, secret: &Arc<Secret>, job: RotationJob, result: RotationResult) {
         let mut next = secret.as_ref().clone();
         match (job.task, result) {
-            (RotationTask::Test, _) => drop_sample(&mut next, &job.token),
+            (RotationTask::Test, _) => drop_test_version(&mut next, &job.token),
             (RotationTask::RollBack, RotationResult::RolledBack) => {
                 labels::detach(&mut next.labels, &StagingLabel::Pending);
             }
@@ -514,11 +517,14 @@ impl State {
 
     /// Ends an in-progress job if a change to its secret requires it. A failed rotation is also no longer resumed
     /// automatically once a caller gives the secret a different value.
-    pub(crate) fn follow_by_job(&mut self, before: &Secret, next: &mut Secret) {
+    pub(crate) fn reconcile_rotation_job(&mut self, before: &Secret, next: &mut Secret) {
         let Some(job) = self.rotations.jobs.get(&next.uid) else { return };
-        if !job.is_under_way() {
-            let is_to_end = |secret| job.has_to_go_on(secret) || job.has_to_go_back(secret);
-            if job.was_left_behind() && job.has_left_a_value(next) && is_superseded(before, next, &job.token) {
+        if !job.is_in_progress() {
+            let is_to_end = |secret| job.needs_resume(secret) || job.needs_rollback(secret);
+            if job.failed_or_cancelled()
+                && job.pending_value_may_be_set(next)
+                && is_superseded(before, next, &job.token)
+            {
                 let ended = Some((self.stamped, RotationResult::Superseded));
                 self.put_job(RotationJob { ended, ..job.as_ref().clone() });
             } else if is_to_end(next) && !is_to_end(before) {
@@ -538,16 +544,16 @@ impl State {
             return;
         };
         if job.task == RotationTask::Test {
-            drop_sample(next, &job.token);
+            drop_test_version(next, &job.token);
         }
         let ended = RotationJob { ended: Some((self.stamped, result)), ..job.as_ref().clone() };
         self.put_job(ended);
     }
 
     /// Updates the index of secrets with automatic rotation.
-    pub(crate) fn note_rotation(&mut self, secret: &Secret) {
+    pub(crate) fn update_rotation_index(&mut self, secret: &Secret) {
         match &secret.rotation {
-            Some(rotation) if rotates_by_itself(secret) => {
+            Some(rotation) if rotates_automatically(secret) => {
                 let known = self.rotations.configured.get(&secret.uid);
                 if known.is_none_or(|known| !Arc::ptr_eq(known, rotation)) {
                     self.rotations.configured.insert(secret.uid, rotation.clone());
@@ -561,16 +567,16 @@ impl State {
         }
     }
 
-    pub(crate) fn forget_rotation(&mut self, secret: SecretUid) {
+    pub(crate) fn remove_rotation_state(&mut self, secret: SecretUid) {
         self.rotations.configured.remove(&secret);
         self.rotations.jobs.remove(&secret);
         self.past_rotations.remove(&secret);
     }
 
     /// Checks that every entry in the automatic rotation index matches its secret.
-    pub(crate) fn invariant_rotations_are_of_secrets(&self) -> Result<(), BrokenInvariant> {
+    pub(crate) fn invariant_rotation_index_matches_secrets(&self) -> Result<(), BrokenInvariant> {
         for (uid, rotation) in &self.rotations.configured {
-            let secret = self.secrets.get(uid).filter(|secret| rotates_by_itself(secret));
+            let secret = self.secrets.get(uid).filter(|secret| rotates_automatically(secret));
             let is_known = secret.is_some_and(|secret| secret.rotation.as_ref() == Some(rotation));
             let key = || RecordKey::numbered(RecordKind::Secret, uid.0);
             require(is_known, key, "does not match its entry in the rotation index")?;
@@ -579,14 +585,14 @@ impl State {
     }
 
     /// Checks that a secret is in the index if and only if it rotates automatically.
-    pub(crate) fn invariant_rotation_is_found(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
-        let is_found = self.rotations.configured.contains_key(&secret.uid) == rotates_by_itself(secret);
+    pub(crate) fn invariant_rotation_is_indexed(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
+        let is_found = self.rotations.configured.contains_key(&secret.uid) == rotates_automatically(secret);
         let key = || RecordKey::numbered(RecordKind::Secret, secret.uid.0);
         require(is_found, key, "is missing from the rotation index or is indexed by mistake")
     }
 }
 
-fn rotates_by_itself(secret: &Secret) -> bool {
+fn rotates_automatically(secret: &Secret) -> bool {
     let is_on = |rotation: &Arc<Rotation>| rotation.enabled && rotation.rules.is_some();
     !secret.is_scheduled_for_deletion() && secret.rotation.as_ref().is_some_and(is_on)
 }
@@ -594,7 +600,7 @@ fn rotates_by_itself(secret: &Secret) -> bool {
 /// Returns whether setSecret may have started for the AWSPENDING version. If that version's job is no longer recorded,
 /// assumes so whenever the version has a value.
 fn is_set(secret: &Secret, job: Option<&RotationJob>) -> bool {
-    let pending = secret.rotating();
+    let pending = secret.pending_rotation();
     match job.filter(|job| Some(&job.token) == pending) {
         Some(job) => job.is_set,
         None => pending.and_then(|id| secret.version(id)).is_some_and(|entry| entry.version.value.is_some()),
@@ -604,16 +610,17 @@ fn is_set(secret: &Secret, job: Option<&RotationJob>) -> bool {
 /// Returns whether a change gives the secret a value other than the rotation's, or removes AWSPENDING from the
 /// rotation's version.
 fn is_superseded(before: &Secret, next: &Secret, token: &VersionId) -> bool {
-    let current = next.holder(&StagingLabel::Current);
+    let current = next.version_with_label(&StagingLabel::Current);
     if current == Some(token) {
         return false;
     }
-    current != before.holder(&StagingLabel::Current) || next.holder(&StagingLabel::Pending) != Some(token)
+    current != before.version_with_label(&StagingLabel::Current)
+        || next.version_with_label(&StagingLabel::Pending) != Some(token)
 }
 
 /// Removes a test's temporary version, unless it has gained another label.
-fn drop_sample(secret: &mut Secret, token: &VersionId) {
-    if secret.rotating() == Some(token) {
+fn drop_test_version(secret: &mut Secret, token: &VersionId) {
+    if secret.pending_rotation() == Some(token) {
         labels::detach(&mut secret.labels, &StagingLabel::Pending);
         if !secret.is_labelled(token) {
             secret.versions.retain(|entry| entry.version.id != *token);
@@ -635,9 +642,9 @@ impl Stored for RotationJob {
 
     fn check(&self, state: &State) -> Check {
         let secret = state.secrets.get(&self.secret).ok_or("refers to a missing secret")?;
-        let holds = |label| secret.holder(&label) == Some(&self.token);
+        let holds = |label| secret.version_with_label(&label) == Some(&self.token);
         let has_version = holds(StagingLabel::Pending) || holds(StagingLabel::Current);
-        let is_whole = !self.is_under_way() || self.task == RotationTask::Test || has_version;
+        let is_whole = !self.is_in_progress() || self.task == RotationTask::Test || has_version;
         ensure(is_whole, "is in progress, but its version is neither AWSPENDING nor AWSCURRENT")
     }
 }

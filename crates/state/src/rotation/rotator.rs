@@ -39,7 +39,7 @@ pub enum RotatorKind {
     /// A database rotator built into Conclave.
     BuiltIn {
         database: Database,
-        reach: Reach,
+        reach: RotatorAllowlist,
         /// The minimum TLS mode for connections. If `None`, it is derived from the CA setting and the secrets.
         tls_mode: Option<TlsMode>,
     },
@@ -62,7 +62,7 @@ pub enum Database {
 
 /// The hosts, users and secrets that a built-in rotator may use, as given at registration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reach {
+pub struct RotatorAllowlist {
     /// Host names that it may connect to.
     pub hosts: Vec<Arc<str>>,
     /// Address ranges that it may connect to, in CIDR notation.
@@ -128,7 +128,7 @@ impl State {
         if self.rotations.rotators.len() >= limits::ROTATORS {
             return Err(too_many().into());
         }
-        let rotator = RegisteredRotator { uid: self.draw_uid(), namespace, name, terms, created: self.time };
+        let rotator = RegisteredRotator { uid: self.allocate_uid(), namespace, name, terms, created: self.time };
         self.rotations.rotators.put(rotator);
         Ok(Applied::RotatorChanged)
     }

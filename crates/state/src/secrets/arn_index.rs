@@ -7,7 +7,7 @@ use crate::secrets::secret::SecretUid;
 
 /// Maps full ARNs to secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Arns(OrdMap<Key, SecretUid>);
+pub(crate) struct ArnIndex(OrdMap<Key, SecretUid>);
 
 /// An ARN ordered by its suffix first. ARNs share long prefixes and end in random characters, so the suffix, stored
 /// inline in the map's nodes, decides almost every comparison.
@@ -34,9 +34,9 @@ impl Key {
     }
 }
 
-impl Arns {
+impl ArnIndex {
     /// Builds the index in bulk. If two secrets share an ARN, fails with the UID of the later one.
-    pub(crate) fn of_entries(mut entries: Vec<Entry>) -> Result<Self, SecretUid> {
+    pub(crate) fn from_entries(mut entries: Vec<Entry>) -> Result<Self, SecretUid> {
         entries.sort_unstable();
         let twice = entries.windows(2).find(|pair| pair[0].0 == pair[1].0);
         if let Some([_, Entry(_, uid)]) = twice {
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn arns_with_same_suffix_are_distinct() {
         let [one, two, short] = ["arn:one-a1b2c3d4", "arn:two-a1b2c3d4", "c3d4"].map(SecretArn::from_stored);
-        let mut arns = Arns::default();
+        let mut arns = ArnIndex::default();
         arns.insert(&one, SecretUid(1));
         arns.insert(&two, SecretUid(2));
         assert_eq!(
@@ -84,12 +84,12 @@ mod tests {
     fn bulk_build_matches_individual_inserts() {
         let arns = ["arn:one-a1b2c3d4", "arn:two-a1b2c3d4", "arn:three-00000000", "c3d4"].map(SecretArn::from_stored);
         let entries = || arns.iter().zip(1..).map(|(arn, uid)| Entry::new(arn, SecretUid(uid)));
-        let mut one_by_one = Arns::default();
+        let mut one_by_one = ArnIndex::default();
         arns.iter().zip(1..).for_each(|(arn, uid)| one_by_one.insert(arn, SecretUid(uid)));
-        let at_once = Arns::of_entries(entries().collect()).unwrap();
+        let at_once = ArnIndex::from_entries(entries().collect()).unwrap();
         assert_eq!(at_once, one_by_one);
         assert_eq!(at_once.get(&arns[2]), Some(&SecretUid(3)));
         let twice = entries().chain([Entry::new(&arns[0], SecretUid(9))]);
-        assert_eq!(Arns::of_entries(twice.collect()), Err(SecretUid(9)));
+        assert_eq!(ArnIndex::from_entries(twice.collect()), Err(SecretUid(9)));
     }
 }

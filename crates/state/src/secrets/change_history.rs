@@ -54,7 +54,7 @@ debug_as_name!(GoneSecret);
 
 /// The change history and its tombstones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Changes {
+pub(crate) struct ChangeHistory {
     /// `None` until the first watcher connects.
     pub(crate) history: Option<Arc<History>>,
     pub(crate) gone: Table<GoneSecret>,
@@ -62,37 +62,37 @@ pub(crate) struct Changes {
     by_index: OrdSet<(u64, SecretUid)>,
 }
 
-impl Changes {
+impl ChangeHistory {
     /// Rebuilds `by_index` after loading.
     pub(crate) fn index(&mut self) {
         self.by_index = self.gone.values().map(|gone| (gone.index, gone.uid)).collect();
     }
 
     /// Adds a tombstone, then evicts those that exceed the limit `most` or have expired.
-    fn remember(&mut self, gone: GoneSecret, most: usize) {
+    fn add_tombstone(&mut self, gone: GoneSecret, most: usize) {
         let now = gone.removed;
         self.by_index.insert((gone.index, gone.uid));
         self.gone.put(gone);
-        while self.by_index.len() > most || self.is_oldest_outdated(now) {
-            self.forget_oldest();
+        while self.by_index.len() > most || self.is_oldest_expired(now) {
+            self.evict_oldest();
         }
     }
 
     /// Returns `true` if the oldest tombstone has expired at `now`.
-    pub(crate) fn is_oldest_outdated(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_oldest_expired(&self, now: Timestamp) -> bool {
         let oldest = self.by_index.get_min().and_then(|(_, uid)| self.gone.get(uid));
-        oldest.is_some_and(|gone| now.since(gone.removed) > limits::GONE_SECRET_AGE)
+        oldest.is_some_and(|gone| now.since(gone.removed) > limits::SECRET_TOMBSTONE_AGE)
     }
 
-    pub(crate) fn forget_oldest(&mut self) {
+    pub(crate) fn evict_oldest(&mut self) {
         let Some((index, uid)) = self.by_index.get_min().copied() else { return };
-        self.forget(index, uid);
+        self.remove_tombstone(index, uid);
         if let Some(history) = &mut self.history {
             Arc::make_mut(history).forgotten_through = index;
         }
     }
 
-    fn forget(&mut self, index: u64, uid: SecretUid) {
+    fn remove_tombstone(&mut self, index: u64, uid: SecretUid) {
         self.by_index.remove(&(index, uid));
         self.gone.remove(&uid);
     }
@@ -110,7 +110,7 @@ impl State {
     }
 
     /// Returns the tombstones after the log index `index`, oldest first.
-    pub fn gone_after(&self, index: u64) -> impl Iterator<Item = &Arc<GoneSecret>> {
+    pub fn tombstones_after(&self, index: u64) -> impl Iterator<Item = &Arc<GoneSecret>> {
         let later = (Excluded((index, SecretUid(u64::MAX))), Unbounded);
         self.changes.by_index.range(later).filter_map(|(_, uid)| self.changes.gone.get(uid))
     }
@@ -137,7 +137,7 @@ impl State {
     }
 
     /// Sets the change indexes of a secret that is about to replace its stored version.
-    pub(crate) fn note_change(&self, next: &mut Secret) {
+    pub(crate) fn stamp_change(&self, next: &mut Secret) {
         let index = self.change_index();
         if index == 0 {
             return;
@@ -151,7 +151,7 @@ impl State {
 
     /// Adds a tombstone for a deleted secret. A closed account needs none, because its watches are permanently
     /// terminated.
-    pub(crate) fn note_gone(&mut self, secret: &Secret) {
+    pub(crate) fn record_tombstone(&mut self, secret: &Secret) {
         let index = self.change_index();
         if index == 0 || !self.is_open(secret.namespace.account) {
             return;
@@ -159,14 +159,14 @@ impl State {
         let Secret { uid, namespace, name, arn, .. } = secret;
         let (namespace, name, arn) = (namespace.clone(), name.clone(), arn.clone());
         let gone = GoneSecret { uid: *uid, namespace, name, arn, removed: self.time, index };
-        self.changes.remember(gone, limits::GONE_SECRETS);
+        self.changes.add_tombstone(gone, limits::SECRET_TOMBSTONES);
     }
 
     /// Drops the tombstones of an account that is being purged.
-    pub(crate) fn forget_gone_of(&mut self, account: AccountId) {
+    pub(crate) fn purge_tombstones_of(&mut self, account: AccountId) {
         let of_account = |gone: &&Arc<GoneSecret>| gone.namespace.account == account;
         let gone: Vec<_> = self.changes.gone.values().filter(of_account).map(|gone| (gone.index, gone.uid)).collect();
-        gone.into_iter().for_each(|(index, uid)| self.changes.forget(index, uid));
+        gone.into_iter().for_each(|(index, uid)| self.changes.remove_tombstone(index, uid));
     }
 }
 
@@ -225,12 +225,12 @@ mod tests {
         GoneSecret { uid: SecretUid(index), namespace, name, arn, removed, index }
     }
 
-    fn changes() -> Changes {
+    fn changes() -> ChangeHistory {
         let history = History { id: [1; 16], since: 0, forgotten_through: 0 };
-        Changes { history: Some(Arc::new(history)), ..Changes::default() }
+        ChangeHistory { history: Some(Arc::new(history)), ..ChangeHistory::default() }
     }
 
-    fn known(changes: &Changes) -> (Vec<u64>, u64) {
+    fn known(changes: &ChangeHistory) -> (Vec<u64>, u64) {
         let indexes = changes.by_index.iter().map(|(index, _)| *index).collect();
         (indexes, changes.history.as_ref().unwrap().forgotten_through)
     }
@@ -238,10 +238,10 @@ mod tests {
     #[test]
     fn evicts_oldest_tombstones_over_limit() {
         let mut changes = changes();
-        (1..=5).for_each(|index| changes.remember(gone(index, 0), 3));
+        (1..=5).for_each(|index| changes.add_tombstone(gone(index, 0), 3));
         assert_eq!(known(&changes), (vec![3, 4, 5], 2));
         assert_eq!(changes.gone.len(), 3);
-        let mut loaded = Changes { by_index: OrdSet::new(), ..changes.clone() };
+        let mut loaded = ChangeHistory { by_index: OrdSet::new(), ..changes.clone() };
         loaded.index();
         assert_eq!(loaded, changes);
     }
@@ -251,7 +251,7 @@ mod tests {
         let days = 24;
         let mut changes = changes();
         for (index, hours) in [(1, 0), (2, days), (3, 30 * days), (4, 31 * days + 1)] {
-            changes.remember(gone(index, hours), 100);
+            changes.add_tombstone(gone(index, hours), 100);
         }
         assert_eq!(known(&changes), (vec![3, 4], 2));
     }

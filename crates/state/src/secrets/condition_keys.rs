@@ -16,7 +16,7 @@ use crate::state::State;
 
 impl State {
     /// Returns the target secret if `command` may change its condition attributes.
-    pub(crate) fn with_facts_before(&self, command: &Command) -> Option<Arc<Secret>> {
+    pub(crate) fn secret_before_attribute_change(&self, command: &Command) -> Option<Arc<Secret>> {
         let may_change = matches!(
             command,
             Command::TagResource(_)
@@ -28,7 +28,7 @@ impl State {
     }
 
     /// Updates `facts_changed_at` if the secret's tags or rotation function differ from `before`.
-    pub(crate) fn note_facts(&mut self, index: u64, before: &Secret) {
+    pub(crate) fn track_attribute_change(&mut self, index: u64, before: &Secret) {
         let function = |rotation: &Option<Arc<Rotation>>| rotation.as_ref().map(|rotation| rotation.function.clone());
         let Some(secret) = self.secrets.get(&before.uid) else { return };
         if secret.tags != before.tags || function(&secret.rotation) != function(&before.rotation) {
@@ -39,19 +39,19 @@ impl State {
 
     /// Returns `true` if the secret's condition attributes are unchanged since `decided_at`, or if no policy that
     /// applies to the request references them.
-    pub(crate) fn facts_unchanged_since(&self, primary: &Secret, principal: &Principal, decided_at: u64) -> bool {
-        let own = || self.resource_policy_of(primary).is_some_and(|policy| policy.asks_of_secrets());
-        primary.facts_changed_at <= decided_at || !(self.asks_of_secrets(principal) || own())
+    pub(crate) fn attributes_unchanged_since(&self, primary: &Secret, principal: &Principal, decided_at: u64) -> bool {
+        let own = || self.resource_policy_of(primary).is_some_and(|policy| policy.uses_secret_attributes());
+        primary.facts_changed_at <= decided_at || !(self.has_secret_conditions(principal) || own())
     }
 
     /// Returns `true` if any of the principal's policies has a condition on a secret's attributes.
-    pub fn asks_of_secrets(&self, principal: &Principal) -> bool {
-        self.has_policy(principal, Policy::asks_of_secrets)
+    pub fn has_secret_conditions(&self, principal: &Principal) -> bool {
+        self.has_policy(principal, Policy::uses_secret_attributes)
     }
 
     /// Returns `true` if any of the principal's policies has a condition on an encryption key's tags or aliases.
-    pub(crate) fn asks_of_keys(&self, principal: &Principal) -> bool {
-        self.has_policy(principal, Policy::asks_of_keys)
+    pub(crate) fn has_key_conditions(&self, principal: &Principal) -> bool {
+        self.has_policy(principal, Policy::uses_key_attributes)
     }
 
     fn has_policy(&self, principal: &Principal, is_one: impl Fn(&Policy) -> bool) -> bool {

@@ -12,7 +12,7 @@ use types::{Namespace, Timestamp};
 
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
-use crate::store::table::Each;
+use crate::store::table::BoxedIter;
 
 /// A date that secrets can be sorted by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,10 +24,10 @@ pub enum SecretDate {
 }
 
 /// A position in a date order. Secrets with the same date are in creation order.
-pub type DatedPlace = (Option<Timestamp>, SecretUid);
+pub type DatePosition = (Option<Timestamp>, SecretUid);
 
 impl SecretDate {
-    pub fn place_of(self, secret: &Secret) -> DatedPlace {
+    pub fn position_of(self, secret: &Secret) -> DatePosition {
         match self {
             Self::Changed => (Some(secret.last_changed), secret.uid),
             Self::Accessed => (secret.last_accessed, secret.uid),
@@ -40,7 +40,7 @@ impl SecretDate {
 pub struct DateOrder {
     namespace: Namespace,
     date: SecretDate,
-    places: OrdSet<DatedPlace>,
+    places: OrdSet<DatePosition>,
     /// The secrets and replicas of all accounts in that state, retained to diff against later states.
     secrets: OrdMap<SecretUid, Arc<Secret>>,
     replicas: OrdMap<SecretUid, Arc<Secret>>,
@@ -52,7 +52,7 @@ type Changed<'a> = (Option<&'a Arc<Secret>>, Option<&'a Arc<Secret>>);
 /// Builds a [`DateOrder`] one secret at a time, so that the caller can yield between steps.
 pub struct DateOrdering<'a> {
     made: DateOrder,
-    changes: Each<'a, Changed<'a>>,
+    changes: BoxedIter<'a, Changed<'a>>,
 }
 
 impl DateOrder {
@@ -70,7 +70,7 @@ impl DateOrder {
     }
 
     /// Starts updating the order to `state`. Takes one step for each secret that differs, in any account.
-    pub fn following<'a>(&'a self, state: &'a State) -> DateOrdering<'a> {
+    pub fn update_to<'a>(&'a self, state: &'a State) -> DateOrdering<'a> {
         let (secrets, replicas) = (&state.secrets, &state.replicas.shown);
         let changes = self.secrets.diff(secrets).chain(self.replicas.diff(replicas)).map(move |item| match item {
             DiffItem::Add(_, new) => (None, Some(new)),
@@ -99,7 +99,7 @@ impl DateOrder {
     }
 
     /// Returns the secrets after `place`, or those before it in reverse order if `descending` is set.
-    pub fn secrets_from(&self, place: Option<DatedPlace>, descending: bool) -> Each<'_, SecretUid> {
+    pub fn secrets_from(&self, place: Option<DatePosition>, descending: bool) -> BoxedIter<'_, SecretUid> {
         let place = place.map_or(Bound::Unbounded, Bound::Excluded);
         if descending {
             Box::new(self.places.range((Bound::Unbounded, place)).rev().map(|(_, uid)| *uid))
@@ -115,7 +115,7 @@ impl DateOrdering<'_> {
         let Some((before, after)) = self.changes.next() else { return false };
         let DateOrder { namespace, date, places, .. } = &mut self.made;
         let place = |secret: Option<&Arc<Secret>>| {
-            secret.filter(|secret| secret.namespace == *namespace).map(|secret| date.place_of(secret))
+            secret.filter(|secret| secret.namespace == *namespace).map(|secret| date.position_of(secret))
         };
         let (before, after) = (place(before), place(after));
         if before != after {

@@ -28,7 +28,7 @@ impl State {
 
 /// Returns the secret with updated dates, or `None` if nothing changes.
 fn touched(secret: &Secret, entry: &Access, day: Timestamp) -> Option<Secret> {
-    let older = secret.versions.of_part(entry.part).filter(|version| version.last_accessed < Some(day));
+    let older = secret.versions.find_by_part(entry.part).filter(|version| version.last_accessed < Some(day));
     if secret.last_accessed >= Some(day) && older.is_none() {
         return None;
     }

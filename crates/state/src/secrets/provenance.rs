@@ -42,7 +42,7 @@ impl State {
     }
 
     /// Archives the secret's most recent rotation if `next` is a different one.
-    pub(crate) fn keep_rotation_before(&mut self, next: &RotationJob) {
+    pub(crate) fn archive_previous_rotation(&mut self, next: &RotationJob) {
         let is_other =
             |last: &&Arc<RotationJob>| (last.began, &last.token, last.task) != (next.began, &next.token, next.task);
         let Some(last) = self.rotation_job(next.secret).filter(|_| self.level() > Level::FIRST).filter(is_other) else {
@@ -55,7 +55,7 @@ impl State {
     }
 
     /// Drops version authors and past rotations, for a downgrade to a level that cannot store them.
-    pub(crate) fn forget_the_past(&mut self) {
+    pub(crate) fn clear_authors_and_past_rotations(&mut self) {
         self.past_rotations = Table::default();
         let has_author = |entry: &&VersionEntry| entry.version.author.is_some();
         let named = self.secrets.values().filter(|secret| secret.versions.iter().any(|entry| has_author(&entry)));

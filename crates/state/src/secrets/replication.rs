@@ -144,7 +144,7 @@ debug_as_name!(
 
 impl State {
     /// Returns the secret's in-sync replicas, as requests see them in their regions.
-    pub fn replicas_shown(&self, primary: &Secret) -> impl Iterator<Item = &Arc<Secret>> {
+    pub fn materialized_replicas(&self, primary: &Secret) -> impl Iterator<Item = &Arc<Secret>> {
         self.replicas_of(primary.uid).filter_map(|replica| self.replicas.shown.get(&replica.uid))
     }
 
@@ -183,7 +183,7 @@ impl State {
     }
 
     /// Fails with InvalidParameter if the secret is a replica.
-    pub(crate) fn must_be_no_replica(&self, secret: &Secret) -> Result<(), Refusal> {
+    pub(crate) fn ensure_not_replica(&self, secret: &Secret) -> Result<(), Refusal> {
         if self.is_replica(secret) { Err(not_on_a_replica().into()) } else { Ok(()) }
     }
 
@@ -195,9 +195,9 @@ impl State {
     pub(crate) fn replicate(&mut self, index: u64, command: &ReplicateSecretToRegions) -> Outcome {
         let secret = self.live_secret(&command.target)?.clone();
         let regions = &command.add.regions;
-        regions.iter().filter_map(|to| to.wraps.as_ref()).try_for_each(|wraps| secret.must_have_exactly(wraps))?;
-        self.must_take_replicas(&secret.namespace, &secret.name, Some(secret.uid), &command.add)?;
-        if !regions.iter().all(|to| self.may_leave_its_key(&secret, to)) {
+        regions.iter().filter_map(|to| to.wraps.as_ref()).try_for_each(|wraps| secret.check_wraps_match(wraps))?;
+        self.check_replica_quotas(&secret.namespace, &secret.name, Some(secret.uid), &command.add)?;
+        if !regions.iter().all(|to| self.can_change_replica_key(&secret, to)) {
             // On retry, the proposer reports what is wrong with the key.
             return Err(Refusal::Conflict);
         }
@@ -218,7 +218,7 @@ impl State {
         let secret = self.live_secret(&command.target)?.clone();
         let goes = |replica: &&Arc<Replica>| command.regions.contains(&replica.region);
         let gone: Vec<_> = self.replicas_of(secret.uid).filter(goes).cloned().collect();
-        gone.iter().for_each(|replica| self.end_replica(replica));
+        gone.iter().for_each(|replica| self.delete_replica(replica));
         if !gone.is_empty() {
             let mut next = secret.as_ref().clone();
             next.retain_wraps(|region| !command.regions.contains(region));
@@ -244,7 +244,7 @@ impl State {
             // On retry, the proposer creates the wrap or reports why it cannot.
             return Err(Refusal::Conflict);
         }
-        let versions = found.versions.iter().filter(is_own).map(|entry| self.own_copy(&found, entry)).collect();
+        let versions = found.versions.iter().filter(is_own).map(|entry| self.promoted_version(&found, entry)).collect();
         let promoted = Secret {
             versions,
             // Rotation stays with the primary.
@@ -255,9 +255,9 @@ impl State {
             ..found.as_ref().clone()
         };
         self.drop_replica(&replica);
-        self.index(Arc::new(promoted));
+        self.insert_secret(Arc::new(promoted));
         self.begin_stretch(found.uid);
-        self.copy_belongings(index, &primary, found.uid);
+        self.copy_dependent_records(index, &primary, found.uid);
         let mut primary = primary.as_ref().clone();
         primary.retain_wraps(|region| *region != replica.region);
         primary.key_changed_at = index;
@@ -287,7 +287,7 @@ impl State {
         let Some(replica) = self.replicas.by_uid.get(&access.secret) else { return };
         let Some(primary) = self.secrets.get(&replica.primary) else { return };
         let Some(touched) = replica.touched(&primary.versions, access.part, day) else { return };
-        let shown = Arc::new(touched.shown(primary));
+        let shown = Arc::new(touched.materialize(primary));
         self.replicas.shown.insert(touched.uid, shown);
         self.replicas.by_uid.put(touched);
     }
@@ -297,8 +297,8 @@ impl State {
         let in_sync = |replica: &&Arc<Replica>| replica.status == ReplicaStatus::InSync;
         let replicas: Vec<_> = self.replicas_of(primary.uid).filter(in_sync).cloned().collect();
         for replica in replicas {
-            self.replicas.shown.insert(replica.uid, Arc::new(replica.shown(primary)));
-            self.note_wraps(&replica, primary);
+            self.replicas.shown.insert(replica.uid, Arc::new(replica.materialize(primary)));
+            self.track_missing_wraps(&replica, primary);
         }
     }
 
@@ -306,31 +306,31 @@ impl State {
     ///
     /// # Errors
     /// Fails if a replica has no primary, or shares its name or ARN with another secret.
-    pub(crate) fn enter_replicas(&mut self) -> Result<(), BrokenInvariant> {
+    pub(crate) fn index_replicas(&mut self) -> Result<(), BrokenInvariant> {
         for replica in self.replicas.by_uid.clone().values() {
             let key = || RecordKey::numbered(RecordKind::Replica, replica.uid.0);
             self.replicas.links.insert((replica.primary, replica.uid));
             let Some(primary) = self.secrets.get(&replica.primary).cloned() else {
                 return Err(BrokenInvariant { key: key(), why: "refers to a missing secret" });
             };
-            self.note_wraps(replica, &primary);
+            self.track_missing_wraps(replica, &primary);
             if replica.status == ReplicaStatus::InSync {
-                let shown = replica.shown(&primary);
+                let shown = replica.materialize(&primary);
                 let is_free = self.secret_named(&shown.namespace, &shown.name).is_none()
                     && self.secret_by_arn(&shown.arn).is_none();
                 require(is_free, key, "has the same name or ARN as another secret")?;
-                self.show(shown);
+                self.index_replica(shown);
             }
         }
         Ok(())
     }
 
     /// Checks that the replica indexes have no stale entries.
-    pub(crate) fn invariant_replicas_are_found(&self) -> Result<(), BrokenInvariant> {
+    pub(crate) fn invariant_no_stale_replica_entries(&self) -> Result<(), BrokenInvariant> {
         let mut found = self.replicas.shown.keys().chain(&self.replicas.unwrapped);
         let holds = self.replicas.links.len() == self.replicas.by_uid.len()
             && found.all(|uid| self.replicas.by_uid.contains_key(uid));
-        require(holds, || RecordKey::single(RecordKind::Replica), "has stale index entries")
+        require(holds, || RecordKey::singleton(RecordKind::Replica), "has stale index entries")
     }
 
     /// Checks that versions have wraps only for regions with an in-sync replica.
@@ -368,7 +368,7 @@ impl State {
     ///
     /// # Errors
     /// InvalidParameter, which AWS's model lists for both operations that create replicas.
-    pub(crate) fn must_take_replicas(
+    pub(crate) fn check_replica_quotas(
         &self,
         home: &Namespace,
         name: &SecretName,
@@ -388,7 +388,7 @@ impl State {
             let there = Namespace { account: home.account, region: region.clone() };
             if self.secret_named(&there, name).is_none() {
                 let with_code = |error| ApiError { code: ErrorCode::InvalidParameter, ..error };
-                self.must_take_one_more(&there).map_err(with_code)?;
+                self.check_secret_quota(&there).map_err(with_code)?;
             }
         }
         Ok(())
@@ -396,8 +396,8 @@ impl State {
 
     /// Returns whether a replica may switch to the requested key. A replica cannot switch away from a disabled key,
     /// because that would make its values readable again.
-    fn may_leave_its_key(&self, secret: &Secret, to: &ReplicaRegion) -> bool {
-        let mut there = self.replicas_shown(secret).filter(|replica| replica.namespace.region == to.region);
+    fn can_change_replica_key(&self, secret: &Secret, to: &ReplicaRegion) -> bool {
+        let mut there = self.materialized_replicas(secret).filter(|replica| replica.namespace.region == to.region);
         let has_values = secret.versions.iter().any(|entry| entry.version.value.is_some());
         !has_values
             || there.all(|replica| {
@@ -426,7 +426,8 @@ impl State {
                 }
                 continue;
             }
-            let status = match self.has_room(secret, &wanted.region, add.force.is_some() && !wanted.lacks_key) {
+            let status = match self.claim_replica_name(secret, &wanted.region, add.force.is_some() && !wanted.lacks_key)
+            {
                 _ if wanted.lacks_key => ReplicaStatus::NoKey,
                 true => ReplicaStatus::InSync,
                 false => ReplicaStatus::NameTaken,
@@ -437,7 +438,7 @@ impl State {
             // Allocate a new UID so that UIDs stay in creation order.
             known.iter().for_each(|replica| self.drop_replica(replica));
             let replica = Replica {
-                uid: SecretUid(self.draw_uid()),
+                uid: SecretUid(self.allocate_uid()),
                 primary: secret.uid,
                 region: wanted.region.clone(),
                 kms_key_id: wanted.kms_key_id.clone(),
@@ -449,8 +450,8 @@ impl State {
             self.replicas.links.insert((secret.uid, replica.uid));
             let with_wraps = changed.get_or_insert_default();
             if status == ReplicaStatus::InSync {
-                self.show(replica.shown(secret));
-                self.note_wraps(&replica, secret);
+                self.index_replica(replica.materialize(secret));
+                self.track_missing_wraps(&replica, secret);
                 with_wraps.push(replica.region.clone());
             }
             self.replicas.by_uid.put(replica);
@@ -460,17 +461,17 @@ impl State {
 
     /// Returns whether the secret's name is available in `region`. With `force`, deletes a secret that has the name,
     /// unless it is a replica or has replicas: that would affect a region that the request did not name.
-    fn has_room(&mut self, secret: &Secret, region: &Region, force: bool) -> bool {
+    fn claim_replica_name(&mut self, secret: &Secret, region: &Region, force: bool) -> bool {
         let namespace = Namespace { account: secret.namespace.account, region: region.clone() };
         let Some(other) = self.secret_named(&namespace, &secret.name).cloned() else { return true };
-        let gives_way = force && self.can_give_way(&other);
+        let gives_way = force && self.can_be_overwritten(&other);
         if gives_way {
             self.purge(&other);
         }
         gives_way
     }
 
-    fn can_give_way(&self, secret: &Secret) -> bool {
+    fn can_be_overwritten(&self, secret: &Secret) -> bool {
         !self.is_replica(secret) && !self.is_replicated(secret)
     }
 
@@ -489,7 +490,7 @@ impl State {
         let mut elsewhere = add.regions.iter().filter(|to| !to.lacks_key && to.region != home.region);
         elsewhere.all(|to| {
             let there = Namespace { account: home.account, region: to.region.clone() };
-            let other = self.secret_named(&there, name).filter(|other| self.can_give_way(other));
+            let other = self.secret_named(&there, name).filter(|other| self.can_be_overwritten(other));
             let is_known = |other: &Arc<Secret>| {
                 named.contains(&other.arn) && self.access_unchanged_since(other, principal, decided_at)
             };
@@ -498,22 +499,22 @@ impl State {
     }
 
     /// Adds a materialized replica to the lookup indexes.
-    fn show(&mut self, shown: Secret) {
-        self.enter(&shown);
+    fn index_replica(&mut self, shown: Secret) {
+        self.add_to_lookups(&shown);
         self.replicas.shown.insert(shown.uid, Arc::new(shown));
     }
 
     /// Deletes all replicas of a secret that is about to be deleted.
     pub(crate) fn drop_replicas_of(&mut self, primary: SecretUid) {
         let replicas: Vec<_> = self.replicas_of(primary).cloned().collect();
-        replicas.iter().for_each(|replica| self.end_replica(replica));
+        replicas.iter().for_each(|replica| self.delete_replica(replica));
     }
 
     /// Deletes a replica and records the deletion for watches in its region.
-    fn end_replica(&mut self, replica: &Replica) {
+    fn delete_replica(&mut self, replica: &Replica) {
         let shown = self.replicas.shown.get(&replica.uid).cloned();
         self.drop_replica(replica);
-        shown.iter().for_each(|shown| self.note_gone(shown));
+        shown.iter().for_each(|shown| self.record_tombstone(shown));
     }
 
     fn drop_replica(&mut self, replica: &Replica) {
@@ -521,13 +522,13 @@ impl State {
         self.replicas.links.remove(&(replica.primary, replica.uid));
         self.replicas.unwrapped.remove(&replica.uid);
         if let Some(shown) = self.replicas.shown.remove(&replica.uid) {
-            self.leave(&shown);
+            self.remove_from_lookups(&shown);
         }
     }
 
     /// Copies a replica's version for promotion. The copy records the ARN that its value is encrypted under and uses
     /// the wrap of the replica's region.
-    fn own_copy(&self, replica: &Secret, entry: &VersionEntry) -> VersionEntry {
+    fn promoted_version(&self, replica: &Secret, entry: &VersionEntry) -> VersionEntry {
         let version = entry.version.as_ref();
         let sealed_under = version.value.as_ref().map(|_| self.sealed_under(replica, version).clone());
         let value = version.value.as_ref().map(|value| value.of_region(&replica.namespace.region));
@@ -537,7 +538,7 @@ impl State {
 
 impl Replica {
     /// Builds the secret that requests see in the replica's region.
-    fn shown(&self, primary: &Secret) -> Secret {
+    fn materialize(&self, primary: &Secret) -> Secret {
         let namespace = Namespace { account: primary.namespace.account, region: self.region.clone() };
         Secret {
             uid: self.uid,
@@ -548,13 +549,13 @@ impl Replica {
             rotation: None,
             created: self.created,
             last_accessed: self.last_accessed,
-            versions: primary.versions.iter().map(|entry| self.dated(entry)).collect(),
+            versions: primary.versions.iter().map(|entry| self.with_access_date(entry)).collect(),
             ..primary.clone()
         }
     }
 
     /// Returns a version of the primary with this region's last-accessed date.
-    fn dated(&self, entry: &VersionEntry) -> VersionEntry {
+    fn with_access_date(&self, entry: &VersionEntry) -> VersionEntry {
         VersionEntry { last_accessed: self.version_accessed(entry.version.part), ..entry.clone() }
     }
 
@@ -565,7 +566,7 @@ impl Replica {
 
     /// Returns the replica with updated last-accessed dates, or `None` if nothing changes.
     fn touched(&self, versions: &Versions, part: u64, day: Timestamp) -> Option<Self> {
-        let is_older = versions.of_part(part).is_some() && self.version_accessed(part) < Some(day);
+        let is_older = versions.find_by_part(part).is_some() && self.version_accessed(part) < Some(day);
         if self.status != ReplicaStatus::InSync || self.last_accessed >= Some(day) && !is_older {
             return None;
         }
@@ -573,7 +574,7 @@ impl Replica {
         next.last_accessed = next.last_accessed.max(Some(day));
         if is_older {
             // Drop the dates of deleted versions, so that there are never more dates than versions.
-            next.versions_accessed.retain(|(known, _)| *known != part && versions.of_part(*known).is_some());
+            next.versions_accessed.retain(|(known, _)| *known != part && versions.find_by_part(*known).is_some());
             let place = next.versions_accessed.partition_point(|(known, _)| *known < part);
             next.versions_accessed.insert(place, (part, day));
         }
@@ -617,7 +618,7 @@ impl Stored for Replica {
         let is_sorted = self.versions_accessed.is_sorted_by(|(a, _), (b, _)| a < b);
         ensure(is_sorted, "has unsorted or duplicate last-accessed entries")?;
         let shown = state.replicas.shown.get(&self.uid).map(AsRef::as_ref);
-        let expected = (self.status == ReplicaStatus::InSync).then(|| self.shown(primary));
+        let expected = (self.status == ReplicaStatus::InSync).then(|| self.materialize(primary));
         ensure(shown == expected.as_ref(), "does not match its primary")?;
         let is_noted = state.replicas.unwrapped.contains(&self.uid) == self.lacks_wraps(primary);
         ensure(is_noted, "disagrees with the index of replicas that lack wraps")

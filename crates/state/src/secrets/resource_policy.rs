@@ -13,7 +13,7 @@ use policy::Policy;
 use types::{Principal, SecretArn};
 
 use crate::command::Command;
-use crate::iam::{Document, names_others};
+use crate::iam::{Document, names_cross_account_principals};
 use crate::outcome::{Applied, Outcome};
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
@@ -54,8 +54,8 @@ impl State {
     }
 
     /// Returns the policy text for display, with deleted principals shown by their unique IDs.
-    pub fn shown_resource_policy(&self, secret: &Secret) -> Option<Arc<str>> {
-        self.document_of(secret).map(|document| self.shown(secret.namespace.account, document))
+    pub fn displayed_resource_policy(&self, secret: &Secret) -> Option<Arc<str>> {
+        self.document_of(secret).map(|document| self.render_policy(secret.namespace.account, document))
     }
 
     /// Returns a secret's parsed policy. For a replica, Deny statements that name the primary also apply.
@@ -85,7 +85,7 @@ impl State {
         let primary = self.primary_of(secret.uid);
         let policy = self.policies.get(&primary);
         policy.is_none_or(|policy| policy.changed_at <= decided_at)
-            && self.facts_unchanged_since(self.secrets.get(&primary).unwrap_or(secret), principal, decided_at)
+            && self.attributes_unchanged_since(self.secrets.get(&primary).unwrap_or(secret), principal, decided_at)
     }
 
     pub(crate) fn put_resource_policy(&mut self, index: u64, command: PutResourcePolicy) -> Outcome {
@@ -102,7 +102,8 @@ impl State {
             Applied::Written { arn: secret.arn.clone(), name: secret.name.clone(), version: None, stages: Vec::new() };
         let account = secret.namespace.account;
         let document = text.map(|text| self.resource_document(account, text)).transpose()?;
-        let may_differ = document.as_ref().is_some_and(|document| names_others(document.text(), account));
+        let may_differ =
+            document.as_ref().is_some_and(|document| names_cross_account_principals(document.text(), account));
         if may_differ || self.document_of(&secret) != document.as_ref() {
             let policy = ResourcePolicy { secret: secret.uid, document, changed_at: index };
             self.policies.put(policy);

@@ -27,7 +27,7 @@ pub struct KmsKeyId {
 
 impl KmsKeyId {
     /// Returns the identifier as the request gave it.
-    pub fn shown(&self) -> &str {
+    pub fn as_given(&self) -> &str {
         self.given.as_ref().unwrap_or(&self.arn)
     }
 }
@@ -92,12 +92,12 @@ pub struct Secret {
 
 impl Secret {
     /// Returns the version that has `label`.
-    pub fn holder(&self, label: &StagingLabel) -> Option<&VersionId> {
+    pub fn version_with_label(&self, label: &StagingLabel) -> Option<&VersionId> {
         labels::holder(&self.labels, label)
     }
 
     pub fn version(&self, id: &VersionId) -> Option<&VersionEntry> {
-        self.versions.of_id(id)
+        self.versions.find_by_id(id)
     }
 
     /// Returns the namespace to use in the fingerprint of a value with this token. For a version inherited as a
@@ -129,7 +129,7 @@ impl Secret {
     }
 
     /// Allocates the part number for a new version.
-    pub(crate) const fn draw_part(&mut self) -> u64 {
+    pub(crate) const fn allocate_part(&mut self) -> u64 {
         let part = self.next_part;
         self.next_part += 1;
         part
@@ -150,7 +150,7 @@ pub struct VersionEntry {
 
 impl VersionEntry {
     pub fn new(version: Arc<Version>, last_accessed: Option<Timestamp>) -> Self {
-        let mark = Self::mark_of(&version.id);
+        let mark = Self::id_suffix(&version.id);
         Self { version, last_accessed, mark }
     }
 
@@ -165,7 +165,7 @@ impl VersionEntry {
         Self::new(Arc::new(Version { part, id, created, value: Some(value), sealed_under: None, author }), None)
     }
 
-    pub(crate) fn mark_of(id: &VersionId) -> [u8; 8] {
+    pub(crate) fn id_suffix(id: &VersionId) -> [u8; 8] {
         id.as_str().as_bytes().last_chunk().copied().unwrap_or_default()
     }
 }

@@ -13,12 +13,12 @@ impl Secret {
     /// # Errors
     /// InvalidRequest if the number of tags would grow beyond `most`.
     pub fn tagged(&self, new: Vec<Tag>, most: usize) -> Result<Self, ApiError> {
-        Ok(Self { tags: with(self.tags.as_ref(), new, most)?, ..self.clone() })
+        Ok(Self { tags: merge_tags(self.tags.as_ref(), new, most)?, ..self.clone() })
     }
 
     /// Returns the secret without the tags that have these keys.
     pub fn untagged(&self, keys: &[Arc<str>]) -> Self {
-        Self { tags: without(self.tags.as_ref(), keys), ..self.clone() }
+        Self { tags: remove_tags(self.tags.as_ref(), keys), ..self.clone() }
     }
 }
 
@@ -26,7 +26,7 @@ impl Secret {
 ///
 /// # Errors
 /// InvalidRequest if the quota is exceeded.
-fn with(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Option<Vec<Tag>>, ApiError> {
+fn merge_tags(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Option<Vec<Tag>>, ApiError> {
     if new.is_empty() {
         return Ok(tags.cloned());
     }
@@ -41,6 +41,6 @@ fn with(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Option<Ve
     if next.len() > before.max(most) { Err(tag_quota()) } else { Ok(Some(next)) }
 }
 
-fn without(tags: Option<&Vec<Tag>>, keys: &[Arc<str>]) -> Option<Vec<Tag>> {
+fn remove_tags(tags: Option<&Vec<Tag>>, keys: &[Arc<str>]) -> Option<Vec<Tag>> {
     tags.map(|tags| tags.iter().filter(|tag| !keys.contains(&tag.key)).cloned().collect())
 }

@@ -4,7 +4,8 @@ use types::{ApiError, StagingLabel};
 
 use crate::command::UpdateSecretVersionStage;
 use crate::refusals::{
-    current_must_move, holder_not_named, label_not_there, no_such_version, no_version_named, other_holder,
+    cannot_remove_current, label_not_found, no_such_version, no_version_named, remove_from_version_mismatch,
+    remove_from_version_required,
 };
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
@@ -16,21 +17,21 @@ use crate::secrets::secret::Secret;
 ///
 /// # Errors
 /// ResourceNotFound if the target version does not exist; InvalidParameter for any other invalid move.
-pub(crate) fn updated(secret: &Secret, update: &UpdateSecretVersionStage) -> Result<Labels, ApiError> {
+pub(crate) fn labels_after_update(secret: &Secret, update: &UpdateSecretVersionStage) -> Result<Labels, ApiError> {
     let label = &update.label;
     let (to, from) = (update.move_to.as_ref(), update.remove_from.as_ref());
     if let Some(missing) = to.filter(|id| secret.version(id).is_none()) {
         return Err(no_such_version(missing));
     }
-    let holder = secret.holder(label);
+    let holder = secret.version_with_label(label);
     let mut labels = secret.labels.clone();
     match (to, from, holder) {
         (None, None, _) => return Err(no_version_named()),
-        (None, Some(from), _) if holder != Some(from) => return Err(label_not_there(label, from)),
-        (None, Some(_), _) if *label == StagingLabel::Current => return Err(current_must_move()),
+        (None, Some(from), _) if holder != Some(from) => return Err(label_not_found(label, from)),
+        (None, Some(_), _) if *label == StagingLabel::Current => return Err(cannot_remove_current()),
         (None, Some(_), _) => labels::detach(&mut labels, label),
-        (Some(_), Some(_), _) if holder != from => return Err(other_holder(label)),
-        (Some(to), None, Some(holder)) if holder != to => return Err(holder_not_named(label, holder)),
+        (Some(_), Some(_), _) if holder != from => return Err(remove_from_version_mismatch(label)),
+        (Some(to), None, Some(holder)) if holder != to => return Err(remove_from_version_required(label, holder)),
         (Some(to), ..) if *label == StagingLabel::Current => labels::move_current(&mut labels, to),
         (Some(to), ..) => labels::place(&mut labels, label.clone(), to),
     }

@@ -9,14 +9,15 @@ use crate::secrets::secret::{Secret, Version};
 use crate::state::State;
 
 /// Evicts enough versions for one more to fit, or fails with LimitExceeded.
-pub(crate) fn make_room(secret: &mut Secret, now: Timestamp, most: usize) -> Result<(), ApiError> {
+pub(crate) fn evict_for_new_version(secret: &mut Secret, now: Timestamp, most: usize) -> Result<(), ApiError> {
     let mut excess = (secret.versions.len() + 1).saturating_sub(most);
     if excess == 0 {
         return Ok(());
     }
     let labels = &secret.labels;
     let removable = |version: &Version| {
-        now.since(version.created) > limits::YOUNG_VERSION_AGE && labels.iter().all(|(_, holder)| *holder != version.id)
+        now.since(version.created) > limits::MIN_VERSION_RETENTION
+            && labels.iter().all(|(_, holder)| *holder != version.id)
     };
     secret.versions.retain(|entry| {
         let goes = excess > 0 && removable(&entry.version);
@@ -29,7 +30,7 @@ pub(crate) fn make_room(secret: &mut Secret, now: Timestamp, most: usize) -> Res
 impl State {
     /// Returns when a version that was rejected with `refused` will fit. Returns `None` if the error was not the
     /// version quota, or if so many versions are labelled that waiting cannot help.
-    pub fn takes_version_from(&self, secret: &Secret, refused: &ApiError) -> Option<Timestamp> {
+    pub fn next_version_allowed_at(&self, secret: &Secret, refused: &ApiError) -> Option<Timestamp> {
         let most = self.quota(Quota::VersionsPerSecret);
         if *refused != version_quota(most) {
             return None;
@@ -38,7 +39,7 @@ impl State {
         let excess = (secret.versions.len() + 1).saturating_sub(most).max(1);
         let mut removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
         let last = removable.nth(excess - 1)?.version.created;
-        let young_ms = u64::try_from(limits::YOUNG_VERSION_AGE.as_millis()).unwrap_or(u64::MAX);
+        let young_ms = u64::try_from(limits::MIN_VERSION_RETENTION.as_millis()).unwrap_or(u64::MAX);
         Some(Timestamp::from_millis(last.as_millis().saturating_add(young_ms).saturating_add(1)))
     }
 }

@@ -53,13 +53,13 @@ impl Versions {
         None
     }
 
-    pub fn of_id(&self, id: &VersionId) -> Option<&VersionEntry> {
-        let mark = VersionEntry::mark_of(id);
+    pub fn find_by_id(&self, id: &VersionId) -> Option<&VersionEntry> {
+        let mark = VersionEntry::id_suffix(id);
         self.iter().rev().find(|entry| entry.mark == mark && entry.version.id == *id)
     }
 
     /// Returns the version with this part number.
-    pub fn of_part(&self, part: u64) -> Option<&VersionEntry> {
+    pub fn find_by_part(&self, part: u64) -> Option<&VersionEntry> {
         let entries = self.parts().find(|entries| reaches(entries, part))?;
         let at = entries.binary_search_by_key(&part, |entry| entry.version.part).ok()?;
         entries.get(at)
@@ -168,9 +168,9 @@ mod tests {
             for place in 0..=count {
                 let expected = (place < count).then(|| entry(2 * place));
                 assert!(versions.get(usize::try_from(place).unwrap()) == expected.as_ref());
-                assert!(versions.of_id(&entry(2 * place).version.id) == expected.as_ref());
-                assert!(versions.of_part(2 * place) == expected.as_ref());
-                assert!(versions.of_part(2 * place + 1).is_none());
+                assert!(versions.find_by_id(&entry(2 * place).version.id) == expected.as_ref());
+                assert!(versions.find_by_part(2 * place) == expected.as_ref());
+                assert!(versions.find_by_part(2 * place + 1).is_none());
             }
         }
     }
@@ -185,9 +185,9 @@ mod tests {
             )
         };
         let versions: Versions = [entry(0, "a"), entry(1, "b")].into_iter().collect();
-        assert_eq!(versions.of_id(&entry(9, "a").version.id).unwrap().version.part, 0);
-        assert_eq!(versions.of_id(&entry(9, "b").version.id).unwrap().version.part, 1);
-        assert!(versions.of_id(&entry(9, "c").version.id).is_none());
+        assert_eq!(versions.find_by_id(&entry(9, "a").version.id).unwrap().version.part, 0);
+        assert_eq!(versions.find_by_id(&entry(9, "b").version.id).unwrap().version.part, 1);
+        assert!(versions.find_by_id(&entry(9, "c").version.id).is_none());
     }
 
     #[test]
@@ -197,7 +197,7 @@ mod tests {
             let mut after = before.clone();
             let dated = VersionEntry { last_accessed: Some(Timestamp::from_millis(1)), ..entry(part) };
             after.replace(dated.clone());
-            assert!(after.of_part(part) == Some(&dated) && parts(&after) == parts(&before));
+            assert!(after.find_by_part(part) == Some(&dated) && parts(&after) == parts(&before));
             assert!(before.iter().all(|entry| entry.last_accessed.is_none()));
         }
         let mut after = before.clone();

@@ -53,7 +53,7 @@ impl StateBuilder {
             key,
             "appears where the counters record is expected",
         )?;
-        require(record.is_of(key), key, "does not match its key")?;
+        require(record.matches_key(key), key, "does not match its key")?;
         self.last = Some(key);
         match record {
             Record::Counters(Counters { time, next_uid, forgotten_through }) => {
@@ -77,17 +77,17 @@ impl StateBuilder {
     /// # Errors
     /// [`UnexpectedRecord`] if a record is missing or violates a global invariant.
     pub fn finish(mut self) -> Result<State, UnexpectedRecord> {
-        require(self.last.is_some(), RecordKey::single(RecordKind::Counters), "is missing")?;
+        require(self.last.is_some(), RecordKey::singleton(RecordKind::Counters), "is missing")?;
         while let Some(record) = self.waiting.pop_front() {
             self.complete(record)?;
         }
         self.indexes.finish(&mut self.state)?;
-        self.state.index_rows()?;
+        self.state.build_table_indexes()?;
         for secret in self.wrapped.iter().filter_map(|uid| self.state.secrets.get(uid)) {
             self.state.invariant_wraps_are_for_replicas(secret)?;
         }
         // The per-secret invariants were checked as each secret was completed.
-        self.state.invariants_of_the_whole()?;
+        self.state.check_global_invariants()?;
         Ok(self.state)
     }
 
@@ -116,16 +116,16 @@ impl StateBuilder {
         let mut secret = Secret { versions, ..Arc::unwrap_or_clone(secret) };
         share_version_ids(&mut secret);
         self.indexes.push(&mut secret);
-        self.state.invariants_of_secret(&secret)?;
+        self.state.check_secret_invariants(&secret)?;
         self.wrapped.extend(Some(secret.uid).filter(|_| secret.has_region_wraps()));
-        self.state.insert_unfound(Arc::new(secret));
+        self.state.insert_unindexed(Arc::new(secret));
         Ok(())
     }
 }
 
 impl State {
     /// Builds the secondary indexes of the tables. All secrets must be loaded first.
-    fn index_rows(&mut self) -> Result<(), BrokenInvariant> {
+    fn build_table_indexes(&mut self) -> Result<(), BrokenInvariant> {
         self.proposals.index();
         self.keys.index = KeyIndex::of_keys(self.keys.by_id.values());
         self.keys.aliases.index();
@@ -133,7 +133,7 @@ impl State {
         self.index_grants()?;
         self.identities.index = IdentityIndex::of(self);
         self.changes.index();
-        self.enter_replicas()
+        self.index_replicas()
     }
 }
 
@@ -142,7 +142,7 @@ impl State {
 fn share_version_ids(secret: &mut Secret) {
     let names = secret.labels.iter_mut().map(|(_, holder)| holder).chain([&mut secret.create_token]);
     for name in names {
-        if let Some(entry) = secret.versions.of_id(name) {
+        if let Some(entry) = secret.versions.find_by_id(name) {
             name.clone_from(&entry.version.id);
         }
     }

@@ -9,7 +9,7 @@ use imbl::ordmap::DiffItem;
 use crate::secrets::secret::{Secret, SecretUid, VersionEntry};
 use crate::state::State;
 use crate::store::record::{Record, RecordKey, RecordKind};
-use crate::store::table::Each;
+use crate::store::table::BoxedIter;
 
 /// A difference in one record between two states.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl State {
         RecordKind::all().flat_map(move |kind| self.changes_of(earlier, kind))
     }
 
-    fn changes_of<'a>(&'a self, earlier: &'a Self, kind: RecordKind) -> Each<'a, Change> {
+    fn changes_of<'a>(&'a self, earlier: &'a Self, kind: RecordKind) -> BoxedIter<'a, Change> {
         match kind {
             RecordKind::Counters => {
                 let counters = Some(self.counters()).filter(|counters| *counters != earlier.counters());

@@ -9,7 +9,7 @@ use std::{panic, thread};
 use types::{Namespace, SecretName};
 
 use crate::invariants::BrokenInvariant;
-use crate::secrets::arn_index::{self, Arns};
+use crate::secrets::arn_index::{self, ArnIndex};
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::{NamespaceIndex, State};
 use crate::store::record::{RecordKey, RecordKind};
@@ -42,7 +42,7 @@ impl IndexBuilder {
     pub(crate) fn finish(self, state: &mut State) -> Result<(), BrokenInvariant> {
         let Self { namespaces, arns } = self;
         let (indexes, arns) = thread::scope(|scope| {
-            let arns = scope.spawn(|| Arns::of_entries(arns));
+            let arns = scope.spawn(|| ArnIndex::from_entries(arns));
             let indexes = namespaces.into_iter().map(|(namespace, names)| Ok((namespace, index(names)?)));
             let indexes = indexes.collect::<Result<_, _>>();
             (indexes, arns.join().unwrap_or_else(|panicked| panic::resume_unwind(panicked)))
@@ -62,7 +62,7 @@ fn index(names: Vec<(SecretName, SecretUid)>) -> Result<NamespaceIndex, SecretUi
     let by_creation = names.iter().map(|(_, uid)| *uid).collect();
     let shared = shared_prefix(&names);
     // Store the first bytes after the common prefix inline, so that almost no comparison has to dereference the name.
-    let mut sorted: Vec<_> = names.into_iter().map(|(name, uid)| (start(&name, shared), name, uid)).collect();
+    let mut sorted: Vec<_> = names.into_iter().map(|(name, uid)| (sort_key(&name, shared), name, uid)).collect();
     sorted.sort_unstable();
     let twice = sorted.windows(2).find(|pair| pair[0].1 == pair[1].1);
     if let Some([_, (_, _, uid)]) = twice {
@@ -83,7 +83,7 @@ fn shared_prefix(names: &[(SecretName, SecretUid)]) -> usize {
 
 /// Packs the 16 bytes of `name` starting at `from` into an integer. Unequal integers sort in the same order as the
 /// names.
-fn start(name: &SecretName, from: usize) -> u128 {
+fn sort_key(name: &SecretName, from: usize) -> u128 {
     let bytes = name.as_str().as_bytes().get(from..).unwrap_or_default();
     let mut digits = [0; size_of::<u128>()];
     digits.iter_mut().zip(bytes).for_each(|(digit, byte)| *digit = *byte);

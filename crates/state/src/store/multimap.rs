@@ -11,19 +11,19 @@ use imbl::{OrdMap, OrdSet};
 
 /// Maps each key to a non-empty sorted list of values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Lists<K: Ord + Clone, V: Ord + Clone> {
+pub(crate) struct MultiMap<K: Ord + Clone, V: Ord + Clone> {
     /// Stored values are always `Some`. `None` sorts before them, so it serves as the lower bound when scanning a list.
     entries: OrdSet<(K, Option<V>)>,
     lengths: OrdMap<K, usize>,
 }
 
-impl<K: Ord + Clone, V: Ord + Clone> Default for Lists<K, V> {
+impl<K: Ord + Clone, V: Ord + Clone> Default for MultiMap<K, V> {
     fn default() -> Self {
         Self { entries: OrdSet::new(), lengths: OrdMap::new() }
     }
 }
 
-impl<K: Ord + Clone, V: Ord + Clone> Lists<K, V> {
+impl<K: Ord + Clone, V: Ord + Clone> MultiMap<K, V> {
     /// Adds `value` to the list for `key`, unless it is already present.
     pub(crate) fn insert(&mut self, key: K, value: V) {
         if self.entries.insert((key.clone(), Some(value))).is_none() {
@@ -90,11 +90,12 @@ mod tests {
 
     #[test]
     fn lists_are_separate_sorted_and_counted() {
-        let mut lists = Lists::default();
+        let mut lists = MultiMap::default();
         for (key, value) in [(2, "b"), (1, "z"), (2, "a"), (2, "c"), (2, "a"), (3, "a")] {
             lists.insert(key, value);
         }
-        let after = |lists: &Lists<i32, &'static str>, key, after| lists.after(key, after).copied().collect::<String>();
+        let after =
+            |lists: &MultiMap<i32, &'static str>, key, after| lists.after(key, after).copied().collect::<String>();
         assert_eq!((after(&lists, 2, None), lists.len(&2), lists.count()), ("abc".to_owned(), 3, 3));
         assert_eq!((after(&lists, 2, Some("a")), after(&lists, 2, Some("aa"))), ("bc".to_owned(), "bc".to_owned()));
         assert_eq!((after(&lists, 4, None), lists.len(&4)), (String::new(), 0));
@@ -104,7 +105,7 @@ mod tests {
         assert_eq!((after(&lists, 2, None), lists.len(&2)), ("ac".to_owned(), 2));
         lists.remove(3, "a");
         assert_eq!((after(&lists, 3, None), lists.len(&3)), (String::new(), 0));
-        let mut same = Lists::default();
+        let mut same = MultiMap::default();
         [(1, "z"), (2, "a"), (2, "c")].into_iter().for_each(|(key, value)| same.insert(key, value));
         assert_eq!(lists, same);
     }

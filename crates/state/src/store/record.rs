@@ -33,7 +33,7 @@ use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
 use crate::secrets::versions::Versions;
 use crate::state::State;
 use crate::store::diff::Change;
-use crate::store::table::{Each, Listed, Rows, Stored};
+use crate::store::table::{BoxedIter, HasRecordKind, Rows, Stored};
 
 /// Generates [`RecordKind`], [`Record`] and the methods that dispatch over all tables.
 macro_rules! records {
@@ -66,7 +66,7 @@ macro_rules! records {
             $($(#[$doc])* $kind(Arc<$row>),)+
         }
 
-        $(impl Listed for $row {
+        $(impl HasRecordKind for $row {
             const KIND: RecordKind = RecordKind::$kind;
 
             fn record(this: &Arc<Self>) -> Record {
@@ -85,7 +85,7 @@ macro_rules! records {
         }
 
         impl State {
-            fn rows(&self, kind: RecordKind) -> Each<'static, (RecordKey, Record)> {
+            fn rows(&self, kind: RecordKind) -> BoxedIter<'static, (RecordKey, Record)> {
                 match kind {
                     $(RecordKind::$kind => self.$($place).+.records(),)+
                     $(RecordKind::$apart)|+ => Box::new(iter::empty()),
@@ -93,7 +93,7 @@ macro_rules! records {
             }
 
             /// Returns the changes to one table since `earlier`.
-            pub(crate) fn row_changes<'a>(&'a self, earlier: &'a Self, kind: RecordKind) -> Each<'a, Change> {
+            pub(crate) fn row_changes<'a>(&'a self, earlier: &'a Self, kind: RecordKind) -> BoxedIter<'a, Change> {
                 match kind {
                     $(RecordKind::$kind => self.$($place).+.changes_since(&earlier.$($place).+),)+
                     $(RecordKind::$apart)|+ => Box::new(iter::empty()),
@@ -227,7 +227,7 @@ impl RecordKind {
 
     /// Returns whether records of this kind are allocated their own number. Other records use the number of the object
     /// they belong to.
-    pub(crate) const fn draws_numbers(self) -> bool {
+    pub(crate) const fn allocates_uid(self) -> bool {
         !matches!(
             self,
             Self::Counters
@@ -309,7 +309,7 @@ impl State {
     }
 
     /// Returns the records of one kind in key order.
-    pub(crate) fn records_of(&self, kind: RecordKind) -> Each<'static, (RecordKey, Record)> {
+    pub(crate) fn records_of(&self, kind: RecordKind) -> BoxedIter<'static, (RecordKey, Record)> {
         let secrets = || self.secrets.clone().into_iter();
         match kind {
             RecordKind::Counters => Box::new(iter::once(self.counters())),
@@ -325,13 +325,13 @@ impl State {
     pub(crate) const fn counters(&self) -> (RecordKey, Record) {
         let counters =
             Counters { time: self.time, next_uid: self.next_uid, forgotten_through: self.proposals.forgotten_through };
-        (RecordKey::single(RecordKind::Counters), Record::Counters(counters))
+        (RecordKey::singleton(RecordKind::Counters), Record::Counters(counters))
     }
 }
 
 impl RecordKey {
     /// Returns the key of a singleton record.
-    pub(crate) const fn single(kind: RecordKind) -> Self {
+    pub(crate) const fn singleton(kind: RecordKind) -> Self {
         Self::numbered(kind, 0)
     }
 
@@ -347,9 +347,9 @@ impl RecordKey {
 impl Record {
     /// Returns whether the record belongs under `key`. A version does not identify its secret, so only its part number
     /// is checked.
-    pub fn is_of(&self, key: RecordKey) -> bool {
+    pub fn matches_key(&self, key: RecordKey) -> bool {
         let own = match self {
-            Self::Counters(_) => Some(RecordKey::single(RecordKind::Counters)),
+            Self::Counters(_) => Some(RecordKey::singleton(RecordKind::Counters)),
             Self::Secret(record) => Some(RecordKey::numbered(RecordKind::Secret, record.secret.uid.0)),
             Self::Version(version) => Some(RecordKey::of_version(SecretUid(key.id), version.part)),
             _ => self.row_key(),

@@ -18,7 +18,7 @@ use crate::store::diff::Change;
 use crate::store::record::{Record, RecordKey, RecordKind};
 
 /// A boxed iterator, typically over records or changes of one kind.
-pub(crate) type Each<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
+pub(crate) type BoxedIter<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
 
 /// The result of checking a record. The error completes a sentence whose subject is the record.
 pub(crate) type Check = Result<(), &'static str>;
@@ -29,14 +29,14 @@ pub(crate) const fn ensure(holds: bool, why: &'static str) -> Check {
 }
 
 /// A type in the `records!` list, which generates the implementation.
-pub(crate) trait Listed: Sized {
+pub(crate) trait HasRecordKind: Sized {
     const KIND: RecordKind;
 
     fn record(this: &Arc<Self>) -> Record;
 }
 
 /// A type that is stored as state records.
-pub(crate) trait Stored: Listed + Clone + Eq + fmt::Debug + Send + Sync + 'static {
+pub(crate) trait Stored: HasRecordKind + Clone + Eq + fmt::Debug + Send + Sync + 'static {
     /// The record's key in its table, or `()` for a singleton.
     type Key: Ord + Clone + fmt::Debug + Send + Sync + 'static;
 
@@ -64,10 +64,10 @@ pub(crate) trait Stored: Listed + Clone + Eq + fmt::Debug + Send + Sync + 'stati
 /// A container for all records of one kind.
 pub(crate) trait Rows<R> {
     /// Returns all records, ordered by record number.
-    fn records(&self) -> Each<'static, (RecordKey, Record)>;
+    fn records(&self) -> BoxedIter<'static, (RecordKey, Record)>;
 
     /// Returns the changes that turn `earlier` into `self`.
-    fn changes_since<'a>(&'a self, earlier: &'a Self) -> Each<'a, Change>;
+    fn changes_since<'a>(&'a self, earlier: &'a Self) -> BoxedIter<'a, Change>;
 
     /// Returns the keys of the records that require a level above `level`.
     fn above(&self, level: Level) -> Vec<RecordKey>;
@@ -114,17 +114,17 @@ impl<R: Stored> Deref for Table<R> {
 }
 
 impl<R: Stored> Rows<R> for Table<R> {
-    fn records(&self) -> Each<'static, (RecordKey, Record)> {
+    fn records(&self) -> BoxedIter<'static, (RecordKey, Record)> {
         if R::IN_ORDER {
-            return Box::new(self.0.clone().into_iter().map(|(_, record)| named(&record)));
+            return Box::new(self.0.clone().into_iter().map(|(_, record)| keyed_record(&record)));
         }
-        sorted(self.values().map(named).collect())
+        sorted(self.values().map(keyed_record).collect())
     }
 
-    fn changes_since<'a>(&'a self, earlier: &'a Self) -> Each<'a, Change> {
+    fn changes_since<'a>(&'a self, earlier: &'a Self) -> BoxedIter<'a, Change> {
         changes(Box::new(earlier.diff(self).map(|item| match item {
-            DiffItem::Add(_, new) => (None, Some(named(new))),
-            DiffItem::Update { old: (_, old), new: (_, new) } => (Some(key_of(old)), Some(named(new))),
+            DiffItem::Add(_, new) => (None, Some(keyed_record(new))),
+            DiffItem::Update { old: (_, old), new: (_, new) } => (Some(key_of(old)), Some(keyed_record(new))),
             DiffItem::Remove(_, old) => (Some(key_of(old)), None),
         })))
     }
@@ -144,12 +144,12 @@ impl<R: Stored> Rows<R> for Table<R> {
 
 /// A singleton record.
 impl<R: Stored> Rows<R> for Option<Arc<R>> {
-    fn records(&self) -> Each<'static, (RecordKey, Record)> {
-        Box::new(self.as_ref().map(named).into_iter())
+    fn records(&self) -> BoxedIter<'static, (RecordKey, Record)> {
+        Box::new(self.as_ref().map(keyed_record).into_iter())
     }
 
-    fn changes_since<'a>(&'a self, earlier: &'a Self) -> Each<'a, Change> {
-        let step = (self != earlier).then(|| (earlier.as_ref().map(key_of), self.as_ref().map(named)));
+    fn changes_since<'a>(&'a self, earlier: &'a Self) -> BoxedIter<'a, Change> {
+        let step = (self != earlier).then(|| (earlier.as_ref().map(key_of), self.as_ref().map(keyed_record)));
         changes(Box::new(step.into_iter()))
     }
 
@@ -170,7 +170,7 @@ fn key_of<R: Stored>(record: &Arc<R>) -> RecordKey {
     RecordKey::numbered(R::KIND, record.number())
 }
 
-fn named<R: Stored>(record: &Arc<R>) -> (RecordKey, Record) {
+fn keyed_record<R: Stored>(record: &Arc<R>) -> (RecordKey, Record) {
     (key_of(record), R::record(record))
 }
 
@@ -178,16 +178,16 @@ fn check<R: Stored>(record: &Arc<R>, state: &State) -> Result<(), BrokenInvarian
     record.check(state).map_err(|why| BrokenInvariant { key: key_of(record), why })
 }
 
-fn sorted(mut records: Vec<(RecordKey, Record)>) -> Each<'static, (RecordKey, Record)> {
+fn sorted(mut records: Vec<(RecordKey, Record)>) -> BoxedIter<'static, (RecordKey, Record)> {
     records.sort_unstable_by_key(|(key, _)| *key);
     Box::new(records.into_iter())
 }
 
 /// The old and new record under one table key. Their record numbers may differ.
-type Step = (Option<RecordKey>, Option<(RecordKey, Record)>);
+type RowDiff = (Option<RecordKey>, Option<(RecordKey, Record)>);
 
 /// Converts each difference into one change, or into a removal and an addition if the record number changed.
-fn changes(steps: Each<'_, Step>) -> Each<'_, Change> {
+fn changes(steps: BoxedIter<'_, RowDiff>) -> BoxedIter<'_, Change> {
     Box::new(steps.flat_map(|(old, new)| {
         let is_same = old.is_some() && old == new.as_ref().map(|(key, _)| *key);
         let gone = old.filter(|_| !is_same).map(Change::Remove);

@@ -7,15 +7,15 @@ use crate::support::node::Node;
 #[test]
 fn bootstrap_changes_access_but_secret_writes_do_not() {
     let empty = Node::empty();
-    assert!(empty.state.grants_the_same_as(&empty.state.clone()));
+    assert!(empty.state.is_authorization_unchanged(&empty.state.clone()));
     let mut node = Node::new();
-    assert!(!node.state.grants_the_same_as(&empty.state));
+    assert!(!node.state.is_authorization_unchanged(&empty.state));
 
     let before = node.state.clone();
     node.create("a", "1", Some("v")).unwrap();
     node.put("a", "2", "w", "AWSCURRENT").unwrap();
     assert_ne!(node.state, before);
-    assert!(node.state.grants_the_same_as(&before));
+    assert!(node.state.is_authorization_unchanged(&before));
 }
 
 /// A reloaded state cannot know whether access changed, so it assumes that it did.
@@ -24,7 +24,7 @@ fn reloaded_state_counts_as_access_change() {
     let node = Node::new();
     let loaded = rebuilt(node.state.records()).unwrap();
     assert_eq!(loaded, node.state);
-    assert!(!loaded.grants_the_same_as(&node.state));
+    assert!(!loaded.is_authorization_unchanged(&node.state));
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn key_changes_affect_access_but_rewraps_do_not() {
     for change in changes {
         let before = node.state.clone();
         change(&mut node);
-        assert!(!node.state.grants_the_same_as(&before));
+        assert!(!node.state.is_authorization_unchanged(&before));
     }
     let before = node.state.clone();
     let to = KeyVersion { key: id, material: 2 };
@@ -55,5 +55,5 @@ fn key_changes_affect_access_but_rewraps_do_not() {
     node.change_key(id, KeyChange::Enable).unwrap();
     assert!(node.change_key(id, KeyChange::CancelDeletion).is_err());
     assert!(node.delete_alias("a").is_err());
-    assert!(node.state.grants_the_same_as(&before));
+    assert!(node.state.is_authorization_unchanged(&before));
 }

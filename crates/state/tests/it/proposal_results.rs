@@ -106,11 +106,11 @@ fn forget_expires_results_and_blocks_retries() {
     node.apply(create.clone()).unwrap();
     node.delete("a", state::DeleteMode::Force).unwrap();
     let deleted_at = node.index;
-    assert!(!node.state.has_to_forget(deleted_at, node.now), "few results are not worth a command");
+    assert!(!node.state.needs_gc(deleted_at, node.now), "few results are not worth a command");
     for number in 0..20 {
         node.create(&format!("more-{number}"), "1", None).unwrap();
     }
-    assert!(!node.state.has_to_forget(deleted_at, node.now) && node.state.has_to_forget(node.index, node.now));
+    assert!(!node.state.needs_gc(deleted_at, node.now) && node.state.needs_gc(node.index, node.now));
 
     assert_eq!(node.run(Command::Forget(Forget { results_through: deleted_at })), Ok(Applied::Purged));
     assert_eq!(node.state.proposals().forgotten_through(), deleted_at);
@@ -128,14 +128,14 @@ fn forget_is_bounded_per_command() {
     let mut node = Node::at_newest_level();
     node.create("a", "1", Some("v")).unwrap();
     let put = Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT"));
-    for _ in 0..limits::FORGOTTEN_PER_COMMAND {
+    for _ in 0..limits::GC_ENTRIES_PER_COMMAND {
         let proposal = node.proposal(put.clone());
         node.index += 1;
         node.state.apply(node.index, node.appended(proposal)).unwrap();
     }
     let before = node.state.proposals().len();
     node.run(Command::Forget(Forget { results_through: node.index })).unwrap();
-    assert_eq!(node.state.proposals().len(), before - limits::FORGOTTEN_PER_COMMAND + 1);
+    assert_eq!(node.state.proposals().len(), before - limits::GC_ENTRIES_PER_COMMAND + 1);
 }
 
 #[test]

@@ -421,7 +421,9 @@ impl World {
         let (target, label) = (self.target(secret), StagingLabel::parse(label).unwrap());
         let remove_from = match from {
             From::Nothing => None,
-            From::Holder => self.one.secret_by_arn(&target).and_then(|secret| secret.holder(&label)).cloned(),
+            From::Holder => {
+                self.one.secret_by_arn(&target).and_then(|secret| secret.version_with_label(&label)).cloned()
+            }
             From::Version(number) => Some(token(&number.to_string())),
         };
         let move_to = to.map(|number| token(&number.to_string()));
@@ -499,7 +501,7 @@ impl World {
         assert_eq!(self.one.invariants(), Ok(()));
         assert_eq!(self.one.time(), before.time().max(envelope.stamped));
         assert!(self.one.proposals().len() <= limits::PROPOSAL_RESULTS);
-        self.check_answer(&before, &envelope.proposal, &outcome);
+        self.check_outcome(&before, &envelope.proposal, &outcome);
         self.check_secrets(&before);
         self.check_policies(&before, &envelope.proposal, &outcome);
         self.sent.push(envelope);
@@ -507,7 +509,7 @@ impl World {
 
     /// Checks that a proposal always has the same outcome until its result expires, and that only the first attempt
     /// changes a secret.
-    fn check_answer(&mut self, before: &State, proposal: &Proposal, outcome: &Outcome) {
+    fn check_outcome(&mut self, before: &State, proposal: &Proposal, outcome: &Outcome) {
         let known = self.answers.get(&proposal.id);
         if *outcome == Err(Refusal::Forgotten) {
             assert!(proposal.decided_at < before.proposals().forgotten_through());
@@ -571,8 +573,8 @@ impl World {
         let UpdateSecretVersionStage { target, label, move_to, remove_from } = update;
         let old = before.secret_by_arn(target).expect("a move of what exists");
         let new = self.one.secret_by_arn(target).expect("a move removes nothing");
-        assert_eq!(new.holder(label), move_to.as_ref());
-        let was = old.holder(label);
+        assert_eq!(new.version_with_label(label), move_to.as_ref());
+        let was = old.version_with_label(label);
         assert!(was.is_none() || was == remove_from.as_ref() || was == move_to.as_ref());
         let others = |secret: &Secret| {
             let moved_along = |known: &StagingLabel| {
@@ -582,7 +584,7 @@ impl World {
         };
         assert_eq!(others(old), others(new));
         if *label == StagingLabel::Current && was != move_to.as_ref() {
-            assert_eq!(new.holder(&StagingLabel::Previous), was);
+            assert_eq!(new.version_with_label(&StagingLabel::Previous), was);
         }
     }
 
@@ -600,12 +602,13 @@ impl World {
             );
             assert!(command.rules.is_none() || command.rules == rotation.rules);
             // A cancelled rotation resumes.
-            let left = old.rotating().filter(|_| old.rotation.as_deref().is_some_and(|rotation| !rotation.enabled));
-            assert_eq!(old.rotating(), left);
-            assert_eq!(new.rotating(), left.or_else(|| Some(&command.token).filter(|_| command.immediately)));
+            let left =
+                old.pending_rotation().filter(|_| old.rotation.as_deref().is_some_and(|rotation| !rotation.enabled));
+            assert_eq!(old.pending_rotation(), left);
+            assert_eq!(new.pending_rotation(), left.or_else(|| Some(&command.token).filter(|_| command.immediately)));
             let made = new.version(&command.token).filter(|_| command.immediately);
             assert!(made.is_none_or(|entry| entry.version.value.is_none()));
-            assert_eq!(new.holder(&StagingLabel::Current), old.holder(&StagingLabel::Current));
+            assert_eq!(new.version_with_label(&StagingLabel::Current), old.version_with_label(&StagingLabel::Current));
         }
         let configures = matches!(
             proposal.command,
@@ -622,7 +625,10 @@ impl World {
         let (was_on, is_on) = ((was.enabled, &was.function, &was.rules), (is.enabled, &is.function, &is.rules));
         assert!(configures || was_on == is_on, "a configuration has changed");
         if was.last_rotated != is.last_rotated {
-            assert!(old.rotating().is_some() && old.rotating() == new.holder(&StagingLabel::Current));
+            assert!(
+                old.pending_rotation().is_some()
+                    && old.pending_rotation() == new.version_with_label(&StagingLabel::Current)
+            );
             assert_eq!(is.last_rotated, Some(is.counted_from));
         }
     }

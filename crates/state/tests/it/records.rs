@@ -18,7 +18,7 @@ pub(crate) type Records = BTreeMap<RecordKey, Record>;
 pub(crate) fn records_of(state: &State) -> Records {
     let records: Vec<_> = state.records().collect();
     assert!(records.is_sorted_by(|(a, _), (b, _)| a < b), "records are not in the order of their keys");
-    assert!(records.iter().all(|(key, record)| record.is_of(*key)));
+    assert!(records.iter().all(|(key, record)| record.matches_key(*key)));
     records.into_iter().collect()
 }
 

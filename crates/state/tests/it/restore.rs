@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use state::{
-    BeginHistory, Boots, ChangeRotation, Command, DataId, DeleteMode, Ended, FormerMember, Found, IdentityChange,
-    KeyChange, KeyVersion, Level, Lineage, Owner, Purge, PurgeKeys, PutResourcePolicy, Refusal, RegisterBoot, Resealed,
-    Resume, RewrapDataKeys, RotateSecret, RotationChange, RotationKind, RotationRules, RotationSchedule, SecretUid,
-    SetLevel, State,
+    BeginHistory, Boots, ChangeRotation, Command, DataId, DeleteMode, FormerMember, IdentityChange, KeyChange,
+    KeyVersion, Level, Lineage, Owner, Purge, PurgeKeys, PutResourcePolicy, Refusal, RegisterBoot, Resealed,
+    RestoreParams, Resume, RevocationCounts, RewrapDataKeys, RotateSecret, RotationChange, RotationKind, RotationRules,
+    RotationSchedule, SecretUid, SetLevel, State,
 };
 use types::{NodeId, RotationStep, Timestamp};
 
@@ -16,13 +16,13 @@ use crate::support::kms::{bytes, key as id_of, rotate};
 use crate::support::node::{HOUR_MS, Node, START, token};
 
 const DAY_MS: u64 = 24 * HOUR_MS;
-const A_LIFE: u64 = 1 << 40;
+const EPOCH_SPAN: u64 = 1 << 40;
 /// The number of the key that is rotated.
 const ROTATED: u8 = 3;
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";
 
-fn found(lineage: u8) -> Found {
-    Found {
+fn found(lineage: u8) -> RestoreParams {
+    RestoreParams {
         lineage: Lineage([lineage; 16]),
         at: START,
         from_index: 0,
@@ -36,7 +36,7 @@ fn found(lineage: u8) -> Found {
 
 /// Returns a node that starts from a restored state.
 #[track_caller]
-fn begun(state: State, now: Timestamp) -> Node {
+fn restored_node(state: State, now: Timestamp) -> Node {
     assert_eq!(state.invariants(), Ok(()));
     assert_eq!(rebuilt(state.records()).as_ref(), Ok(&state));
     let index = state.founding().unwrap().index;
@@ -54,30 +54,30 @@ fn purge(node: &mut Node, days: u64) -> usize {
 #[test]
 fn new_epoch_continues_and_drops_proposal_results() {
     let mut node = Node::new();
-    assert_eq!((node.state.epoch(), node.state.lineage(), node.state.is_held()), (1, None, false));
+    assert_eq!((node.state.epoch(), node.state.lineage(), node.state.is_paused_after_restore()), (1, None, false));
     node.run(Command::BeginHistory(BeginHistory { id: [1; 16] })).unwrap();
     let boots = Boots::new(1, vec![9]).unwrap();
     node.run(Command::RegisterBoot(RegisterBoot { node: NodeId(1), data: DataId([1; 16]), boots })).unwrap();
     let late = node.proposal(Command::CreateSecret(node.create_command("late", "1", Some("v"))));
     node.create("a", "1", Some("v")).unwrap();
 
-    let mut founded = begun(node.state.clone().found(found(1)).unwrap(), node.now);
+    let mut founded = restored_node(node.state.clone().start_epoch(found(1)).unwrap(), node.now);
     let founding = founded.state.founding().unwrap().clone();
-    assert_eq!((founding.epoch, founding.lineage, founding.index), (2, Lineage([1; 16]), A_LIFE));
+    assert_eq!((founding.epoch, founding.lineage, founding.index), (2, Lineage([1; 16]), EPOCH_SPAN));
     assert_eq!(founded.state.level(), Level(2));
     assert!(founded.state.proposals().is_empty() && founded.state.history().is_none());
     assert_eq!(founded.state.node_boot(NodeId(1)), None);
     let keyring = founded.state.keyring().unwrap();
-    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, A_LIFE, &bytes("sealed keyring")));
+    assert_eq!((keyring.revision, keyring.index, &keyring.sealed), (1, EPOCH_SPAN, &bytes("sealed keyring")));
 
     assert_eq!(founded.apply(late), Err(Refusal::Forgotten));
     founded.put("a", "2", "v2", "AWSCURRENT").unwrap();
 
-    let last = Found { last_epoch: 7, last_index: 5 * A_LIFE, ..found(2) };
-    let again = founded.state.clone().found(last).unwrap();
-    assert_eq!((again.epoch(), again.founding().unwrap().index), (8, 6 * A_LIFE));
+    let last = RestoreParams { last_epoch: 7, last_index: 5 * EPOCH_SPAN, ..found(2) };
+    let again = founded.state.clone().start_epoch(last).unwrap();
+    assert_eq!((again.epoch(), again.founding().unwrap().index), (8, 6 * EPOCH_SPAN));
     assert_eq!(again.keyring().unwrap().revision, 2);
-    assert_eq!(State::default().found(found(1)), None);
+    assert_eq!(State::default().start_epoch(found(1)), None);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn purges_and_rotations_wait_for_resume() {
     let change = |change, token| Command::ChangeRotation(ChangeRotation { target: target.clone(), token, change });
     node.run(change(test_ended, token("r"))).unwrap();
 
-    let mut node = begun(node.state.found(found(1)).unwrap(), node.now);
+    let mut node = restored_node(node.state.start_epoch(found(1)).unwrap(), node.now);
     let counted_from = node.secret("a").rotation.as_ref().unwrap().counted_from;
     let begin = change(RotationChange::Begin { counted_from, until: Timestamp::from_millis(u64::MAX) }, token("s"));
     let destroy = |node: &Node| {
@@ -116,11 +116,11 @@ fn purges_and_rotations_wait_for_resume() {
     assert!(node.state.encryption_key(&gone).is_some());
 
     assert_eq!(node.run(Command::Resume(Resume { epoch: 3 })), Err(Refusal::Conflict));
-    assert!(node.state.is_held());
+    assert!(node.state.is_paused_after_restore());
     for _ in 0..2 {
         node.run(Command::Resume(Resume { epoch: 2 })).unwrap();
     }
-    assert!(!node.state.is_held());
+    assert!(!node.state.is_paused_after_restore());
     node.run(begin).unwrap();
     assert_eq!(purge(&mut node, 8), 1);
     node.apply_at(node.state.time(), destroy(&node)).unwrap();
@@ -129,7 +129,7 @@ fn purges_and_rotations_wait_for_resume() {
 }
 
 /// Returns a saved state, and the node after it has revoked keys, removed users and deleted a secret.
-fn saved_and_gone_on() -> (State, Node) {
+fn backup_and_later_node() -> (State, Node) {
     let mut node = Node::new();
     let (destroyed, rotated) = (node.create_key(2), node.create_key(ROTATED));
     let user = node.create_user("alice");
@@ -174,13 +174,13 @@ fn set_policy(node: &mut Node, secret: &str, name: &str) {
 
 #[test]
 fn restore_keeps_credentials_revoked() {
-    let (saved, now) = saved_and_gone_on();
-    let ended = now.state.ended_since(&saved);
-    assert_eq!(ended, Ended { access_keys: 1, encryption_keys: 1, ..Ended::default() });
-    assert_eq!(saved.ended_since(&saved), Ended::default());
+    let (saved, now) = backup_and_later_node();
+    let ended = now.state.revocations_since(&saved);
+    assert_eq!(ended, RevocationCounts { access_keys: 1, encryption_keys: 1, ..RevocationCounts::default() });
+    assert_eq!(saved.revocations_since(&saved), RevocationCounts::default());
 
     let back = now.state.with_secrets_of(&saved).unwrap();
-    let node = begun(back.found(found(1)).unwrap(), now.now);
+    let node = restored_node(back.start_epoch(found(1)).unwrap(), now.now);
     assert!(node.state.access_key(&key("AKIAALICE1")).is_none());
     assert!(node.state.access_key(&key("AKIAALICE2")).is_some());
     assert_eq!(node.state.secret_count(), 3);
@@ -233,8 +233,8 @@ fn rotation_history_is_restored_with_secrets() {
 /// Restores three times at `level`, each time from the fifth entry of the previous epoch.
 fn restored_three_times(level: Level) -> State {
     (1..=3).fold(Node::new().state, |state, lineage| {
-        let from_index = u64::from(lineage - 1) * A_LIFE + 5;
-        state.found(Found { from_index, level, ..found(lineage) }).unwrap()
+        let from_index = u64::from(lineage - 1) * EPOCH_SPAN + 5;
+        state.start_epoch(RestoreParams { from_index, level, ..found(lineage) }).unwrap()
     })
 }
 
@@ -244,7 +244,7 @@ fn ancestry_spans_all_restores() {
     let first = Node::new().state;
     assert_eq!((first.descends_from(None, 9), first.descends_from(lineage(1), 0)), (Some(true), Some(false)));
     let state = restored_three_times(Level(3));
-    for (lineage, last) in [(None, 5), (lineage(1), A_LIFE + 5), (lineage(2), 2 * A_LIFE + 5)] {
+    for (lineage, last) in [(None, 5), (lineage(1), EPOCH_SPAN + 5), (lineage(2), 2 * EPOCH_SPAN + 5)] {
         assert_eq!(state.descends_from(lineage, last), Some(true));
         assert_eq!(state.descends_from(lineage, last + 1), Some(false));
     }
@@ -254,30 +254,30 @@ fn ancestry_spans_all_restores() {
 
 #[test]
 fn level_2_knows_only_the_parent_epoch() {
-    let mut downgraded = begun(restored_three_times(Level(3)), START);
+    let mut downgraded = restored_node(restored_three_times(Level(3)), START);
     downgraded.run(Command::SetLevel(SetLevel { from: Level(3), to: Level(2), held: true })).unwrap();
     for state in [restored_three_times(Level(2)), downgraded.state] {
         assert!(state.founding().unwrap().ancestors.is_empty());
-        assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * A_LIFE), Some(true));
+        assert_eq!(state.descends_from(Some(Lineage([2; 16])), 2 * EPOCH_SPAN), Some(true));
         assert_eq!(state.descends_from(None, 5), None);
     }
 }
 
 #[test]
 fn restore_can_revoke_all_access_keys() {
-    let (_, node) = saved_and_gone_on();
-    let mut state = node.state.found(found(1)).unwrap();
+    let (_, node) = backup_and_later_node();
+    let mut state = node.state.start_epoch(found(1)).unwrap();
     let kept = state.recovery_bindings(&[]);
     assert_eq!((kept.len(), state.revoke_credentials(&kept).len()), (1, 2));
     assert_eq!(state.revoke_credentials(&kept), []);
     assert!(state.binding(&kept[0].name).is_some());
-    let node = begun(state, node.now);
+    let node = restored_node(state, node.now);
     assert!(!node.state.access_key(&key("AKIAROOT")).unwrap().active);
 }
 
 #[test]
 fn clone_gets_own_keys_without_side_effects() {
-    let (_, mut node) = saved_and_gone_on();
+    let (_, mut node) = backup_and_later_node();
     let rotation = RotateSecret {
         target: node.secret("a").arn.clone(),
         token: token("r"),
@@ -288,8 +288,11 @@ fn clone_gets_own_keys_without_side_effects() {
     node.run(Command::RotateSecret(rotation)).unwrap();
     let sealed: Vec<_> = node.state.sealed_keys().map(|(key, from)| (key, from.clone())).collect();
     let again = sealed.into_iter().map(|(key, from)| Resealed { key, from, to: bytes("sealed again") });
-    let copy = node.state.clone().for_another_cluster(again.collect());
-    let copy = begun(copy.found(Found { keyring: None, former: Vec::new(), ..found(1) }).unwrap(), node.now);
+    let copy = node.state.clone().into_cloned_cluster(again.collect());
+    let copy = restored_node(
+        copy.start_epoch(RestoreParams { keyring: None, former: Vec::new(), ..found(1) }).unwrap(),
+        node.now,
+    );
     assert!(copy.state.sealed_keys().all(|(_, sealed)| *sealed == bytes("sealed again")));
     assert!(!copy.state.access_key(&key("AKIAROOT")).unwrap().active);
     assert!(!copy.secret("a").rotation.as_ref().unwrap().enabled);

@@ -14,9 +14,9 @@ pub enum BackupError {
     #[error("cannot read the backup")]
     Read(#[source] io::Error),
     #[error("the backup is truncated after {0} bytes")]
-    Cut(u64),
+    Truncated(u64),
     #[error("the file is not a backup")]
-    NoBackup,
+    NotABackup,
     #[error("the backup has unknown format version {0}: use a newer release to read it")]
     UnknownVersion(u16),
     /// The backup has a level that this release does not support.
@@ -31,7 +31,7 @@ pub enum BackupError {
     Keyring(#[source] KeyringFormatError),
     /// The keyring belongs to another cluster or lacks the barrier key term that encrypts the backup.
     #[error("the keyring does not belong to the backup")]
-    OtherKeyring,
+    KeyringMismatch,
     /// A replacement keyring lacks a barrier key term from the backup's own keyring.
     #[error(
         "the cluster has retired barrier term {0}, which the backup needs: only the backup's own keyring can \
@@ -42,7 +42,7 @@ pub enum BackupError {
     #[error("the backup is damaged: its contents do not match the length and checksum in its trailer")]
     Damaged,
     #[error("the backup is damaged: unexpected data follows its trailer")]
-    Trailing,
+    TrailingData,
     /// The header was modified, or the backup was created with a different keyring.
     #[error("the backup header failed authentication")]
     Proof(#[source] OpenError),

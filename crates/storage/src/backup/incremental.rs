@@ -51,18 +51,18 @@ pub(super) struct Merge<F> {
 
 impl<F: FnMut(RecordKey, Record) -> ControlFlow<()>> Merge<F> {
     /// Processes the next record of the full backup.
-    pub(super) fn take(&mut self, key: RecordKey, record: Record) -> ControlFlow<()> {
-        self.show_changes(|changed| changed < key)?;
+    pub(super) fn push_base_record(&mut self, key: RecordKey, record: Record) -> ControlFlow<()> {
+        self.emit_changes(|changed| changed < key)?;
         // Skip a changed record. The next call emits its new version.
         if self.changes.contains_key(&key) { ControlFlow::Continue(()) } else { (self.each)(key, record) }
     }
 
     /// Emits the changes that sort after the last record of the full backup.
     pub(super) fn finish(mut self) -> ControlFlow<()> {
-        self.show_changes(|_| true)
+        self.emit_changes(|_| true)
     }
 
-    fn show_changes(&mut self, is_due: impl Fn(RecordKey) -> bool) -> ControlFlow<()> {
+    fn emit_changes(&mut self, is_due: impl Fn(RecordKey) -> bool) -> ControlFlow<()> {
         while let Some(first) = self.changes.first_entry().filter(|first| is_due(*first.key())) {
             if let (key, Some(record)) = first.remove_entry() {
                 (self.each)(key, record)?;

@@ -53,20 +53,20 @@ use crate::snapshot::ID_BYTES;
 const MAGIC: &[u8; 8] = b"CBACKUP\n";
 const VERSION: u16 = 1;
 /// Maximum header size: a keyring file plus a few fields.
-const HEADER_BYTES: usize = 2 << 20;
+const MAX_HEADER_BYTES: usize = 2 << 20;
 /// Maximum proof size.
-const PROOF_BYTES: usize = 256;
+const MAX_PROOF_BYTES: usize = 256;
 /// Size of the trailer: a zero length, the byte count and the hash.
-pub const BACKUP_END_BYTES: usize = 4 + 8 + 32;
+pub const BACKUP_TRAILER_BYTES: usize = 4 + 8 + 32;
 /// The levels that a backup can have. No backup is ever too old to read.
-const READABLE: Levels = Levels { oldest: Level::FIRST, newest: Level::NEWEST };
+const READABLE_LEVELS: Levels = Levels { oldest: Level::FIRST, newest: Level::NEWEST };
 
 /// The plaintext header of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupHeader {
     pub cluster: ClusterId,
     /// The cluster epoch that the state belongs to.
-    pub founding: Founding,
+    pub founding: ClusterEpoch,
     pub level: Level,
     /// Log index of the state.
     pub index: u64,
@@ -81,14 +81,14 @@ pub struct BackupHeader {
 /// Identifies one epoch of a cluster. A new epoch starts when the cluster is bootstrapped again from a backup or a
 /// surviving node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Founding {
+pub struct ClusterEpoch {
     /// Starts at 1 and increases by one with each new epoch.
     pub epoch: u64,
     /// Distinguishes two clusters that reached the same epoch number independently.
     pub lineage: [u8; 16],
 }
 
-impl Founding {
+impl ClusterEpoch {
     /// Returns the epoch that `state` belongs to.
     pub fn of(state: &State, cluster: ClusterId) -> Self {
         Self { epoch: state.epoch(), lineage: state.lineage().map_or(cluster.0, |lineage| lineage.0) }
@@ -97,7 +97,7 @@ impl Founding {
 
 /// The length and hash of a backup file, used to verify that a copy is intact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BackupSum {
+pub struct BackupChecksum {
     /// File size in bytes.
     pub bytes: u64,
     /// SHA-256 of the file except for its last 32 bytes, which store this hash.
@@ -124,7 +124,7 @@ impl BackupHeader {
     }
 
     /// Encodes the part of the header that the proof authenticates.
-    fn covered(&self) -> Vec<u8> {
+    fn authenticated_bytes(&self) -> Vec<u8> {
         self.to_schema(Vec::new()).encode_to_vec()
     }
 
@@ -132,11 +132,11 @@ impl BackupHeader {
         // Check the level first: a newer header may have fields that this release does not know.
         if let Ok(header) = pb::BackupHeader::decode(bytes.clone()) {
             let level = Level::from_schema(header.level, "BackupHeader.level").map_err(BackupError::Header)?;
-            READABLE.must_have(level).map_err(BackupError::Level)?;
+            READABLE_LEVELS.check_supported(level).map_err(BackupError::Level)?;
         }
         let header = decode_versioned(bytes).map_err(BackupError::Header)?;
         let header = Self::from_schema(header)?;
-        if header.keyring.cluster() == header.cluster { Ok(header) } else { Err(BackupError::OtherKeyring) }
+        if header.keyring.cluster() == header.cluster { Ok(header) } else { Err(BackupError::KeyringMismatch) }
     }
 
     fn from_schema(header: pb::BackupHeader) -> Result<Self, BackupError> {
@@ -146,7 +146,7 @@ impl BackupHeader {
         let lineage = InSchema::from_schema(header.lineage, "BackupHeader.lineage").map_err(failed)?;
         Ok(Self {
             cluster: ClusterId(cluster),
-            founding: Founding { epoch: header.epoch, lineage },
+            founding: ClusterEpoch { epoch: header.epoch, lineage },
             level: InSchema::from_schema(header.level, "BackupHeader.level").map_err(failed)?,
             index: header.index,
             since: header.since,
@@ -156,25 +156,26 @@ impl BackupHeader {
     }
 
     /// Creates the proof that binds this header to the given snapshot ID.
-    fn prove(&self, barrier: &Barrier, snapshot: &[u8; ID_BYTES]) -> Vec<u8> {
-        barrier.seal(SealedKind::BackupProof, &self.covered(), snapshot)
+    fn create_proof(&self, barrier: &Barrier, snapshot: &[u8; ID_BYTES]) -> Vec<u8> {
+        barrier.seal(SealedKind::BackupProof, &self.authenticated_bytes(), snapshot)
     }
 
     /// Verifies the header's proof and returns the snapshot ID.
-    fn proven(&self, barrier: &Barrier, proof: &[u8]) -> Result<[u8; ID_BYTES], BackupError> {
-        let snapshot = barrier.open(SealedKind::BackupProof, &self.covered(), proof).map_err(BackupError::Proof)?;
+    fn verify_proof(&self, barrier: &Barrier, proof: &[u8]) -> Result<[u8; ID_BYTES], BackupError> {
+        let snapshot =
+            barrier.open(SealedKind::BackupProof, &self.authenticated_bytes(), proof).map_err(BackupError::Proof)?;
         snapshot.as_slice().try_into().map_err(|_| BackupError::Proof(OpenError::Malformed))
     }
 }
 
 /// The running length and hash of a file that is being written or read.
 #[derive(Clone, Default)]
-struct Tally {
+struct RunningChecksum {
     bytes: u64,
     hash: Sha256,
 }
 
-impl Tally {
+impl RunningChecksum {
     fn add(&mut self, piece: &[u8]) {
         self.bytes += piece.len() as u64;
         self.hash.update(piece);
@@ -191,7 +192,7 @@ impl Tally {
     }
 
     /// Returns everything before the first chunk, and adds it to the checksum.
-    fn front(&mut self, header: &BackupHeader, proof: &[u8]) -> Vec<u8> {
+    fn preamble(&mut self, header: &BackupHeader, proof: &[u8]) -> Vec<u8> {
         let mut front = [MAGIC.as_slice(), &VERSION.to_be_bytes()].concat();
         self.add(&front);
         front.extend(self.framed(&header.encode()));
@@ -200,7 +201,7 @@ impl Tally {
     }
 
     /// Returns the trailer, and adds all of it except the hash to the checksum.
-    fn end(&mut self) -> Vec<u8> {
+    fn trailer(&mut self) -> Vec<u8> {
         let mut end = vec![0; 4];
         end.extend_from_slice(&(self.bytes + 4).to_be_bytes());
         self.add(&end);
@@ -209,14 +210,14 @@ impl Tally {
     }
 
     /// Returns the final length and hash, assuming that only the trailing hash has yet to be added.
-    fn sum(&self) -> BackupSum {
-        BackupSum { bytes: self.bytes + 32, sha256: self.hash.clone().finalize().into() }
+    fn sum(&self) -> BackupChecksum {
+        BackupChecksum { bytes: self.bytes + 32, sha256: self.hash.clone().finalize().into() }
     }
 }
 
 /// Returns whether `end` is a valid trailer for a file of `length` bytes. This shows that the file was written
 /// completely, but does not verify its contents.
-pub fn ends_like_a_backup(length: u64, end: &[u8; BACKUP_END_BYTES]) -> bool {
+pub fn has_backup_trailer(length: u64, end: &[u8; BACKUP_TRAILER_BYTES]) -> bool {
     let (mark, rest) = end.split_at(4);
     let before = rest.first_chunk().copied().map(u64::from_be_bytes);
     mark == [0; 4] && before.and_then(|before| before.checked_add(8 + 32)) == Some(length)

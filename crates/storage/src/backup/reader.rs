@@ -10,20 +10,23 @@ use state::{Record, RecordKey, StateBuilder};
 use types::limits;
 
 use super::incremental::{Changes, Merge};
-use super::{BackupError, BackupHeader, BackupSum, HEADER_BYTES, MAGIC, PROOF_BYTES, READABLE, Tally, VERSION};
-use crate::snapshot::{Checked, Received, SnapshotCheck, SnapshotError};
+use super::{
+    BackupChecksum, BackupError, BackupHeader, MAGIC, MAX_HEADER_BYTES, MAX_PROOF_BYTES, READABLE_LEVELS,
+    RunningChecksum, VERSION,
+};
+use crate::snapshot::{ReceivedSnapshot, SnapshotCheck, SnapshotError, VerifiedSnapshot};
 
 /// Reads a backup sequentially, with one chunk in memory at a time. An incremental backup is held in memory entirely
 /// while its full backup is read.
 ///
 /// # Correctness
 /// The file's integrity is unverified until [`Self::next_chunk`] returns `None`. Authenticating it requires an
-/// encryption barrier: see [`Self::check`] and [`Self::receive`].
+/// encryption barrier: see [`Self::check`] and [`Self::load_state`].
 pub struct BackupReader<R> {
     source: R,
     header: BackupHeader,
     pub(super) proof: Vec<u8>,
-    tally: Tally,
+    tally: RunningChecksum,
     has_ended: bool,
     /// The full backup that an incremental one is based on, once it has been attached.
     full: Option<Box<Self>>,
@@ -32,9 +35,9 @@ pub struct BackupReader<R> {
 /// The result of verifying every byte of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedBackup {
-    pub sum: BackupSum,
+    pub sum: BackupChecksum,
     /// Summary of the records in the file.
-    pub content: Checked,
+    pub content: VerifiedSnapshot,
 }
 
 impl<R: Read> BackupReader<R> {
@@ -43,11 +46,11 @@ impl<R: Read> BackupReader<R> {
     /// # Errors
     /// [`BackupError`] if the file does not start with a valid backup header.
     pub fn begin(mut source: R) -> Result<Self, BackupError> {
-        let mut tally = Tally::default();
+        let mut tally = RunningChecksum::default();
         let mut magic = [0; MAGIC.len()];
         match read(&mut source, &mut tally, &mut magic) {
             Ok(()) if magic == *MAGIC => {}
-            Ok(()) | Err(BackupError::Cut(_)) => return Err(BackupError::NoBackup),
+            Ok(()) | Err(BackupError::Truncated(_)) => return Err(BackupError::NotABackup),
             Err(error) => return Err(error),
         }
         let mut version = [0; 2];
@@ -56,8 +59,8 @@ impl<R: Read> BackupReader<R> {
             VERSION => {}
             other => return Err(BackupError::UnknownVersion(other)),
         }
-        let header = BackupHeader::decode(framed(&mut source, &mut tally, HEADER_BYTES)?.into())?;
-        let proof = framed(&mut source, &mut tally, PROOF_BYTES)?;
+        let header = BackupHeader::decode(read_framed(&mut source, &mut tally, MAX_HEADER_BYTES)?.into())?;
+        let proof = read_framed(&mut source, &mut tally, MAX_PROOF_BYTES)?;
         Ok(Self { source, header, proof, tally, has_ended: false, full: None })
     }
 
@@ -86,16 +89,16 @@ impl<R: Read> BackupReader<R> {
         if self.has_ended {
             return Ok(None);
         }
-        let chunk = framed(&mut self.source, &mut self.tally, limits::SNAPSHOT_CHUNK_BYTES)?;
+        let chunk = read_framed(&mut self.source, &mut self.tally, limits::SNAPSHOT_CHUNK_BYTES)?;
         if !chunk.is_empty() {
             return Ok(Some(chunk));
         }
-        self.read_end()?;
+        self.read_trailer()?;
         self.has_ended = true;
         Ok(None)
     }
 
-    fn read_end(&mut self) -> Result<(), BackupError> {
+    fn read_trailer(&mut self) -> Result<(), BackupError> {
         let (before, mut told) = (self.tally.bytes, [0; 8]);
         read(&mut self.source, &mut self.tally, &mut told)?;
         let (expected, mut found) = (self.tally.sum().sha256, [0; 32]);
@@ -105,8 +108,8 @@ impl<R: Read> BackupReader<R> {
             return Err(BackupError::Damaged);
         }
         match read(&mut self.source, &mut self.tally.clone(), &mut [0]) {
-            Err(BackupError::Cut(_)) => Ok(()),
-            Ok(()) => Err(BackupError::Trailing),
+            Err(BackupError::Truncated(_)) => Ok(()),
+            Ok(()) => Err(BackupError::TrailingData),
             Err(error) => Err(error),
         }
     }
@@ -116,7 +119,7 @@ impl<R: Read> BackupReader<R> {
     ///
     /// # Errors
     /// [`BackupError`] if a file is truncated or damaged.
-    pub fn finish(mut self) -> Result<BackupSum, BackupError> {
+    pub fn finish(mut self) -> Result<BackupChecksum, BackupError> {
         while self.next_chunk()?.is_some() {}
         self.full.take().map(|full| full.finish()).transpose()?;
         Ok(self.tally.sum())
@@ -146,7 +149,7 @@ impl<R: Read> BackupReader<R> {
             ControlFlow::Continue(())
         })?;
         let mut merge = Merge { changes, each };
-        let has_ended = full.visit_full(barrier, |key, record| merge.take(key, record))?.is_some();
+        let has_ended = full.visit_full(barrier, |key, record| merge.push_base_record(key, record))?.is_some();
         Ok(checked.filter(|_| has_ended && merge.finish().is_continue()))
     }
 
@@ -163,20 +166,20 @@ impl<R: Read> BackupReader<R> {
         barrier: &Arc<Barrier>,
         mut each: impl FnMut(RecordKey, Option<Record>) -> ControlFlow<()>,
     ) -> Result<Option<CheckedBackup>, BackupError> {
-        let snapshot = self.header.proven(barrier, &self.proof)?;
-        let mut check = SnapshotCheck::new(barrier.clone(), READABLE, snapshot);
+        let snapshot = self.header.verify_proof(barrier, &self.proof)?;
+        let mut check = SnapshotCheck::new(barrier.clone(), READABLE_LEVELS, snapshot);
         while let Some(chunk) = self.next_chunk()? {
             if check.push(&chunk, &mut each)?.is_break() {
                 return Ok(None);
             }
         }
         let content = check.finish()?;
-        self.must_be_of(content.head.last.index)?;
+        self.ensure_log_index(content.head.last.index)?;
         Ok(Some(CheckedBackup { sum: self.tally.sum(), content }))
     }
 
     /// Reads the backup and builds the state from it.
-    pub fn receive(self, barrier: &Arc<Barrier>) -> Result<Received, BackupError> {
+    pub fn load_state(self, barrier: &Arc<Barrier>) -> Result<ReceivedSnapshot, BackupError> {
         let is_full = self.header.since.is_none();
         let (mut builder, mut built) = (StateBuilder::default(), Ok(()));
         let checked = self.visit(barrier, |key, record| {
@@ -187,38 +190,38 @@ impl<R: Read> BackupReader<R> {
         let content = checked.ok_or(BackupError::Damaged)?.content;
         // The digest of an incremental backup covers only its changes.
         if is_full && crate::digest(&state) != content.digest {
-            return Err(SnapshotError::OtherState.into());
+            return Err(SnapshotError::DigestMismatch.into());
         }
-        Ok(Received { head: content.head, state })
+        Ok(ReceivedSnapshot { head: content.head, state })
     }
 
-    fn must_be_of(&self, index: u64) -> Result<(), BackupError> {
+    fn ensure_log_index(&self, index: u64) -> Result<(), BackupError> {
         if self.header.index == index { Ok(()) } else { Err(BackupError::Damaged) }
     }
 
     /// Returns everything before the first chunk. This is enough for a node to check whether its keyring can decrypt
     /// the backup.
-    pub fn front(&self) -> Vec<u8> {
-        Tally::default().front(&self.header, &self.proof)
+    pub fn preamble(&self) -> Vec<u8> {
+        RunningChecksum::default().preamble(&self.header, &self.proof)
     }
 
     /// Verifies that `barrier` encrypted this backup.
     ///
     /// # Errors
     /// [`BackupError::Proof`] if it did not.
-    pub fn must_be_sealed_by(&self, barrier: &Barrier) -> Result<(), BackupError> {
-        self.header.proven(barrier, &self.proof).map(drop)
+    pub fn ensure_sealed_by(&self, barrier: &Barrier) -> Result<(), BackupError> {
+        self.header.verify_proof(barrier, &self.proof).map(drop)
     }
 
     /// Returns a stream of the same backup with `keyring` in its header. The new keyring must hold all terms of the old
     /// one.
     ///
     /// # Errors
-    /// [`BackupError::OtherKeyring`] or [`BackupError::Retired`].
+    /// [`BackupError::KeyringMismatch`] or [`BackupError::Retired`].
     pub fn rewrapped(self, keyring: Keyring) -> Result<Rewrapped<R>, BackupError> {
-        self.header.must_take(&keyring)?;
-        let (header, mut tally) = (BackupHeader { keyring, ..self.header.clone() }, Tally::default());
-        let front = tally.front(&header, &self.proof);
+        self.header.ensure_compatible_keyring(&keyring)?;
+        let (header, mut tally) = (BackupHeader { keyring, ..self.header.clone() }, RunningChecksum::default());
+        let front = tally.preamble(&header, &self.proof);
         Ok(Rewrapped { reader: self, front: Some(front), tally, has_ended: false })
     }
 }
@@ -227,10 +230,10 @@ impl BackupHeader {
     /// Checks that `keyring` can replace the backup's own keyring and still decrypt it.
     ///
     /// # Errors
-    /// [`BackupError::OtherKeyring`] or [`BackupError::Retired`].
-    pub fn must_take(&self, keyring: &Keyring) -> Result<(), BackupError> {
+    /// [`BackupError::KeyringMismatch`] or [`BackupError::Retired`].
+    pub fn ensure_compatible_keyring(&self, keyring: &Keyring) -> Result<(), BackupError> {
         if keyring.cluster() != self.cluster {
-            return Err(BackupError::OtherKeyring);
+            return Err(BackupError::KeyringMismatch);
         }
         let lacks = |term: &u32| !keyring.terms().any(|held| held == *term);
         self.keyring.terms().find(lacks).map_or(Ok(()), |term| Err(BackupError::Retired(term)))
@@ -248,13 +251,13 @@ pub struct Rewrapped<R> {
     reader: BackupReader<R>,
     /// `None` once it has been yielded.
     front: Option<Vec<u8>>,
-    tally: Tally,
+    tally: RunningChecksum,
     has_ended: bool,
 }
 
 impl<R> Rewrapped<R> {
     /// Returns the length and hash of the new file once all pieces have been yielded.
-    pub fn written(&self) -> Option<BackupSum> {
+    pub fn written(&self) -> Option<BackupChecksum> {
         self.has_ended.then(|| self.tally.sum())
     }
 }
@@ -273,7 +276,7 @@ impl<R: Read> Iterator for Rewrapped<R> {
             Some(chunk) => self.tally.framed(&chunk),
             None => {
                 self.has_ended = true;
-                self.tally.end()
+                self.tally.trailer()
             }
         }))
     }
@@ -285,14 +288,14 @@ impl<R> fmt::Debug for Rewrapped<R> {
     }
 }
 
-fn read(source: &mut impl Read, tally: &mut Tally, into: &mut [u8]) -> Result<(), BackupError> {
-    source.read_exact(into).map_err(|error| failed(error, tally))?;
+fn read(source: &mut impl Read, tally: &mut RunningChecksum, into: &mut [u8]) -> Result<(), BackupError> {
+    source.read_exact(into).map_err(|error| map_read_error(error, tally))?;
     tally.add(into);
     Ok(())
 }
 
 /// Reads a length-prefixed section of at most `most` bytes.
-fn framed(source: &mut impl Read, tally: &mut Tally, most: usize) -> Result<Vec<u8>, BackupError> {
+fn read_framed(source: &mut impl Read, tally: &mut RunningChecksum, most: usize) -> Result<Vec<u8>, BackupError> {
     let mut length = [0; 4];
     read(source, tally, &mut length)?;
     let length = u32::from_be_bytes(length);
@@ -302,9 +305,9 @@ fn framed(source: &mut impl Read, tally: &mut Tally, most: usize) -> Result<Vec<
     Ok(bytes)
 }
 
-fn failed(error: io::Error, tally: &Tally) -> BackupError {
+fn map_read_error(error: io::Error, tally: &RunningChecksum) -> BackupError {
     match error.kind() {
-        ErrorKind::UnexpectedEof => BackupError::Cut(tally.bytes),
+        ErrorKind::UnexpectedEof => BackupError::Truncated(tally.bytes),
         _ => BackupError::Read(error),
     }
 }

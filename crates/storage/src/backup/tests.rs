@@ -62,7 +62,7 @@ fn check(backup: &[u8], barrier: &Arc<Barrier>) -> Result<CheckedBackup, BackupE
     BackupReader::begin(backup)?.check(barrier)
 }
 
-fn finish(backup: &[u8]) -> Result<BackupSum, BackupError> {
+fn finish(backup: &[u8]) -> Result<BackupChecksum, BackupError> {
     BackupReader::begin(backup)?.finish()
 }
 
@@ -79,7 +79,7 @@ fn backup_and_keyfile_restore_state() {
         assert_eq!(checked.content.digest, crate::digest(&cluster.history.state));
         let secrets = cluster.history.state.secret_count() as u64;
         assert_eq!(checked.content.count(RecordKind::Secret), secrets);
-        let received = BackupReader::begin(&backup[..]).unwrap().receive(&barrier).unwrap();
+        let received = BackupReader::begin(&backup[..]).unwrap().load_state(&barrier).unwrap();
         assert!(received.state == cluster.history.state && received.head == cluster.history.head());
     }
 }
@@ -96,7 +96,7 @@ fn incremental_plus_full_backup_restores_state() {
     assert!(cluster.increment(&since, 1).len() < full.len() / 10);
     for commands in [0, 10, 300, 600] {
         let increment = cluster.increment(&since, commands);
-        let received = both(&increment, &full).unwrap().receive(&barrier).unwrap();
+        let received = both(&increment, &full).unwrap().load_state(&barrier).unwrap();
         assert!(received.state == cluster.history.state && received.head == cluster.history.head(), "{commands}");
         assert_eq!(check(&increment, &barrier).unwrap().sum, both(&increment, &full).unwrap().finish().unwrap());
     }
@@ -110,17 +110,17 @@ fn incremental_backup_requires_its_full_backup() {
     let (full, since) = (cluster.backup(), cluster.as_full());
     let (increment, barrier) = (cluster.increment(&since, 20), cluster.opened(&full));
     let needs_full = |error| matches!(error, BackupError::NeedsFull(index) if index == since.index);
-    assert!(needs_full(BackupReader::begin(&increment[..]).unwrap().receive(&barrier).unwrap_err()));
+    assert!(needs_full(BackupReader::begin(&increment[..]).unwrap().load_state(&barrier).unwrap_err()));
     assert!(needs_full(both(&increment, &cluster.backup()).unwrap_err()));
     assert!(needs_full(both(&increment, &increment).unwrap_err()));
     let cut = &full[..full.len() - 1];
-    assert!(matches!(both(&increment, cut).unwrap().receive(&barrier), Err(BackupError::Cut(_))));
-    assert!(matches!(both(&increment, cut).unwrap().finish(), Err(BackupError::Cut(_))));
+    assert!(matches!(both(&increment, cut).unwrap().load_state(&barrier), Err(BackupError::Truncated(_))));
+    assert!(matches!(both(&increment, cut).unwrap().finish(), Err(BackupError::Truncated(_))));
 
     // An attacker cannot pass it off as a full backup.
     let reader = BackupReader::begin(&increment[..]).unwrap();
     let as_full = BackupHeader { since: None, ..reader.header().clone() };
-    assert!(matches!(as_full.proven(&barrier, &reader.proof), Err(BackupError::Proof(_))));
+    assert!(matches!(as_full.verify_proof(&barrier, &reader.proof), Err(BackupError::Proof(_))));
 }
 
 #[test]
@@ -157,10 +157,10 @@ fn corruption_is_detected_without_key() {
 }
 
 /// Appends a trailer with a recomputed length and hash, as an attacker would.
-fn with_new_end(content: &[u8]) -> Vec<u8> {
-    let mut tally = Tally::default();
+fn with_new_trailer(content: &[u8]) -> Vec<u8> {
+    let mut tally = RunningChecksum::default();
     tally.add(content);
-    [content, &tally.end()].concat()
+    [content, &tally.trailer()].concat()
 }
 
 #[test]
@@ -168,17 +168,17 @@ fn forged_header_is_rejected() {
     let cluster = Cluster::new(1);
     let backup = cluster.backup();
     let barrier = cluster.opened(&backup);
-    let content = &backup[..backup.len() - BACKUP_END_BYTES];
-    check(&with_new_end(content), &barrier).unwrap();
+    let content = &backup[..backup.len() - BACKUP_TRAILER_BYTES];
+    check(&with_new_trailer(content), &barrier).unwrap();
 
     let reader = BackupReader::begin(content).unwrap();
-    let (front, header) = (reader.front(), reader.header().clone());
+    let (front, header) = (reader.preamble(), reader.header().clone());
     assert!(content.starts_with(&front));
     let later = BackupHeader { at: AT.next(), ..header.clone() };
-    let other = BackupHeader { founding: Founding { epoch: 2, ..header.founding }, ..header };
+    let other = BackupHeader { founding: ClusterEpoch { epoch: 2, ..header.founding }, ..header };
     for forged in [later, other] {
-        let forged = Tally::default().front(&forged, &reader.proof);
-        let forged = with_new_end(&[&forged, &content[front.len()..]].concat());
+        let forged = RunningChecksum::default().preamble(&forged, &reader.proof);
+        let forged = with_new_trailer(&[&forged, &content[front.len()..]].concat());
         finish(&forged).unwrap();
         assert!(matches!(check(&forged, &barrier), Err(BackupError::Proof(_))));
     }
@@ -188,11 +188,11 @@ fn forged_header_is_rejected() {
 fn chunks_from_another_backup_are_rejected() {
     let cluster = Cluster::new(50);
     let (one, other) = (cluster.backup(), cluster.backup());
-    let front = BackupReader::begin(&one[..]).unwrap().front().len();
-    let mixed = with_new_end(&[&one[..front], &other[front..other.len() - BACKUP_END_BYTES]].concat());
+    let front = BackupReader::begin(&one[..]).unwrap().preamble().len();
+    let mixed = with_new_trailer(&[&one[..front], &other[front..other.len() - BACKUP_TRAILER_BYTES]].concat());
     finish(&mixed).unwrap();
     let refused = check(&mixed, &cluster.opened(&one)).unwrap_err();
-    assert!(matches!(refused, BackupError::Content(crate::SnapshotError::OtherSnapshot)), "{refused}");
+    assert!(matches!(refused, BackupError::Content(crate::SnapshotError::WrongSnapshot)), "{refused}");
 }
 
 #[test]
@@ -226,37 +226,37 @@ fn rewrap_requires_keyring_with_all_terms() {
     let reader = BackupReader::begin(&made[..]).unwrap();
     assert!(reader.header().keyring.unseal(&[&cluster.keyfile]).is_err());
     let barrier = Arc::new(reader.header().keyring.unseal(&[&keyfile]).unwrap().barrier);
-    reader.must_be_sealed_by(&barrier).unwrap();
+    reader.ensure_sealed_by(&barrier).unwrap();
     check(&made, &barrier).unwrap();
 
     cluster.keyring.retire_terms_before(2);
     assert!(matches!(rewrapped(&cluster.keyring), Err(BackupError::Retired(1))));
     let (other, _) = Keyring::create(ClusterId([2; 16]), &[&keyfile], AT).unwrap();
-    assert!(matches!(rewrapped(&other), Err(BackupError::OtherKeyring)));
+    assert!(matches!(rewrapped(&other), Err(BackupError::KeyringMismatch)));
 }
 
 #[test]
 fn trailer_reveals_incomplete_file() {
     let backup = Cluster::new(1).backup();
-    let ends = |bytes: &[u8]| ends_like_a_backup(bytes.len() as u64, bytes.last_chunk().unwrap());
+    let ends = |bytes: &[u8]| has_backup_trailer(bytes.len() as u64, bytes.last_chunk().unwrap());
     assert!(ends(&backup));
     assert!(!ends(&backup[..backup.len() - 1]));
-    assert!(!ends(&backup[..backup.len() - BACKUP_END_BYTES]));
+    assert!(!ends(&backup[..backup.len() - BACKUP_TRAILER_BYTES]));
     assert!(!ends(&[&b"more"[..], &backup].concat()));
 }
 
 #[test]
 fn wrong_magic_and_newer_version_are_reported() {
     let backup = Cluster::new(1).backup();
-    assert!(matches!(finish(b""), Err(BackupError::NoBackup)));
-    assert!(matches!(finish(b"CKEYRING..."), Err(BackupError::NoBackup)));
+    assert!(matches!(finish(b""), Err(BackupError::NotABackup)));
+    assert!(matches!(finish(b"CKEYRING..."), Err(BackupError::NotABackup)));
     let mut later = backup.clone();
     later[9] = 2;
     assert!(matches!(finish(&later), Err(BackupError::UnknownVersion(2))));
 
     let header = BackupReader::begin(&backup[..]).unwrap().header().clone();
     let above = BackupHeader { level: Level::NEWEST.next(), ..header };
-    let refused = finish(&Tally::default().front(&above, b"proof")).unwrap_err();
+    let refused = finish(&RunningChecksum::default().preamble(&above, b"proof")).unwrap_err();
     assert!(refused.to_string().starts_with("this data has level "), "{refused}");
 }
 

@@ -7,7 +7,7 @@ use key_service::{Barrier, Keyring};
 use state::State;
 use types::Timestamp;
 
-use super::{BackupError, BackupHeader, BackupSum, Founding, FullBackup, Tally};
+use super::{BackupChecksum, BackupError, BackupHeader, ClusterEpoch, FullBackup, RunningChecksum};
 use crate::head::Head;
 use crate::snapshot::{Chunks, Entries, chunks_of, entries_of};
 
@@ -18,7 +18,7 @@ pub struct BackupWriter {
     front: Option<Vec<u8>>,
     /// `None` once the trailer has been yielded.
     chunks: Option<Chunks>,
-    tally: Tally,
+    tally: RunningChecksum,
 }
 
 impl BackupWriter {
@@ -27,7 +27,7 @@ impl BackupWriter {
     /// `keyring` must be the state's keyring. The barrier may already have a newer term, which the backup does not use.
     ///
     /// # Errors
-    /// [`BackupError::OtherKeyring`] if the keyring belongs to another cluster or the barrier lacks its newest term.
+    /// [`BackupError::KeyringMismatch`] if the keyring belongs to another cluster or the barrier lacks its newest term.
     ///
     /// # Panics
     /// If the operating system's random number generator fails.
@@ -41,15 +41,15 @@ impl BackupWriter {
     ) -> Result<Self, BackupError> {
         let cluster = barrier.cluster();
         let sealing = barrier.up_to(keyring.newest_term()).ok().filter(|_| keyring.cluster() == cluster);
-        let sealing = Arc::new(sealing.ok_or(BackupError::OtherKeyring)?);
-        let (founding, level, index) = (Founding::of(state, cluster), state.level(), head.last.index);
+        let sealing = Arc::new(sealing.ok_or(BackupError::KeyringMismatch)?);
+        let (founding, level, index) = (ClusterEpoch::of(state, cluster), state.level(), head.last.index);
         let entries: Entries = match since {
             Some(full) => Box::new(full.changes_until(state).into_iter()),
             None => entries_of(state),
         };
         let header = BackupHeader { cluster, founding, level, index, since: since.map(|full| full.index), at, keyring };
-        let (snapshot, mut tally) = (key_service::random(), Tally::default());
-        let front = tally.front(&header, &header.prove(&sealing, &snapshot));
+        let (snapshot, mut tally) = (key_service::random(), RunningChecksum::default());
+        let front = tally.preamble(&header, &header.create_proof(&sealing, &snapshot));
         let chunks = chunks_of(sealing, snapshot, head, level, entries);
         Ok(Self { header, front: Some(front), chunks: Some(chunks), tally })
     }
@@ -59,7 +59,7 @@ impl BackupWriter {
     }
 
     /// Returns the length and hash of the file once all pieces have been yielded.
-    pub fn written(&self) -> Option<BackupSum> {
+    pub fn written(&self) -> Option<BackupChecksum> {
         self.chunks.is_none().then(|| self.tally.sum())
     }
 }
@@ -75,7 +75,7 @@ impl Iterator for BackupWriter {
             return Some(self.tally.framed(&chunk));
         }
         self.chunks = None;
-        Some(self.tally.end())
+        Some(self.tally.trailer())
     }
 }
 

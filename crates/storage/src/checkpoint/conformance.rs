@@ -9,40 +9,40 @@ use types::{
     StagingLabel, Tag, Timestamp, ValueKind, VersionId,
 };
 
-use super::{Loaded, StateStore, StateStoreError};
+use super::{LoadedCheckpoint, StateStore, StateStoreError};
 use crate::head::Head;
 use crate::log::LogId;
 
 /// A location where a store can be opened repeatedly.
-pub trait Place {
+pub trait StateStoreFixture {
     type Store: StateStore;
 
     /// Opens the store. Any previous instance has been dropped.
-    fn open(&self) -> Result<(Self::Store, Option<Loaded>), StateStoreError>;
+    fn open(&self) -> Result<(Self::Store, Option<LoadedCheckpoint>), StateStoreError>;
 }
 
 /// Runs all checks, each with a fresh fixture.
 ///
 /// # Panics
 /// If the store violates its contract.
-pub fn check_all<P: Place>(fresh: impl Fn() -> P) {
-    a_new_store_has_no_checkpoint(&fresh());
-    a_checkpoint_is_there_after_reopening(&fresh());
-    differences_add_up(&fresh());
-    a_reopened_store_goes_on(&fresh());
-    a_whole_write_leaves_nothing_of_what_was_there(&fresh());
-    an_empty_difference_moves_the_head(&fresh());
-    a_rewrite_keeps_the_state(&fresh());
+pub fn check_all<P: StateStoreFixture>(fresh: impl Fn() -> P) {
+    new_store_has_no_checkpoint(&fresh());
+    checkpoint_survives_reopen(&fresh());
+    incremental_checkpoints_accumulate(&fresh());
+    reopened_store_accepts_checkpoints(&fresh());
+    full_checkpoint_replaces_all_records(&fresh());
+    empty_checkpoint_advances_head(&fresh());
+    rewrite_preserves_state(&fresh());
 }
 
-fn a_new_store_has_no_checkpoint(place: &impl Place) {
+fn new_store_has_no_checkpoint(place: &impl StateStoreFixture) {
     for _ in 0..2 {
         let (_store, loaded) = place.open().expect("a new store opens");
         assert_eq!(loaded, None);
     }
 }
 
-fn a_checkpoint_is_there_after_reopening(place: &impl Place) {
+fn checkpoint_survives_reopen(place: &impl StateStoreFixture) {
     let mut history = History::new(1);
     let (store, _) = place.open().expect("a new store opens");
     store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
@@ -51,19 +51,19 @@ fn a_checkpoint_is_there_after_reopening(place: &impl Place) {
     expect_loaded(place, &history);
 }
 
-fn a_rewrite_keeps_the_state(place: &impl Place) {
+fn rewrite_preserves_state(place: &impl StateStoreFixture) {
     let mut history = History::new(9);
     let (store, _) = place.open().expect("a new store opens");
     store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
     store.rewrite(&history.state, history.head()).expect("the checkpoint is rewritten");
-    assert_eq!(store.holdings().from, history.head().last.index);
+    assert_eq!(store.retained_data().from, history.head().last.index);
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(5), history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(place, &history);
 }
 
-fn differences_add_up(place: &impl Place) {
+fn incremental_checkpoints_accumulate(place: &impl StateStoreFixture) {
     let mut history = History::new(2);
     let (store, _) = place.open().expect("a new store opens");
     let mut previous = None;
@@ -76,7 +76,7 @@ fn differences_add_up(place: &impl Place) {
     expect_loaded(place, &history);
 }
 
-fn a_reopened_store_goes_on(place: &impl Place) {
+fn reopened_store_accepts_checkpoints(place: &impl StateStoreFixture) {
     let mut history = History::new(3);
     for _ in 0..5 {
         let (store, loaded) = place.open().expect("the store opens");
@@ -88,7 +88,7 @@ fn a_reopened_store_goes_on(place: &impl Place) {
     }
 }
 
-fn a_whole_write_leaves_nothing_of_what_was_there(place: &impl Place) {
+fn full_checkpoint_replaces_all_records(place: &impl StateStoreFixture) {
     let (mut old, mut new) = (History::new(4), History::new(5));
     let (store, _) = place.open().expect("a new store opens");
     let before = old.run(200);
@@ -105,7 +105,7 @@ fn a_whole_write_leaves_nothing_of_what_was_there(place: &impl Place) {
     expect_loaded(place, &new);
 }
 
-fn an_empty_difference_moves_the_head(place: &impl Place) {
+fn empty_checkpoint_advances_head(place: &impl StateStoreFixture) {
     let mut history = History::new(6);
     let (store, _) = place.open().expect("a new store opens");
     let state = history.run(10);
@@ -116,7 +116,7 @@ fn an_empty_difference_moves_the_head(place: &impl Place) {
     expect_loaded(place, &history);
 }
 
-fn expect_loaded(place: &impl Place, history: &History) {
+fn expect_loaded(place: &impl StateStoreFixture, history: &History) {
     let (_store, loaded) = place.open().expect("the store opens");
     let loaded = loaded.expect("the store has a checkpoint");
     assert_eq!(loaded.head, history.head());
@@ -144,14 +144,14 @@ impl History {
 
     /// Returns the same history with a different sequence of future commands.
     #[cfg(test)]
-    pub(crate) fn with_other_draws(self) -> Self {
+    pub(crate) fn reseeded(self) -> Self {
         Self { draws: !self.draws, ..self }
     }
 
     /// Applies `commands` more commands and returns the resulting state.
     pub(crate) fn run(&mut self, commands: usize) -> State {
         for _ in 0..commands {
-            let command = if self.index == 0 { Command::Bootstrap(bootstrap()) } else { self.draw_command() };
+            let command = if self.index == 0 { Command::Bootstrap(bootstrap()) } else { self.random_command() };
             let decided_at = self.index;
             self.index += 1;
             let envelope = Envelope {
@@ -177,7 +177,7 @@ impl History {
         }
     }
 
-    fn draw(&mut self, below: usize) -> usize {
+    fn random_below(&mut self, below: usize) -> usize {
         // Steele, Lea and Flood's SplitMix64.
         self.draws = self.draws.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.draws;
@@ -186,17 +186,17 @@ impl History {
         usize::try_from((mixed ^ (mixed >> 31)) % below as u64).expect("the remainder fits in usize")
     }
 
-    fn draw_command(&mut self) -> Command {
-        if self.secrets.is_empty() || self.draw(10) < 4 {
+    fn random_command(&mut self) -> Command {
+        if self.secrets.is_empty() || self.random_below(10) < 4 {
             return self.create_secret();
         }
-        let target = self.draw(self.secrets.len());
-        if self.draw(10) < 2 {
+        let target = self.random_below(self.secrets.len());
+        if self.random_below(10) < 2 {
             let target = self.secrets.swap_remove(target);
-            let mode = if self.draw(4) == 0 { DeleteMode::Window { days: 7 } } else { DeleteMode::Force };
+            let mode = if self.random_below(4) == 0 { DeleteMode::Window { days: 7 } } else { DeleteMode::Force };
             return Command::DeleteSecret(DeleteSecret { target, mode });
         }
-        let bytes = 1 + self.draw(600);
+        let bytes = 1 + self.random_below(600);
         Command::PutSecretValue(PutSecretValue {
             target: self.secrets[target].clone(),
             token: self.token(),
@@ -211,15 +211,16 @@ impl History {
         let arn = SecretArn::new(&namespace(), &name, "a1B2c3");
         self.secrets.push(arn.clone());
         // Occasionally use the maximum value size, to exercise the byte limit of a batch.
-        let bytes = if self.draw(200) == 0 { types::limits::SECRET_VALUE_BYTES } else { 1 + self.draw(600) };
-        let value = (self.draw(10) > 0).then(|| self.value(bytes));
+        let bytes =
+            if self.random_below(200) == 0 { types::limits::SECRET_VALUE_BYTES } else { 1 + self.random_below(600) };
+        let value = (self.random_below(10) > 0).then(|| self.value(bytes));
         Command::CreateSecret(CreateSecret {
             add_replicas: state::AddReplicas::default(),
             namespace: namespace(),
             name,
             arn,
             token: self.token(),
-            description: (self.draw(2) == 0).then(|| "a canary description".into()),
+            description: (self.random_below(2) == 0).then(|| "a canary description".into()),
             kms_key_id: None,
             key_alias: None,
             tags: vec![Tag { key: "canary tag".into(), value: "canary tag value".into() }],
@@ -232,7 +233,7 @@ impl History {
     }
 
     fn value(&mut self, bytes: usize) -> SealedValue {
-        let fill = u8::try_from(self.draw(256)).expect("the value is below 256");
+        let fill = u8::try_from(self.random_below(256)).expect("the value is below 256");
         SealedValue {
             kind: ValueKind::String,
             key: KeyId([1; 16]),

@@ -4,7 +4,7 @@
 //!
 //! * sled's `flush()` ends in `sync_file_range`, which is not durable, so [`Engine::make_durable`] syncs the files
 //!   itself.
-//! * sled panics on corrupt files. [`contain`] converts the panic into an error.
+//! * sled panics on corrupt files. [`catch_engine_panic`] converts the panic into an error.
 //! * After a write fails for lack of space, sled blocks forever, even on drop. It is therefore dropped on a separate
 //!   thread, so that the process can still exit.
 
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use sled::IVec;
 
-use super::pack_key::Keys;
+use super::pack_key::KeyRange;
 use super::{StateStoreError, fsync};
 
 /// Size of sled's page cache. It only serves writes, because reads use the in-memory state.
@@ -27,7 +27,7 @@ const CACHE_BYTES: u64 = 16 << 20;
 const SEGMENT_BYTES: usize = 2 << 20;
 /// How long to wait for sled to release its files after an earlier store in this process was dropped.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
-const RELEASE_PAUSE: Duration = Duration::from_millis(5);
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long to wait for sled to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -38,7 +38,7 @@ pub(super) struct DirectoryLock {
 }
 
 impl DirectoryLock {
-    pub(super) fn take(directory: &Path) -> Result<Self, StateStoreError> {
+    pub(super) fn acquire(directory: &Path) -> Result<Self, StateStoreError> {
         let path = directory.join("lock");
         let file = File::create(&path).map_err(StateStoreError::io("create", &path))?;
         match file.try_lock() {
@@ -68,12 +68,12 @@ impl Engine {
             .use_compression(false);
         let give_up = Instant::now() + RELEASE_TIMEOUT;
         loop {
-            match contain("open its files", || Ok(config.open()))
+            match catch_engine_panic("open its files", || Ok(config.open()))
                 .and_then(|opened| opened.map_err(StateStoreError::engine("open its files", &directory)))
             {
                 Ok(db) => return Ok(Self { db: Some(db), directory }),
                 // A dropped engine shuts down in background threads. Our directory lock rules out another process.
-                Err(error) if is_lock_held(&error) && Instant::now() < give_up => thread::sleep(RELEASE_PAUSE),
+                Err(error) if is_lock_held(&error) && Instant::now() < give_up => thread::sleep(RELEASE_POLL_INTERVAL),
                 Err(error) => return Err(error),
             }
         }
@@ -83,37 +83,37 @@ impl Engine {
         self.db.as_ref().expect("the database is present until drop")
     }
 
-    fn failed(&self, action: &'static str) -> impl FnOnce(sled::Error) -> StateStoreError {
+    fn error_mapper(&self, action: &'static str) -> impl FnOnce(sled::Error) -> StateStoreError {
         StateStoreError::engine(action, &self.directory)
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<IVec>, StateStoreError> {
-        self.db().get(key).map_err(self.failed("read a key"))
+        self.db().get(key).map_err(self.error_mapper("read a key"))
     }
 
     /// Iterates over the entries whose keys start with `prefix`, in key order.
     pub(super) fn scan(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(IVec, IVec), StateStoreError>> + use<'_> {
-        self.db().scan_prefix(prefix).map(|item| item.map_err(self.failed("read a pack")))
+        self.db().scan_prefix(prefix).map(|item| item.map_err(self.error_mapper("read a pack")))
     }
 
     /// Iterates over the existing keys in a range, in order.
-    pub(super) fn keys(&self, keys: Keys) -> impl Iterator<Item = Result<IVec, StateStoreError>> + use<'_> {
-        self.db().range(keys).keys().map(|key| key.map_err(self.failed("read a key")))
+    pub(super) fn keys(&self, keys: KeyRange) -> impl Iterator<Item = Result<IVec, StateStoreError>> + use<'_> {
+        self.db().range(keys).keys().map(|key| key.map_err(self.error_mapper("read a key")))
     }
 
     /// Sets a key atomically. The write is not durable yet.
     pub(super) fn insert(&self, key: &[u8], value: Vec<u8>) -> Result<(), StateStoreError> {
-        self.db().insert(key, value).map(drop).map_err(self.failed("write a pack"))
+        self.db().insert(key, value).map(drop).map_err(self.error_mapper("write a pack"))
     }
 
     /// Deletes a key. The deletion is not durable yet.
     pub(super) fn remove(&self, key: &[u8]) -> Result<(), StateStoreError> {
-        self.db().remove(key).map(drop).map_err(self.failed("delete a pack"))
+        self.db().remove(key).map(drop).map_err(self.error_mapper("delete a pack"))
     }
 
     /// Makes all previous writes durable by flushing sled and then syncing all its files and directories.
     pub(super) fn make_durable(&self) -> Result<(), StateStoreError> {
-        self.db().flush().map_err(self.failed("flush"))?;
+        self.db().flush().map_err(self.error_mapper("flush"))?;
         fsync::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
     }
 }
@@ -125,7 +125,7 @@ impl Drop for Engine {
         // Acknowledged data is already durable. sled may panic again on damaged files, and blocks forever after a
         // failed write, so the thread is never joined.
         let close = move || {
-            let closed = contain("close its files", move || {
+            let closed = catch_engine_panic("close its files", move || {
                 drop(db);
                 Ok(())
             });
@@ -150,7 +150,7 @@ fn is_lock_held(error: &StateStoreError) -> bool {
 }
 
 /// Runs `work` and converts a panic into an error.
-pub(super) fn contain<T>(
+pub(super) fn catch_engine_panic<T>(
     action: &'static str,
     work: impl FnOnce() -> Result<T, StateStoreError>,
 ) -> Result<T, StateStoreError> {
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn engine_panic_becomes_error_with_message() {
         for parts in [1, 2] {
-            let contained = contain::<()>("read a record", || match parts {
+            let contained = catch_engine_panic::<()>("read a record", || match parts {
                 1 => panic!("a constant text"),
                 _ => panic!("a text of {parts} parts"),
             });

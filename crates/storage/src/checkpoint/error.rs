@@ -16,7 +16,7 @@ pub enum StateStoreError {
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
     #[error("{} contains the state of another cluster", .0.display())]
-    Foreign(PathBuf),
+    WrongCluster(PathBuf),
     #[error("the state store in {} has an unknown format", .0.display())]
     UnknownFormat(PathBuf),
     #[error("the storage engine cannot {action} in {}", path.display())]
@@ -29,7 +29,7 @@ pub enum StateStoreError {
     Damaged(#[source] Damage),
     /// An incremental checkpoint was computed against a state other than the last checkpoint.
     #[error("the base state does not match the last checkpoint at record {0:?}")]
-    NotPrevious(RecordKey),
+    BaseMismatch(RecordKey),
     #[error("record {0:?} is out of key order")]
     OutOfOrder(RecordKey),
     #[error("the state store accepts no more checkpoints because an earlier one failed")]
@@ -47,7 +47,7 @@ pub enum Damage {
     NoMarker,
     /// The engine recovered to a checkpoint older than the last completed one.
     #[error("found checkpoint {found}, but checkpoint {taken} had already been written")]
-    WentBack {
+    RolledBack {
         /// The checkpoint recorded in the marker file.
         taken: u64,
         /// The checkpoint found in the engine.
@@ -99,7 +99,7 @@ pub enum Damage {
     },
     /// The counts match, but the digest of the packs does not.
     #[error("the packs do not match the checkpoint's digest")]
-    OtherPacks,
+    PackDigestMismatch,
     #[error("the records do not form a valid state")]
     Unexpected(#[from] UnexpectedRecord),
 }

@@ -8,7 +8,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 /// Maximum number of times a directory is listed while new files keep appearing during a sync.
-const LISTINGS: usize = 16;
+const MAX_LISTINGS: usize = 16;
 /// Unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
@@ -35,7 +35,7 @@ pub(super) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// A file that has disappeared needs no sync.
 pub(super) fn sync_tree(directory: &Path) -> io::Result<()> {
     let mut synced = BTreeSet::<OsString>::new();
-    for _ in 0..LISTINGS {
+    for _ in 0..MAX_LISTINGS {
         let mut settled = true;
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
@@ -56,12 +56,12 @@ pub(super) fn sync_tree(directory: &Path) -> io::Result<()> {
 }
 
 /// Returns the disk space, in bytes, used by all files under `directory`. Ignores files that are deleted concurrently.
-pub(super) fn bytes_of(directory: &Path) -> io::Result<u64> {
+pub(super) fn disk_usage(directory: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let of_entry = match entry.file_type()?.is_dir() {
-            true => bytes_of(&entry.path()),
+            true => disk_usage(&entry.path()),
             false => entry.metadata().map(|metadata| metadata.blocks() * BLOCK_BYTES),
         };
         match of_entry {

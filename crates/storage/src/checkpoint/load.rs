@@ -19,7 +19,7 @@ use state::{Record, RecordKey, State, StateBuilder};
 
 use super::engine::Engine;
 use super::merge::{Pack, merge};
-use super::pack_key::{PackKey, PackSet, of_checkpoint};
+use super::pack_key::{PackKey, PackSetDigest, checkpoint_prefix};
 use super::{Damage, StateStoreError};
 use crate::codec::{CheckpointHead, PackEntry, decode_pack};
 
@@ -27,10 +27,10 @@ use crate::codec::{CheckpointHead, PackEntry, decode_pack};
 pub(super) const CHUNK_BYTES: usize = 128 << 10;
 /// Capacity of each decoder's input and output queue.
 const QUEUE_CHUNKS: usize = 2;
-const DECODERS: usize = 8;
+const MAX_DECODERS: usize = 8;
 
 /// A chunk of packs that are still encrypted.
-type Sealed = Vec<SealedPack>;
+type SealedChunk = Vec<SealedPack>;
 
 struct SealedPack {
     key: PackKey,
@@ -40,11 +40,11 @@ struct SealedPack {
 /// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term that encrypts a
 /// pack, or `u32::MAX` if there are no packs.
 pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(State, u32), StateStoreError> {
-    let decoders = thread::available_parallelism().map_or(1, usize::from).min(DECODERS);
+    let decoders = thread::available_parallelism().map_or(1, usize::from).min(MAX_DECODERS);
     thread::scope(|scope| {
         let (mut to_decoders, mut from_decoders) = (Vec::new(), Vec::new());
         for _ in 0..decoders {
-            let (to_decoder, sealed) = sync_channel::<Sealed>(QUEUE_CHUNKS);
+            let (to_decoder, sealed) = sync_channel::<SealedChunk>(QUEUE_CHUNKS);
             let (to_builder, decoded) = sync_channel(QUEUE_CHUNKS);
             to_decoders.push(to_decoder);
             from_decoders.push(decoded);
@@ -60,7 +60,7 @@ pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) ->
 }
 
 /// Reads the packs of the current checkpoint, ordered by first record.
-fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<Sealed>]) -> Result<(), StateStoreError> {
+fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<SealedChunk>]) -> Result<(), StateStoreError> {
     let mut checkpoints: Vec<_> = (head.base..=head.checkpoint).map(|number| packs_of(engine, number)).collect();
     let mut nexts = BTreeMap::new();
     for (place, packs) in checkpoints.iter_mut().enumerate() {
@@ -90,7 +90,7 @@ fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<Sealed>])
 }
 
 fn packs_of(engine: &Engine, checkpoint: u64) -> impl Iterator<Item = Result<SealedPack, StateStoreError>> {
-    engine.scan(&of_checkpoint(checkpoint)).map(|item| {
+    engine.scan(&checkpoint_prefix(checkpoint)).map(|item| {
         let (key, sealed) = item?;
         let key = PackKey::decode(&key).ok_or(Damage::StrayKey(key.len()))?;
         Ok(SealedPack { key, sealed })
@@ -98,15 +98,16 @@ fn packs_of(engine: &Engine, checkpoint: u64) -> impl Iterator<Item = Result<Sea
 }
 
 /// A decoded chunk, with its pack digest, entry count and oldest barrier key term.
-struct Decoded {
+struct DecodedChunk {
     packs: Vec<Pack>,
-    set: PackSet,
+    set: PackSetDigest,
     entries: u64,
     oldest_term: u32,
 }
 
-fn decode(barrier: &Barrier, chunk: Sealed) -> Result<Decoded, Damage> {
-    let mut decoded = Decoded { packs: Vec::new(), set: PackSet::default(), entries: 0, oldest_term: u32::MAX };
+fn decode(barrier: &Barrier, chunk: SealedChunk) -> Result<DecodedChunk, Damage> {
+    let mut decoded =
+        DecodedChunk { packs: Vec::new(), set: PackSetDigest::default(), entries: 0, oldest_term: u32::MAX };
     for SealedPack { key, sealed } in chunk {
         let encoded = key.encode();
         let entries = open(barrier, key, &encoded, &sealed)?;
@@ -143,9 +144,9 @@ fn open(
 }
 
 /// Builds the state from the decoders' output, read round-robin, and verifies it against the head.
-fn build(decoders: Vec<Receiver<Result<Decoded, Damage>>>, head: &CheckpointHead) -> Result<(State, u32), Damage> {
+fn build(decoders: Vec<Receiver<Result<DecodedChunk, Damage>>>, head: &CheckpointHead) -> Result<(State, u32), Damage> {
     let mut builder = StateBuilder::default();
-    let (mut set, mut entries, mut records, mut oldest_term) = (PackSet::default(), 0, 0, u32::MAX);
+    let (mut set, mut entries, mut records, mut oldest_term) = (PackSetDigest::default(), 0, 0, u32::MAX);
     let mut turns = decoders.iter().cycle();
     let chunks = iter::from_fn(|| turns.next()?.recv().ok());
     let packs = chunks.flat_map(|decoded| match decoded {
@@ -167,7 +168,7 @@ fn build(decoders: Vec<Receiver<Result<Decoded, Damage>>>, head: &CheckpointHead
         }
     }
     if set.to_bytes() != head.packs {
-        return Err(Damage::OtherPacks);
+        return Err(Damage::PackDigestMismatch);
     }
     // Every state has some records, but a store without a checkpoint has none.
     let state = if head.checkpoint == 0 { State::default() } else { builder.finish()? };

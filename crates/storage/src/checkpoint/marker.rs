@@ -16,31 +16,31 @@ use types::ClusterId;
 use super::{StateStoreError, fsync};
 
 const FORMAT_LINE: &str = "conclave state store, format 2";
-const LONGEST: u64 = 4096;
-const FIRST_FILES: &str = "sled";
+const MAX_MARKER_BYTES: u64 = 4096;
+const ENGINE_DIR_NAME: &str = "sled";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Marker {
     pub(super) cluster: ClusterId,
     pub(super) checkpoint: u64,
-    pub(super) files: Files,
+    pub(super) files: EngineGeneration,
 }
 
 /// Identifies an engine directory. Each rewrite creates a new one, and the marker records which is current.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Files {
+pub(super) struct EngineGeneration {
     /// 0 for the first directory.
     pub(super) number: u64,
     /// Log index of the first state written to the directory.
     pub(super) from: u64,
 }
 
-impl Files {
+impl EngineGeneration {
     /// Returns the directory's path inside the store.
     pub(super) fn directory(self, store: &Path) -> PathBuf {
         match self.number {
-            0 => store.join(FIRST_FILES),
-            number => store.join(format!("{FIRST_FILES}-{number}")),
+            0 => store.join(ENGINE_DIR_NAME),
+            number => store.join(format!("{ENGINE_DIR_NAME}-{number}")),
         }
     }
 
@@ -49,7 +49,8 @@ impl Files {
         for entry in fs::read_dir(store)? {
             let entry = entry?;
             let is_of_engine = entry.file_name().to_str().is_some_and(|name| {
-                name == FIRST_FILES || name.strip_prefix(FIRST_FILES).is_some_and(|number| number.starts_with('-'))
+                name == ENGINE_DIR_NAME
+                    || name.strip_prefix(ENGINE_DIR_NAME).is_some_and(|number| number.starts_with('-'))
             });
             if is_of_engine && entry.path() != self.directory(store) {
                 fs::remove_dir_all(entry.path())?;
@@ -69,7 +70,7 @@ impl Marker {
             Err(error) => return Err(StateStoreError::io("read", &path)(error)),
         };
         let unknown = || StateStoreError::UnknownFormat(directory.to_owned());
-        if length > LONGEST {
+        if length > MAX_MARKER_BYTES {
             return Err(unknown());
         }
         let text = fs::read(&path).map_err(StateStoreError::io("read", &path))?;
@@ -85,7 +86,7 @@ impl Marker {
     }
 
     fn text(self) -> String {
-        let Self { cluster, checkpoint, files: Files { number, from } } = self;
+        let Self { cluster, checkpoint, files: EngineGeneration { number, from } } = self;
         let files = if number == 0 { String::new() } else { format!("files {number} from {from}\n") };
         format!("{FORMAT_LINE}\ncluster {cluster}\ncheckpoint {checkpoint}\n{files}")
     }
@@ -94,10 +95,10 @@ impl Marker {
         let mut lines = text.lines();
         let (FORMAT_LINE, cluster, checkpoint) = (lines.next()?, lines.next()?, lines.next()?) else { return None };
         let files = match lines.next() {
-            None => Files::default(),
+            None => EngineGeneration::default(),
             Some(line) => {
                 let (number, from) = line.strip_prefix("files ")?.split_once(" from ")?;
-                Files { number: number.parse().ok()?, from: from.parse().ok()? }
+                EngineGeneration { number: number.parse().ok()?, from: from.parse().ok()? }
             }
         };
         Some(Self {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use state::{Change, RecordKey, State, StateBuilder};
 
-use super::{Damage, Holdings, Loaded, StateStore, StateStoreError};
+use super::{Damage, LoadedCheckpoint, RetainedData, StateStore, StateStoreError};
 use crate::codec::{decode_record, encode_record};
 use crate::head::Head;
 
@@ -31,10 +31,10 @@ impl MemoryStateStore {
     /// # Errors
     /// Fails if the records do not form a valid state, which can follow an incremental checkpoint against the wrong
     /// base.
-    pub fn open(disk: &MemoryDisk) -> Result<(Self, Option<Loaded>), StateStoreError> {
+    pub fn open(disk: &MemoryDisk) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
         let contents = disk.0.lock().unwrap_or_else(PoisonError::into_inner);
         let loaded = match contents.head.clone() {
-            Some(head) => Some(Loaded { head, state: contents.load()? }),
+            Some(head) => Some(LoadedCheckpoint { head, state: contents.load()? }),
             None => None,
         };
         drop(contents);
@@ -64,7 +64,7 @@ impl StateStore for MemoryStateStore {
                             contents.records.insert(key, encode_record(&record));
                         }
                         Change::Remove(key) => {
-                            contents.records.remove(&key).ok_or(StateStoreError::NotPrevious(key))?;
+                            contents.records.remove(&key).ok_or(StateStoreError::BaseMismatch(key))?;
                         }
                     }
                 }
@@ -80,8 +80,8 @@ impl StateStore for MemoryStateStore {
     }
 
     /// This store encrypts nothing and keeps only the last checkpoint.
-    fn holdings(&self) -> Holdings {
+    fn retained_data(&self) -> RetainedData {
         let contents = self.disk.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Holdings { oldest_term: u32::MAX, from: contents.head.as_ref().map_or(0, |head| head.last.index) }
+        RetainedData { oldest_term: u32::MAX, from: contents.head.as_ref().map_or(0, |head| head.last.index) }
     }
 }

@@ -17,7 +17,7 @@ pub(super) struct Pack {
 }
 
 /// The unread entries of a pack.
-type Rest = Peekable<vec::IntoIter<(RecordKey, Option<Record>)>>;
+type RemainingEntries = Peekable<vec::IntoIter<(RecordKey, Option<Record>)>>;
 
 /// Merges packs that arrive ordered by first record, and passes the newest version of each record to `take` in key
 /// order. Holds one pack per checkpoint in memory.
@@ -30,7 +30,7 @@ pub(super) fn merge(
 ) -> Result<(), Damage> {
     let mut packs = packs.peekable();
     // Ordered by next record, then newest checkpoint first.
-    let mut open = BTreeMap::<(RecordKey, Reverse<u64>), Rest>::new();
+    let mut open = BTreeMap::<(RecordKey, Reverse<u64>), RemainingEntries>::new();
     let mut last = None;
     loop {
         let next_open = open.keys().next().map(|(key, _)| *key);
@@ -139,13 +139,13 @@ mod tests {
 
     #[test]
     fn input_error_is_propagated() {
-        let packs = [Ok(pack(5, &[1, 9])), Err(Damage::OtherPacks), Ok(pack(5, &[20]))];
+        let packs = [Ok(pack(5, &[1, 9])), Err(Damage::PackDigestMismatch), Ok(pack(5, &[20]))];
         let mut taken = Vec::new();
         let damage = merge(packs.into_iter(), |key, _| {
             taken.push(key.id);
             Ok(())
         });
-        assert_eq!(damage, Err(Damage::OtherPacks));
+        assert_eq!(damage, Err(Damage::PackDigestMismatch));
         assert!(taken.iter().all(|id| *id < 9), "{taken:?}");
     }
 }

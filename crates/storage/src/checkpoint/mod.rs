@@ -59,12 +59,12 @@ pub trait StateStore: Send + Sync {
     fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError>;
 
     /// Returns how old the data in the store's files can be. Blocks while a checkpoint is being written.
-    fn holdings(&self) -> Holdings;
+    fn retained_data(&self) -> RetainedData;
 }
 
 /// Bounds on the oldest data that a store's files may still contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Holdings {
+pub struct RetainedData {
     /// The oldest barrier key term that encrypts any part of the checkpoint.
     pub oldest_term: u32,
     /// Log index of the first state written to the files. They contain nothing that was deleted from the state before
@@ -77,14 +77,14 @@ pub struct Holdings {
 /// A directory that was rolled back to an older copy is self-consistent and opens normally. The caller that also opens
 /// the log must check that `head.last` is not before the log's purge point.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Loaded {
+pub struct LoadedCheckpoint {
     /// The state's position in the Raft log.
     pub head: Head,
     pub state: State,
 }
 
-impl fmt::Debug for Loaded {
+impl fmt::Debug for LoadedCheckpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Loaded").field("head", &self.head).finish_non_exhaustive()
+        f.debug_struct("LoadedCheckpoint").field("head", &self.head).finish_non_exhaustive()
     }
 }

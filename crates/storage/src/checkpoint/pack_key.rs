@@ -27,7 +27,7 @@ pub(super) struct PackKey {
 impl PackKey {
     pub(super) fn encode(self) -> [u8; KEY_BYTES] {
         let mut key = [self.first.kind as u8; KEY_BYTES];
-        key[..CHECKPOINT_BYTES].copy_from_slice(&of_checkpoint(self.checkpoint));
+        key[..CHECKPOINT_BYTES].copy_from_slice(&checkpoint_prefix(self.checkpoint));
         key[10..18].copy_from_slice(&self.first.id.to_be_bytes());
         key[18..].copy_from_slice(&self.first.part.to_be_bytes());
         key
@@ -51,27 +51,27 @@ impl PackKey {
 }
 
 /// A range of engine keys.
-pub(super) type Keys = (Bound<Vec<u8>>, Bound<Vec<u8>>);
+pub(super) type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 /// Returns the key prefix shared by all packs of a checkpoint.
-pub(super) fn of_checkpoint(checkpoint: u64) -> [u8; CHECKPOINT_BYTES] {
+pub(super) fn checkpoint_prefix(checkpoint: u64) -> [u8; CHECKPOINT_BYTES] {
     let mut prefix = [PACK; CHECKPOINT_BYTES];
     prefix[1..].copy_from_slice(&checkpoint.to_be_bytes());
     prefix
 }
 
 /// Returns the key ranges of all packs outside the checkpoints `base..=checkpoint`.
-pub(super) fn of_other_checkpoints(base: u64, checkpoint: u64) -> [Keys; 2] {
+pub(super) fn stale_pack_ranges(base: u64, checkpoint: u64) -> [KeyRange; 2] {
     // Nothing can follow checkpoint `u64::MAX`, so the upper range is empty in that case.
-    let after = checkpoint.checked_add(1).map_or_else(|| vec![PACK + 1], |next| of_checkpoint(next).to_vec());
+    let after = checkpoint.checked_add(1).map_or_else(|| vec![PACK + 1], |next| checkpoint_prefix(next).to_vec());
     [
-        (Bound::Included(vec![PACK]), Bound::Excluded(of_checkpoint(base).to_vec())),
+        (Bound::Included(vec![PACK]), Bound::Excluded(checkpoint_prefix(base).to_vec())),
         (Bound::Included(after), Bound::Excluded(vec![PACK + 1])),
     ]
 }
 
 /// Returns the ranges that must contain no keys.
-pub(super) fn of_nothing() -> [Keys; 3] {
+pub(super) fn unused_ranges() -> [KeyRange; 3] {
     [
         (Bound::Unbounded, Bound::Excluded(HEAD.to_vec())),
         (Bound::Excluded(HEAD.to_vec()), Bound::Excluded(vec![PACK])),
@@ -85,9 +85,9 @@ pub(super) fn of_nothing() -> [Keys; 3] {
 /// It detects missing and substituted packs. An attacker could find another set with the same sum, but could not forge
 /// its packs, because the encryption barrier authenticates each one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct PackSet([u64; 4]);
+pub(super) struct PackSetDigest([u64; 4]);
 
-impl PackSet {
+impl PackSetDigest {
     pub(super) fn add(&mut self, key: &[u8], sealed: &[u8]) {
         let tag = sealed.last_chunk::<TAG_BYTES>().map_or(sealed, |tag| tag.as_slice());
         self.add_all(Self::from_bytes(&Sha256::new().chain_update(key).chain_update(tag).finalize().into()));
@@ -131,7 +131,7 @@ mod tests {
             .prop_map(|(checkpoint, first)| PackKey { checkpoint, first })
     }
 
-    fn holds(keys: &Keys, key: &[u8]) -> bool {
+    fn holds(keys: &KeyRange, key: &[u8]) -> bool {
         std::ops::RangeBounds::<Vec<u8>>::contains(keys, &key.to_vec())
     }
 
@@ -142,27 +142,27 @@ mod tests {
         fn key_encoding_round_trips_and_preserves_order(one in pack_key(), other in pack_key()) {
             prop_assert_eq!(PackKey::decode(&one.encode()), Some(one));
             prop_assert_eq!(one.encode().cmp(&other.encode()), one.cmp(&other));
-            prop_assert!(one.encode().starts_with(&of_checkpoint(one.checkpoint)));
+            prop_assert!(one.encode().starts_with(&checkpoint_prefix(one.checkpoint)));
         }
 
         #[test]
         fn key_ranges_partition_the_keyspace(key in pack_key(), base in 0..4_u64, more in prop_oneof![0..4_u64, Just(u64::MAX - 4)]) {
             let checkpoint = base + more;
-            let is_other = of_other_checkpoints(base, checkpoint).iter().any(|keys| holds(keys, &key.encode()));
+            let is_other = stale_pack_ranges(base, checkpoint).iter().any(|keys| holds(keys, &key.encode()));
             prop_assert_eq!(is_other, !(base..=checkpoint).contains(&key.checkpoint));
-            prop_assert!(!of_nothing().iter().any(|keys| holds(keys, &key.encode()) || holds(keys, HEAD)));
+            prop_assert!(!unused_ranges().iter().any(|keys| holds(keys, &key.encode()) || holds(keys, HEAD)));
         }
 
         #[test]
         fn digest_is_order_independent(packs: Vec<(Vec<u8>, [u8; 16])>, others: Vec<[u8; 16]>) {
-            let (mut set, mut reversed, mut part) = (PackSet::default(), PackSet::default(), PackSet::default());
+            let (mut set, mut reversed, mut part) = (PackSetDigest::default(), PackSetDigest::default(), PackSetDigest::default());
             packs.iter().for_each(|(key, tag)| set.add(key, tag));
             others.iter().for_each(|tag| set.add(b"other", tag));
             others.iter().for_each(|tag| part.add(b"other", tag));
             packs.iter().rev().for_each(|(key, tag)| reversed.add(key, tag));
             reversed.add_all(part);
             prop_assert_eq!(set, reversed);
-            prop_assert_eq!(PackSet::from_bytes(&set.to_bytes()), set);
+            prop_assert_eq!(PackSetDigest::from_bytes(&set.to_bytes()), set);
             if let Some((key, tag)) = packs.first() {
                 set.add(key, tag);
                 prop_assert_ne!(set, reversed);
@@ -184,7 +184,7 @@ mod tests {
         }
         assert_eq!(PackKey::decode(HEAD), None);
         for stray in [&b""[..], b"hea", b"heae", b"r", b"q", b"stray"] {
-            assert!(of_nothing().iter().any(|keys| holds(keys, stray)), "{stray:?}");
+            assert!(unused_ranges().iter().any(|keys| holds(keys, stray)), "{stray:?}");
         }
     }
 }

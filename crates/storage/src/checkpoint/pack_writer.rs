@@ -8,7 +8,7 @@ use state::{Record, RecordKey, RecordKind};
 use types::limits;
 
 use super::StateStoreError;
-use super::pack_key::{PackKey, PackSet};
+use super::pack_key::{PackKey, PackSetDigest};
 use crate::codec::{begin_pack, encode_record, push_entry};
 
 /// An encrypted pack, ready to be written.
@@ -24,7 +24,7 @@ pub(super) struct PackWriter {
     /// The pack being filled for each kind.
     packs: BTreeMap<RecordKind, OpenPack>,
     /// Digest of the finished packs. `packed` counts the entries.
-    pub(super) set: PackSet,
+    pub(super) set: PackSetDigest,
     pub(super) packed: u64,
 }
 
@@ -37,7 +37,7 @@ struct OpenPack {
 
 impl PackWriter {
     pub(super) fn new(barrier: Arc<Barrier>, checkpoint: u64) -> Self {
-        Self { barrier, checkpoint, packs: BTreeMap::new(), set: PackSet::default(), packed: 0 }
+        Self { barrier, checkpoint, packs: BTreeMap::new(), set: PackSetDigest::default(), packed: 0 }
     }
 
     /// Adds a record, or a deletion if `record` is `None`. Returns the previous pack if the entry did not fit into it.

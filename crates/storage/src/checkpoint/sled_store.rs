@@ -25,7 +25,7 @@
 //! # Space bounds
 //! Superseded entries stay in their packs until the next full checkpoint. One is due when the previous checkpoint left
 //! more than `CHECKPOINT_ENTRIES_PER_RECORD` entries per live record and more than `CHECKPOINT_SPARE_ENTRIES` in total,
-//! or when `CHECKPOINTS_SINCE_WHOLE` checkpoints have followed the base. With r records, a load therefore reads at most
+//! or when `INCREMENTAL_CHECKPOINTS` checkpoints have followed the base. With r records, a load therefore reads at most
 //! max(2 r, 65,536) entries plus those of one incremental checkpoint. Full checkpoints are at least r changes apart (r
 //! / 2 if most changes are deletions), or 63 checkpoints.
 //!
@@ -60,12 +60,12 @@ use key_service::{Barrier, SealedKind, record_term};
 use state::{Change, Record, RecordKey, RecordKind, State};
 use types::limits;
 
-use super::engine::{DirectoryLock, Engine, contain};
+use super::engine::{DirectoryLock, Engine, catch_engine_panic};
 use super::load::load;
-use super::marker::{Files, Marker};
-use super::pack_key::{HEAD, PackKey, PackSet, of_nothing, of_other_checkpoints};
+use super::marker::{EngineGeneration, Marker};
+use super::pack_key::{HEAD, PackKey, PackSetDigest, stale_pack_ranges, unused_ranges};
 use super::pack_writer::{PackWriter, SealedPack};
-use super::{Damage, Holdings, Loaded, StateStore, StateStoreError, fsync};
+use super::{Damage, LoadedCheckpoint, RetainedData, StateStore, StateStoreError, fsync};
 use crate::codec::{CheckpointHead, decode_head, encode_head};
 use crate::head::Head;
 
@@ -86,7 +86,7 @@ pub(super) enum Step {
     /// The head is replaced but not durable.
     Head,
     /// The head is durable.
-    Taken,
+    Committed,
     /// The marker records the checkpoint.
     Marked,
     /// The files that a full checkpoint replaced have been deleted.
@@ -101,7 +101,7 @@ struct Writer {
     engine: Engine,
     barrier: Arc<Barrier>,
     current: CheckpointHead,
-    files: Files,
+    files: EngineGeneration,
     /// The oldest barrier key term that encrypts any pack.
     oldest_term: u32,
     /// The counters record of the last checkpoint's state, which is its first record.
@@ -135,20 +135,20 @@ impl SledStateStore {
     /// # Errors
     /// Fails if the directory is in use, unreadable, damaged, or belongs to another cluster. A damaged store keeps
     /// failing on later attempts, because the marker survives even if sled discards the data it cannot read.
-    pub fn open(directory: &Path, barrier: Arc<Barrier>) -> Result<(Self, Option<Loaded>), StateStoreError> {
+    pub fn open(directory: &Path, barrier: Arc<Barrier>) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
         fsync::create_directory(directory).map_err(StateStoreError::io("create", directory))?;
-        let lock = DirectoryLock::take(directory)?;
+        let lock = DirectoryLock::acquire(directory)?;
         let cluster = barrier.cluster();
         let marker = Marker::read(directory)?;
         if marker.is_some_and(|marker| marker.cluster != cluster) {
-            return Err(StateStoreError::Foreign(directory.to_owned()));
+            return Err(StateStoreError::WrongCluster(directory.to_owned()));
         }
         let files = marker.map(|marker| marker.files).unwrap_or_default();
         let engine = Engine::open(files.directory(directory))?;
-        let (current, state, oldest_term) = contain("read its files", || {
+        let (current, state, oldest_term) = catch_engine_panic("read its files", || {
             let current = match (read_head(&engine, &barrier)?, marker) {
                 (Some(current), Some(Marker { checkpoint: taken, .. })) if current.checkpoint < taken => {
-                    return Err(Damage::WentBack { taken, found: current.checkpoint }.into());
+                    return Err(Damage::RolledBack { taken, found: current.checkpoint }.into());
                 }
                 (Some(current), Some(_)) => current,
                 (Some(current), None) if current.checkpoint == 0 => current,
@@ -163,13 +163,13 @@ impl SledStateStore {
                 new_marker.write(directory)?;
             }
             let (state, oldest_term) = load(&engine, &barrier, &current)?;
-            refuse_stray_keys(&engine)?;
+            reject_stray_keys(&engine)?;
             sweep(&engine, &current)?;
             Ok((current, state, oldest_term.min(term_of_head(&engine)?)))
         })?;
         files.remove_others(directory).map_err(StateStoreError::io("clear", directory))?;
         let counters = state.records().next();
-        let loaded = current.head.clone().map(|head| Loaded { head, state });
+        let loaded = current.head.clone().map(|head| LoadedCheckpoint { head, state });
         let writer = Writer {
             directory: directory.to_owned(),
             engine,
@@ -245,7 +245,7 @@ impl StateStore for SledStateStore {
         if writer.failed {
             return Err(StateStoreError::Failed);
         }
-        let written = contain("write a checkpoint", || writer.checkpoint(previous, next, head));
+        let written = catch_engine_panic("write a checkpoint", || writer.checkpoint(previous, next, head));
         writer.failed = written.is_err();
         written
     }
@@ -256,13 +256,13 @@ impl StateStore for SledStateStore {
             return Err(StateStoreError::Failed);
         }
         // A rewrite that was queued behind a newer checkpoint would otherwise roll it back.
-        writer.refuse_other_previous(state)?;
-        writer.write_anew(state, head)
+        writer.ensure_base_matches(state)?;
+        writer.write_new_generation(state, head)
     }
 
-    fn holdings(&self) -> Holdings {
+    fn retained_data(&self) -> RetainedData {
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        Holdings { oldest_term: writer.oldest_term, from: writer.files.from }
+        RetainedData { oldest_term: writer.oldest_term, from: writer.files.from }
     }
 }
 
@@ -275,25 +275,25 @@ impl fmt::Debug for SledStateStore {
 impl Writer {
     fn checkpoint(&mut self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError> {
         if let Some(previous) = previous {
-            self.refuse_other_previous(previous)?;
+            self.ensure_base_matches(previous)?;
         }
-        let previous = previous.filter(|_| !self.is_whole_due());
+        let previous = previous.filter(|_| !self.is_full_checkpoint_due());
         if previous.is_none() && self.current.head.is_some() {
-            return self.write_anew(next, head);
+            return self.write_new_generation(next, head);
         }
         // The active barrier key term never decreases.
         let oldest_term = if previous.is_some() { self.oldest_term } else { self.barrier.active_term() };
         let new = self.write_packs(previous, next, head.clone())?;
-        self.take(new, next, oldest_term);
-        self.step(Step::Taken)?;
-        self.mark(self.files)?;
+        self.set_current(new, next, oldest_term);
+        self.step(Step::Committed)?;
+        self.write_marker(self.files)?;
         if self.is_mostly_dead() { self.shrink(next, head) } else { Ok(()) }
     }
 
     /// Rewrites the last checkpoint to reclaim space. An error is only logged and the old files stay in use, unless it
     /// left the store in the failed state.
     fn shrink(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
-        match self.write_anew(state, head) {
+        match self.write_new_generation(state, head) {
             Err(error) if !self.failed => {
                 tracing::warn!(%error, "failed to compact the state store; its files remain larger than necessary");
                 Ok(())
@@ -311,9 +311,9 @@ impl Writer {
         head: Head,
     ) -> Result<CheckpointHead, StateStoreError> {
         let mut new = CheckpointHead { checkpoint: self.current.checkpoint + 1, head: Some(head), ..self.current };
-        let mut set = PackSet::from_bytes(&new.packs);
+        let mut set = PackSetDigest::from_bytes(&new.packs);
         if previous.is_none() {
-            (new.base, new.records, new.packed, set) = (new.checkpoint, 0, 0, PackSet::default());
+            (new.base, new.records, new.packed, set) = (new.checkpoint, 0, 0, PackSetDigest::default());
         }
         let mut packs = Packs::new(self, new.checkpoint);
         match previous {
@@ -333,11 +333,11 @@ impl Writer {
     }
 
     /// Records `new`, a checkpoint of `state`, as the current one.
-    fn take(&mut self, new: CheckpointHead, state: &State, oldest_term: u32) {
+    fn set_current(&mut self, new: CheckpointHead, state: &State, oldest_term: u32) {
         (self.current, self.counters, self.oldest_term) = (new, state.records().next(), oldest_term);
     }
 
-    fn mark(&mut self, files: Files) -> Result<(), StateStoreError> {
+    fn write_marker(&mut self, files: EngineGeneration) -> Result<(), StateStoreError> {
         let marker = Marker { cluster: self.barrier.cluster(), checkpoint: self.current.checkpoint, files };
         marker.write(&self.directory)?;
         self.step(Step::Marked)
@@ -345,15 +345,15 @@ impl Writer {
 
     /// Writes a full checkpoint into a new directory and deletes the old one. After an error, either the old files are
     /// still in use or the store is marked as failed.
-    fn write_anew(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
-        let files = Files { number: self.files.number + 1, from: head.last.index };
+    fn write_new_generation(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
+        let files = EngineGeneration { number: self.files.number + 1, from: head.last.index };
         let (path, oldest_term) = (files.directory(&self.directory), self.barrier.active_term());
         if path.exists() {
             std::fs::remove_dir_all(&path).map_err(StateStoreError::io("remove", &path))?;
         }
         fsync::create_directory(&path).map_err(StateStoreError::io("create", &path))?;
         let old = std::mem::replace(&mut self.engine, Engine::open(path.clone())?);
-        let new = match contain("rewrite its files", || self.write_packs(None, state, head)) {
+        let new = match catch_engine_panic("rewrite its files", || self.write_packs(None, state, head)) {
             Ok(new) => new,
             Err(error) => {
                 // Nothing refers to the new files yet.
@@ -365,9 +365,9 @@ impl Writer {
             }
         };
         self.failed = true;
-        self.take(new, state, oldest_term);
-        self.step(Step::Taken)?;
-        self.mark(files)?;
+        self.set_current(new, state, oldest_term);
+        self.step(Step::Committed)?;
+        self.write_marker(files)?;
         self.files = files;
         drop(old);
         files.remove_others(&self.directory).map_err(StateStoreError::io("clear", &self.directory))?;
@@ -378,10 +378,10 @@ impl Writer {
 
     /// Returns whether the next checkpoint must be a full one, because the packs hold too many superseded entries or
     /// span too many checkpoints.
-    fn is_whole_due(&self) -> bool {
+    fn is_full_checkpoint_due(&self) -> bool {
         let CheckpointHead { checkpoint, base, records, packed, .. } = self.current;
         let entries = records.saturating_mul(limits::CHECKPOINT_ENTRIES_PER_RECORD).max(self.bounds.spare_entries);
-        packed > entries || checkpoint - base >= limits::CHECKPOINTS_SINCE_WHOLE
+        packed > entries || checkpoint - base >= limits::INCREMENTAL_CHECKPOINTS
     }
 
     /// Returns whether the files consist almost entirely of deleted or superseded entries.
@@ -390,7 +390,7 @@ impl Writer {
         if packed <= records.saturating_mul(limits::DEAD_ENTRIES_PER_RECORD) {
             return false;
         }
-        match fsync::bytes_of(&self.files.directory(&self.directory)) {
+        match fsync::disk_usage(&self.files.directory(&self.directory)) {
             Ok(bytes) => bytes > self.bounds.spare_bytes,
             Err(error) => {
                 tracing::warn!(%error, "cannot determine the size of the state store");
@@ -401,11 +401,11 @@ impl Writer {
 
     /// Checks that `previous` is the state of the last checkpoint by comparing the counters record. Every significant
     /// command changes the counters, so states with different histories are very unlikely to match.
-    fn refuse_other_previous(&self, previous: &State) -> Result<(), StateStoreError> {
+    fn ensure_base_matches(&self, previous: &State) -> Result<(), StateStoreError> {
         if self.current.head.is_some() && previous.records().next() == self.counters {
             return Ok(());
         }
-        Err(StateStoreError::NotPrevious(RecordKey { kind: RecordKind::Counters, id: 0, part: 0 }))
+        Err(StateStoreError::BaseMismatch(RecordKey { kind: RecordKind::Counters, id: 0, part: 0 }))
     }
 
     #[cfg(test)]
@@ -457,7 +457,7 @@ impl<'a> Packs<'a> {
                 }
                 Change::Update(key, record) => (key, Some(record)),
                 Change::Remove(key) => {
-                    records = records.checked_sub(1).ok_or(StateStoreError::NotPrevious(key))?;
+                    records = records.checked_sub(1).ok_or(StateStoreError::BaseMismatch(key))?;
                     (key, None)
                 }
             };
@@ -502,7 +502,7 @@ impl<'a> Packs<'a> {
     }
 
     /// Writes the remaining packs. Returns the digest of all packs written and their entry count.
-    fn finish(mut self) -> Result<(PackSet, u64), StateStoreError> {
+    fn finish(mut self) -> Result<(PackSetDigest, u64), StateStoreError> {
         while let Some(pack) = self.packs.finish_one() {
             self.write(pack)?;
         }
@@ -516,7 +516,7 @@ fn create(engine: &Engine, barrier: &Barrier) -> Result<CheckpointHead, StateSto
     if engine.scan(&[]).next().transpose()?.is_some() {
         return Err(Damage::NoHead.into());
     }
-    let packs = PackSet::default().to_bytes();
+    let packs = PackSetDigest::default().to_bytes();
     let head = CheckpointHead { checkpoint: 0, base: 0, records: 0, packed: 0, packs, head: None };
     write_head(engine, barrier, &head)?;
     Ok(head)
@@ -539,8 +539,8 @@ fn term_of_head(engine: &Engine) -> Result<u32, StateStoreError> {
     Ok(record_term(&sealed).unwrap_or(0))
 }
 
-fn refuse_stray_keys(engine: &Engine) -> Result<(), StateStoreError> {
-    match of_nothing().into_iter().flat_map(|keys| engine.keys(keys)).next().transpose()? {
+fn reject_stray_keys(engine: &Engine) -> Result<(), StateStoreError> {
+    match unused_ranges().into_iter().flat_map(|keys| engine.keys(keys)).next().transpose()? {
         Some(key) => Err(Damage::StrayKey(key.len()).into()),
         None => Ok(()),
     }
@@ -549,7 +549,7 @@ fn refuse_stray_keys(engine: &Engine) -> Result<(), StateStoreError> {
 /// Durably deletes the packs that are not part of the current checkpoint.
 fn sweep(engine: &Engine, head: &CheckpointHead) -> Result<(), StateStoreError> {
     let mut is_swept = false;
-    for key in of_other_checkpoints(head.base, head.checkpoint).into_iter().flat_map(|keys| engine.keys(keys)) {
+    for key in stale_pack_ranges(head.base, head.checkpoint).into_iter().flat_map(|keys| engine.keys(keys)) {
         let key = key?;
         PackKey::decode(&key).ok_or(Damage::StrayKey(key.len()))?;
         engine.remove(&key)?;

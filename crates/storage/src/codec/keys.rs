@@ -18,7 +18,7 @@ impl InSchema<pb::EncryptionKey> for EncryptionKey {
             account: self.account.to_schema(),
             material: self.material.to_schema(),
             changed_at: self.changed_at,
-            details: details_to(self),
+            details: encode_details(self),
             narrowed_at: Some(self.narrowed_at).filter(|at| *at != self.changed_at),
             tagged_at: Some(self.tagged_at).filter(|at| *at != self.changed_at),
             ended_grants: self.ended_grants.to_schema(),
@@ -45,12 +45,12 @@ impl InSchema<pb::EncryptionKey> for EncryptionKey {
             tagged_at: form.tagged_at.unwrap_or(form.changed_at),
             ended_grants: InSchema::from_schema(form.ended_grants, "EncryptionKey.ended_grants")?,
         };
-        form.details.map_or(Ok(bare.clone()), |details| detailed(bare, details))
+        form.details.map_or(Ok(bare.clone()), |details| with_details(bare, details))
     }
 }
 
 /// Returns `None` if all details have their defaults, as for a cluster's key from before other keys were supported.
-fn details_to(key: &EncryptionKey) -> Option<pb::KeyDetails> {
+fn encode_details(key: &EncryptionKey) -> Option<pb::KeyDetails> {
     let (policy, policy_principals) = key.policy.to_schema();
     let details = pb::KeyDetails {
         region: key.region.to_schema(),
@@ -72,7 +72,7 @@ fn details_to(key: &EncryptionKey) -> Option<pb::KeyDetails> {
     Some(details).filter(|details| *details != nothing)
 }
 
-fn detailed(bare: EncryptionKey, details: pb::KeyDetails) -> Result<EncryptionKey, DecodeError> {
+fn with_details(bare: EncryptionKey, details: pb::KeyDetails) -> Result<EncryptionKey, DecodeError> {
     Ok(EncryptionKey {
         region: InSchema::from_schema(details.region, "KeyDetails.region")?,
         manager: InSchema::from_schema(details.manager, "KeyDetails.manager")?,

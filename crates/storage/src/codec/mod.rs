@@ -62,7 +62,7 @@ pub enum DecodeError {
     Invalid(&'static str),
     /// The record's kind or ID does not match its key.
     #[error("the record does not match its key")]
-    OtherRecord,
+    KeyMismatch,
 }
 
 /// Decodes a message whose first field is the format version.

@@ -22,5 +22,5 @@ pub fn decode_record(key: RecordKey, bytes: &[u8]) -> Result<Record, DecodeError
 pub(crate) fn decode_record_from(key: RecordKey, bytes: Bytes) -> Result<Record, DecodeError> {
     let record: pb::Record = decode_versioned(bytes)?;
     let record = Record::from_schema(record.kind, "Record.kind")?;
-    if record.is_of(key) { Ok(record) } else { Err(DecodeError::OtherRecord) }
+    if record.matches_key(key) { Ok(record) } else { Err(DecodeError::KeyMismatch) }
 }

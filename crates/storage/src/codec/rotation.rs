@@ -1,6 +1,6 @@
 //! Manual schema conversions for rotations and rotators.
 
-use state::{Reach, RotationResult, RotatorKind};
+use state::{RotationResult, RotatorAllowlist, RotatorKind};
 use types::{Timestamp, TlsMode};
 
 use super::DecodeError;
@@ -39,7 +39,7 @@ impl InSchema<Option<Kind>> for RotatorKind {
         Ok(match required(field, form)? {
             Kind::BuiltIn(form) => Self::BuiltIn {
                 database: InSchema::from_schema(form.database, "BuiltInRotator.database")?,
-                reach: Reach {
+                reach: RotatorAllowlist {
                     hosts: InSchema::from_schema(form.hosts, "BuiltInRotator.hosts")?,
                     cidrs: InSchema::from_schema(form.cidrs, "BuiltInRotator.cidrs")?,
                     users: InSchema::from_schema(form.users, "BuiltInRotator.users")?,

@@ -51,7 +51,7 @@ proptest! {
         let entries = decode_pack(record.0.kind, pack.into()).unwrap();
         prop_assert_eq!(entries.iter().map(|entry| (entry.key, entry.record.is_some())).collect::<Vec<_>>(), expected);
         for entry in entries {
-            let fits = record.1.is_of(entry.key);
+            let fits = record.1.matches_key(entry.key);
             match (entry.record.is_some(), entry.decode()) {
                 (false, Ok(None)) => {}
                 (true, Ok(decoded)) => prop_assert_eq!(decoded, Some(record.1.clone())),

@@ -79,7 +79,7 @@ fn login_and_session_records_match_golden() {
         sealed_under: None,
         author: Some("anna".into()),
     };
-    let past = PastRotations { secret: SecretUid(uid), jobs: vec![super::rotations::under_way()] };
+    let past = PastRotations { secret: SecretUid(uid), jobs: vec![super::rotations::job_in_progress()] };
     for (name, kind, part, record) in [
         ("login-profile", RecordKind::LoginProfile, 0, Record::LoginProfile(profile.into())),
         (

@@ -10,7 +10,7 @@ use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_recor
 
 const FIRST: Lineage = Lineage(*b"golden-lineage-1");
 const SECOND: Lineage = Lineage(*b"golden-lineage-2");
-const A_LIFE: u64 = 1 << 40;
+const INDEXES_PER_EPOCH: u64 = 1 << 40;
 
 #[test]
 fn epoch_records_match_golden() {
@@ -23,7 +23,7 @@ fn epoch_records_match_golden() {
     let held = Founding {
         epoch: 2,
         lineage: FIRST,
-        index: A_LIFE,
+        index: INDEXES_PER_EPOCH,
         parent: None,
         parent_index: 300,
         at: at(3),
@@ -34,9 +34,9 @@ fn epoch_records_match_golden() {
     let again = Founding {
         epoch: 3,
         lineage: SECOND,
-        index: 2 * A_LIFE,
+        index: 2 * INDEXES_PER_EPOCH,
         parent: Some(FIRST),
-        parent_index: A_LIFE + 7,
+        parent_index: INDEXES_PER_EPOCH + 7,
         at: at(3),
         held: false,
         former: Vec::new(),

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use state::{
-    Applied, ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Outcome, Reach, Record, RecordKey,
-    RecordKind, RegisteredRotator, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone,
-    RotationTask, RotatorKind, RotatorTerms, SecretUid,
+    Applied, ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Outcome, Record, RecordKey, RecordKind,
+    RegisteredRotator, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
+    RotatorAllowlist, RotatorKind, RotatorTerms, SecretUid,
 };
 use types::{RotationStep, TlsMode};
 
 use super::{Golden, arn, at, namespace, version_id};
 use crate::codec::{decode_record, encode_record};
 
-fn reach() -> Reach {
+fn reach() -> RotatorAllowlist {
     let one = |text: &str| vec![Arc::from(text)];
-    Reach {
+    RotatorAllowlist {
         hosts: one("db.internal"),
         cidrs: one("10.1.0.0/16"),
         users: one("app_*"),
@@ -27,7 +27,7 @@ fn built_in(tls_mode: Option<TlsMode>) -> RotatorTerms {
     RotatorTerms { kind, ca: Some("a certificate".into()), timeout_ms: 30_000, at_once: 8 }
 }
 
-fn elsewhere(kind: RotatorKind) -> RotatorTerms {
+fn external_rotator(kind: RotatorKind) -> RotatorTerms {
     RotatorTerms { kind, ca: None, timeout_ms: 300_000, at_once: 1 }
 }
 
@@ -44,8 +44,11 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("retry-rotation", change(RotationChange::Retry)),
         ("roll-back-rotation", change(RotationChange::RollBack)),
         ("create-rotator", create("postgres", built_in(None))),
-        ("create-lambda-rotator", create("rotate", elsewhere(RotatorKind::Lambda { url: "http://l:8080".into() }))),
-        ("create-grpc-rotator", create("own", elsewhere(RotatorKind::Grpc { url: "https://g:7500".into() }))),
+        (
+            "create-lambda-rotator",
+            create("rotate", external_rotator(RotatorKind::Lambda { url: "http://l:8080".into() })),
+        ),
+        ("create-grpc-rotator", create("own", external_rotator(RotatorKind::Grpc { url: "https://g:7500".into() }))),
         ("delete-rotator", Command::DeleteRotator(DeleteRotator { namespace: namespace(), name: "own".into() })),
     ]
 }
@@ -64,7 +67,7 @@ fn rotator(tls_mode: Option<TlsMode>) -> Record {
     }))
 }
 
-pub(super) fn under_way() -> RotationJob {
+pub(super) fn job_in_progress() -> RotationJob {
     RotationJob {
         secret: SecretUid(9),
         token: version_id('d'),
@@ -88,7 +91,7 @@ pub(super) fn under_way() -> RotationJob {
 
 pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
     let key = |kind, id| RecordKey { kind, id, part: 0 };
-    let under_way = under_way();
+    let under_way = job_in_progress();
     let ended = RotationJob { ended: Some((at(6), RotationResult::Failed)), ..under_way.clone() };
     vec![
         ("rotator", key(RecordKind::Rotator, 30), rotator(None)),

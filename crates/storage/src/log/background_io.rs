@@ -35,13 +35,13 @@ impl Housekeeper {
         let (tasks, incoming) = mpsc::channel();
         let (outgoing, spares) = mpsc::channel();
         let failed = LogError::io("start a thread for", directory.path());
-        let run = move || keep_house(&directory, segment_bytes, &stop, &shared, &incoming, &outgoing);
+        let run = move || run_housekeeper(&directory, segment_bytes, &stop, &shared, &incoming, &outgoing);
         let thread = thread::Builder::new().name("log-housekeeper".to_owned()).spawn(run).map_err(failed)?;
         Ok((Self { tasks, spares }, thread))
     }
 
     /// Asks the thread to preallocate a file for the next segment.
-    pub(super) fn order_spare(&self) {
+    pub(super) fn request_spare(&self) {
         // If the thread is gone, `take_spare` reports it.
         let _ = self.tasks.send(Task::MakeSpare);
     }
@@ -57,7 +57,7 @@ impl Housekeeper {
     }
 }
 
-fn keep_house(
+fn run_housekeeper(
     directory: &Directory,
     segment_bytes: u64,
     stop: &AtomicBool,
@@ -70,7 +70,7 @@ fn keep_house(
     for task in tasks {
         match task {
             Task::MakeSpare => {
-                let spare = directory.make_spare(segment_bytes, stop).inspect_err(|error| {
+                let spare = directory.preallocate_spare(segment_bytes, stop).inspect_err(|error| {
                     tracing::warn!(error = error as &dyn std::error::Error, "cannot prepare the next log segment");
                 });
                 // An aborted preallocation is useless, and the writer is not waiting for it.

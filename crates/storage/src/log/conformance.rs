@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use types::{NodeId, limits};
 
-use super::{Done, LogEntry, LogId, LogState, LogStore, Payload, Vote};
+use super::{IoCallback, LogEntry, LogId, LogState, LogStore, Payload, Vote};
 
 /// How long to wait for an expected callback.
-const PATIENCE: Duration = Duration::from_secs(20);
+const CALLBACK_TIMEOUT: Duration = Duration::from_secs(20);
 
 type Case = fn(&dyn LogStore);
 
@@ -24,15 +24,15 @@ pub fn run(mut fresh: impl FnMut() -> Box<dyn LogStore>) {
         new_log_is_empty,
         entries_are_readable_when_append_returns,
         reads_are_bounded,
-        vote_is_kept,
-        callbacks_come_in_order_of_submission,
-        append_with_a_hole_changes_nothing,
-        append_of_a_large_entry_changes_nothing,
-        truncation_makes_room_for_other_entries,
-        purge_drops_the_front,
+        vote_is_saved,
+        callbacks_run_in_submission_order,
+        append_with_gap_is_rejected,
+        oversized_append_is_rejected,
+        truncated_entries_can_be_replaced,
+        purge_removes_prefix,
         purge_beyond_the_end_leaves_an_empty_log,
-        committed_is_what_was_noted,
-        a_log_that_was_rolled_goes_on,
+        commit_id_is_saved,
+        append_works_after_roll,
     ];
     for case in CASES {
         case(&*fresh());
@@ -58,24 +58,24 @@ pub(super) fn vote(term: u64) -> Vote {
 
 /// Collects the results of numbered completion callbacks.
 #[derive(Debug)]
-pub(super) struct Endings {
+pub(super) struct Completions {
     sender: Sender<(usize, io::Result<()>)>,
     receiver: Receiver<(usize, io::Result<()>)>,
 }
 
-impl Endings {
+impl Completions {
     pub(super) fn new() -> Self {
         let (sender, receiver) = mpsc::channel();
         Self { sender, receiver }
     }
 
-    pub(super) fn done(&self, number: usize) -> Done {
+    pub(super) fn done(&self, number: usize) -> IoCallback {
         let sender = self.sender.clone();
         Box::new(move |result| drop(sender.send((number, result))))
     }
 
     pub(super) fn next(&self) -> (usize, io::Result<()>) {
-        self.receiver.recv_timeout(PATIENCE).unwrap()
+        self.receiver.recv_timeout(CALLBACK_TIMEOUT).unwrap()
     }
 
     /// Returns the results received so far, without blocking.
@@ -87,14 +87,14 @@ impl Endings {
 
 /// Appends entries and waits until they are durable.
 pub(super) fn append(log: &dyn LogStore, entries: Vec<LogEntry>) -> io::Result<()> {
-    let endings = Endings::new();
+    let endings = Completions::new();
     log.append(entries, endings.done(0));
     endings.next().1
 }
 
 /// Saves a vote and waits until it is durable.
 pub(super) fn save_vote(log: &dyn LogStore, vote: Vote) -> io::Result<()> {
-    let endings = Endings::new();
+    let endings = Completions::new();
     log.save_vote(vote, endings.done(0));
     endings.next().1
 }
@@ -113,7 +113,7 @@ fn new_log_is_empty(log: &dyn LogStore) {
 }
 
 fn entries_are_readable_when_append_returns(log: &dyn LogStore) {
-    let endings = Endings::new();
+    let endings = Completions::new();
     let mut wanted = entries(0..3);
     wanted.push(LogEntry { id: id(2, 3), payload: Payload::Blank });
     wanted.push(LogEntry { id: id(2, 4), payload: Payload::Membership(Bytes::from_static(b"members")) });
@@ -145,15 +145,15 @@ fn reads_are_bounded(log: &dyn LogStore) {
     assert!(log.read(std::ops::Range { start: 5, end: 3 }, usize::MAX).unwrap().is_empty());
 }
 
-fn vote_is_kept(log: &dyn LogStore) {
+fn vote_is_saved(log: &dyn LogStore) {
     for term in 1..4 {
         save_vote(log, vote(term)).unwrap();
         assert_eq!(log.state().vote, Some(vote(term)));
     }
 }
 
-fn callbacks_come_in_order_of_submission(log: &dyn LogStore) {
-    let endings = Endings::new();
+fn callbacks_run_in_submission_order(log: &dyn LogStore) {
+    let endings = Completions::new();
     for round in 0..50 {
         let index = round as u64 * 3;
         log.append(entries(index..index + 3), endings.done(round * 4));
@@ -168,7 +168,7 @@ fn callbacks_come_in_order_of_submission(log: &dyn LogStore) {
     assert!(log.failed().is_none());
 }
 
-fn append_with_a_hole_changes_nothing(log: &dyn LogStore) {
+fn append_with_gap_is_rejected(log: &dyn LogStore) {
     append(log, entries(0..3)).unwrap();
     for wrong in [entries(4..6), entries(2..4), vec![entry(1, 3, b""), entry(1, 5, b"")]] {
         let error = append(log, wrong).unwrap_err();
@@ -179,7 +179,7 @@ fn append_with_a_hole_changes_nothing(log: &dyn LogStore) {
     assert_eq!(content(log).1, entries(0..5));
 }
 
-fn append_of_a_large_entry_changes_nothing(log: &dyn LogStore) {
+fn oversized_append_is_rejected(log: &dyn LogStore) {
     let large = entry(1, 1, &vec![1; limits::LOG_PAYLOAD_BYTES + 1]);
     let error = append(log, vec![entry(1, 0, b""), large]).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
@@ -187,7 +187,7 @@ fn append_of_a_large_entry_changes_nothing(log: &dyn LogStore) {
     append(log, entries(0..1)).unwrap();
 }
 
-fn truncation_makes_room_for_other_entries(log: &dyn LogStore) {
+fn truncated_entries_can_be_replaced(log: &dyn LogStore) {
     append(log, entries(0..6)).unwrap();
     let bytes = log.state().bytes;
     log.truncate_after(Some(9)).unwrap();
@@ -205,7 +205,7 @@ fn truncation_makes_room_for_other_entries(log: &dyn LogStore) {
     assert_eq!(content(log).1, entries(0..2));
 }
 
-fn purge_drops_the_front(log: &dyn LogStore) {
+fn purge_removes_prefix(log: &dyn LogStore) {
     append(log, entries(0..6)).unwrap();
     log.purge(id(1, 2)).unwrap();
     log.purge(id(1, 1)).unwrap();
@@ -230,14 +230,14 @@ fn purge_beyond_the_end_leaves_an_empty_log(log: &dyn LogStore) {
     assert_eq!(content(log).1, entries(101..103));
 }
 
-fn committed_is_what_was_noted(log: &dyn LogStore) {
+fn commit_id_is_saved(log: &dyn LogStore) {
     append(log, entries(0..3)).unwrap();
     log.save_committed(id(1, 1));
     assert_eq!(log.committed(), Some(id(1, 1)));
 }
 
-fn a_log_that_was_rolled_goes_on(log: &dyn LogStore) {
-    let endings = Endings::new();
+fn append_works_after_roll(log: &dyn LogStore) {
+    let endings = Completions::new();
     log.roll().unwrap();
     log.append(entries(0..3), endings.done(0));
     log.roll().unwrap();

@@ -32,7 +32,7 @@ pub enum LogError {
         source: Arc<io::Error>,
     },
     #[error("log segment {segment} belongs to another cluster or node")]
-    Foreign { segment: u32 },
+    WrongOwner { segment: u32 },
     #[error("log segment {segment} has format version {version}, which is not supported")]
     Version {
         segment: u32,
@@ -41,7 +41,7 @@ pub enum LogError {
     },
     /// The appended entries are not contiguous with the log.
     #[error("cannot append entry {found}: the next log index is {expected}")]
-    Hole { expected: u64, found: u64 },
+    Gap { expected: u64, found: u64 },
     /// An entry exceeds the maximum frame size.
     #[error("entry {index} is too large for the log: {bytes} bytes exceeds the limit of {limit}")]
     TooLarge {
@@ -76,10 +76,10 @@ impl From<LogError> for io::Error {
     fn from(error: LogError) -> Self {
         let kind = match &error {
             LogError::Io { source, .. } | LogError::Entry { source, .. } => source.kind(),
-            LogError::Corrupt { .. } | LogError::Foreign { .. } | LogError::Version { .. } => {
+            LogError::Corrupt { .. } | LogError::WrongOwner { .. } | LogError::Version { .. } => {
                 io::ErrorKind::InvalidData
             }
-            LogError::Hole { .. } | LogError::TooLarge { .. } | LogError::Purged { .. } | LogError::Options(_) => {
+            LogError::Gap { .. } | LogError::TooLarge { .. } | LogError::Purged { .. } | LogError::Options(_) => {
                 io::ErrorKind::InvalidInput
             }
             LogError::Locked(_) => io::ErrorKind::ResourceBusy,

@@ -23,7 +23,7 @@ const VERSION: u8 = 1;
 
 /// One change to the log. The kind numbers are part of the on-disk format.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Record {
+pub(super) enum LogRecord {
     /// Kind 1: a log entry.
     Entry(LogEntry),
     /// Kind 2: the vote.
@@ -52,7 +52,7 @@ pub(super) struct Preamble {
 #[derive(Debug)]
 pub(super) struct Frame {
     pub(super) sequence: u64,
-    pub(super) record: Record,
+    pub(super) record: LogRecord,
     /// Size of the frame, including its header.
     pub(super) bytes: usize,
 }
@@ -67,7 +67,7 @@ pub(super) const fn payload_bytes(frame_bytes: usize) -> usize {
     frame_bytes.saturating_sub(entry_frame_bytes(0))
 }
 
-impl Record {
+impl LogRecord {
     /// Returns the encoded size of the frame. For a preamble, this is an upper bound.
     pub(super) fn frame_bytes(&self) -> usize {
         match self {
@@ -222,7 +222,7 @@ pub(super) fn decode(data: &[u8]) -> Result<Option<Frame>, &'static str> {
     if fields.get_u32_le() != crc32c::crc32c(body) {
         return Err("frame body checksum mismatch");
     }
-    Ok(Some(Frame { sequence, record: Record::decode(kind, body)?, bytes: HEADER_BYTES + length }))
+    Ok(Some(Frame { sequence, record: LogRecord::decode(kind, body)?, bytes: HEADER_BYTES + length }))
 }
 
 fn put_log_id(out: &mut &mut [u8], id: LogId) {
@@ -277,29 +277,29 @@ mod tests {
     use super::super::sector;
     use super::*;
 
-    fn records() -> Vec<Record> {
+    fn records() -> Vec<LogRecord> {
         let id = LogId { term: 3, leader: NodeId(1), index: 9 };
         let vote = Vote { term: 3, node: NodeId(2), committed: true };
-        let entry = |payload| Record::Entry(LogEntry { id, payload });
+        let entry = |payload| LogRecord::Entry(LogEntry { id, payload });
         vec![
             entry(Payload::Blank),
             entry(Payload::Membership(Bytes::from_static(b"m"))),
             entry(Payload::Command(Bytes::from(vec![0; 2000]))),
-            Record::Vote(vote),
-            Record::Truncate(7),
-            Record::Purge(id),
-            Record::Committed(id),
-            Record::Preamble(Preamble::default()),
-            Record::Preamble(Preamble { vote: Some(vote), purged: Some(id), committed: Some(id), next: 10 }),
+            LogRecord::Vote(vote),
+            LogRecord::Truncate(7),
+            LogRecord::Purge(id),
+            LogRecord::Committed(id),
+            LogRecord::Preamble(Preamble::default()),
+            LogRecord::Preamble(Preamble { vote: Some(vote), purged: Some(id), committed: Some(id), next: 10 }),
         ]
     }
 
-    fn encoded(record: &Record) -> Vec<u8> {
+    fn encoded(record: &LogRecord) -> Vec<u8> {
         let mut batch = Batch::default();
         record.encode(5, &mut batch);
         let length = batch.len();
-        let place = sector::Place { segment: 1, sector: 1, batch: 5 };
-        let mut data = sector::data_of(batch.seal(place));
+        let place = sector::SectorAddress { segment: 1, sector: 1, batch: 5 };
+        let mut data = sector::frame_data(batch.finalize(place));
         data.truncate(length);
         data
     }
@@ -310,7 +310,7 @@ mod tests {
             let data = encoded(&record);
             let frame = decode(&data).unwrap().unwrap();
             assert_eq!((frame.sequence, frame.bytes, &frame.record), (5, data.len(), &record));
-            assert!(data.len() == record.frame_bytes() || record == Record::Preamble(Preamble::default()));
+            assert!(data.len() == record.frame_bytes() || record == LogRecord::Preamble(Preamble::default()));
         }
     }
 

@@ -10,7 +10,7 @@ use super::{LogEntry, LogId, Payload};
 
 /// Where an entry is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum EntryLocation {
     /// Not on disk yet. The ticket distinguishes the entry from an earlier, truncated one with the same index.
     Queued { ticket: u64 },
     /// On disk. `offset` counts frame bytes from the start of the segment, excluding sector headers.
@@ -23,12 +23,12 @@ pub(super) struct Slot {
     term: u64,
     leader: NodeId,
     pub(super) frame_bytes: u32,
-    pub(super) place: Place,
+    pub(super) place: EntryLocation,
 }
 
 /// An entry that must be read from disk.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
+pub(super) struct UncachedEntry {
     pub(super) id: LogId,
     pub(super) segment: u32,
     pub(super) offset: u32,
@@ -76,7 +76,7 @@ impl Index {
     }
 
     /// Adds an entry whose index is [`Index::next`].
-    pub(super) fn push(&mut self, entry: &LogEntry, frame_bytes: u32, place: Place) {
+    pub(super) fn push(&mut self, entry: &LogEntry, frame_bytes: u32, place: EntryLocation) {
         debug_assert_eq!(entry.id.index, self.next());
         self.slots.push_back(Slot { term: entry.id.term, leader: entry.id.leader, frame_bytes, place });
         self.bytes += u64::from(frame_bytes);
@@ -89,9 +89,9 @@ impl Index {
     pub(super) fn set_written(&mut self, index: u64, ticket: u64, segment: u32, offset: u32) {
         let slot = index.checked_sub(self.first).and_then(|at| self.slots.get_mut(usize::try_from(at).ok()?));
         if let Some(slot) = slot
-            && slot.place == (Place::Queued { ticket })
+            && slot.place == (EntryLocation::Queued { ticket })
         {
-            slot.place = Place::Written { segment, offset };
+            slot.place = EntryLocation::Written { segment, offset };
         }
     }
 
@@ -99,7 +99,7 @@ impl Index {
     pub(super) fn trim_cache(&mut self) {
         while self.cache_bytes > self.cache_limit {
             let Some(slot) = self.slots.get(self.slots.len() - self.cache.len()) else { break };
-            if matches!(slot.place, Place::Queued { .. }) {
+            if matches!(slot.place, EntryLocation::Queued { .. }) {
                 break;
             }
             self.cache_bytes -= slot.frame_bytes as usize;
@@ -135,7 +135,7 @@ impl Index {
 
     /// Looks up the entries in `range`, up to `max_bytes` of payload but at least one. Returns those that must be read
     /// from disk and the cached ones that follow them.
-    pub(super) fn collect(&self, range: Range<u64>, max_bytes: usize) -> (Vec<Wanted>, Vec<LogEntry>) {
+    pub(super) fn collect(&self, range: Range<u64>, max_bytes: usize) -> (Vec<UncachedEntry>, Vec<LogEntry>) {
         let (mut wanted, mut cached) = (Vec::new(), Vec::new());
         let at = |index: u64| usize::try_from(index.clamp(self.first, self.next()) - self.first).unwrap_or(usize::MAX);
         let (from, to) = (at(range.start), at(range.end));
@@ -154,10 +154,12 @@ impl Index {
             let payload = position.checked_sub(uncached).and_then(|position| self.cache.get(position));
             match (payload, slot.place) {
                 (Some(payload), _) => cached.push(LogEntry { id, payload: payload.clone() }),
-                (None, Place::Written { segment, offset }) => {
-                    wanted.push(Wanted { id, segment, offset, frame_bytes: slot.frame_bytes });
+                (None, EntryLocation::Written { segment, offset }) => {
+                    wanted.push(UncachedEntry { id, segment, offset, frame_bytes: slot.frame_bytes });
                 }
-                (None, Place::Queued { .. }) => debug_assert!(false, "entry {id:?} is neither cached nor written"),
+                (None, EntryLocation::Queued { .. }) => {
+                    debug_assert!(false, "entry {id:?} is neither cached nor written")
+                }
             }
         }
         (wanted, cached)
@@ -177,7 +179,7 @@ mod tests {
     fn push(index: &mut Index, ticket: u64) {
         let id = LogId { term: 1, leader: NodeId(1), index: index.next() };
         let entry = LogEntry { id, payload: Payload::Command(Bytes::from(vec![0; PAYLOAD])) };
-        index.push(&entry, FRAME.try_into().unwrap(), Place::Queued { ticket });
+        index.push(&entry, FRAME.try_into().unwrap(), EntryLocation::Queued { ticket });
     }
 
     #[test]
@@ -199,7 +201,7 @@ mod tests {
         index.truncate(0);
         push(&mut index, 2);
         index.set_written(0, 1, 1, 0);
-        assert_eq!(index.slots[0].place, Place::Queued { ticket: 2 });
+        assert_eq!(index.slots[0].place, EntryLocation::Queued { ticket: 2 });
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use types::limits;
 
 use super::frame::entry_frame_bytes;
-use super::{Done, LogEntry, LogError, LogId, LogState, LogStore, Vote};
+use super::{IoCallback, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
 /// An in-memory [`LogStore`]. Every change completes on the caller's thread before the call returns.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ impl Content {
             let bytes = entry_frame_bytes(entry.payload.bytes().len());
             let limit = entry_frame_bytes(limits::LOG_PAYLOAD_BYTES);
             if entry.id.index != expected {
-                return Err(LogError::Hole { expected, found: entry.id.index });
+                return Err(LogError::Gap { expected, found: entry.id.index });
             }
             if bytes > limit {
                 return Err(LogError::TooLarge { index: expected, bytes, limit });
@@ -57,14 +57,14 @@ impl Content {
 }
 
 impl LogStore for MemoryLog {
-    fn append(&self, entries: Vec<LogEntry>, done: Done) {
+    fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         let mut content = self.lock();
         let result = content.append(entries);
         // Call back under the lock, so that concurrent callers are notified in order.
         done(result.map_err(Into::into));
     }
 
-    fn save_vote(&self, vote: Vote, done: Done) {
+    fn save_vote(&self, vote: Vote, done: IoCallback) {
         let mut content = self.lock();
         content.vote = Some(vote);
         done(Ok(()));

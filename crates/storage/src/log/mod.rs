@@ -148,7 +148,7 @@ pub struct LogState {
 /// Callback that receives the result of an I/O operation.
 ///
 /// It runs on the writer thread, so it must not block and must not call or drop the store.
-pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+pub type IoCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// A durable log of Raft entries. The vote shares the same I/O order as the entries.
 ///
@@ -160,9 +160,9 @@ pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 pub trait LogStore: Send + Sync {
     /// Appends entries, which must be contiguous with the log. If there is a gap or an entry is too large, none is
     /// appended.
-    fn append(&self, entries: Vec<LogEntry>, done: Done);
+    fn append(&self, entries: Vec<LogEntry>, done: IoCallback);
 
-    fn save_vote(&self, vote: Vote, done: Done);
+    fn save_vote(&self, vote: Vote, done: IoCallback);
 
     /// Returns the entries in `range` that the log contains, starting with the first. Stops at `max_bytes` of payload,
     /// but returns at least one.

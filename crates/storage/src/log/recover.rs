@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::LogError;
-use super::frame::{self, Frame, Preamble, Record};
-use super::index::{Index, Place as EntryPlace};
-use super::sector::{self, DATA_BYTES, Place, SECTOR_BYTES, Sector};
-use super::segment::{Directory, FIRST_BATCH, Segment, byte_of};
+use super::frame::{self, Frame, LogRecord, Preamble};
+use super::index::{EntryLocation as EntryPlace, Index};
+use super::sector::{self, DATA_BYTES, SECTOR_BYTES, Sector, SectorAddress};
+use super::segment::{Directory, FIRST_BATCH, Segment, sector_offset};
 
 /// The state of a recovered log.
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub(super) struct Recovered {
     /// The vote, purge point, commit ID and end of the log.
     pub(super) state: Preamble,
     /// Oldest first. The last one is the active segment.
-    pub(super) segments: Vec<Kept>,
+    pub(super) segments: Vec<RetainedSegment>,
     /// The sector of the last segment at which the next batch starts.
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
@@ -24,7 +24,7 @@ pub(super) struct Recovered {
 
 /// A segment that may still contain live entries.
 #[derive(Clone, Debug)]
-pub(super) struct Kept {
+pub(super) struct RetainedSegment {
     pub(super) segment: Arc<Segment>,
     /// The highest entry index ever written to the segment.
     pub(super) highest: Option<u64>,
@@ -49,8 +49,8 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
         if loaded.first_sequence != replay.sequence {
             return Err(corrupt(number, 0, replay.sequence, "its first frame does not follow the previous segment"));
         }
-        replay.kept.push(Kept { segment: Arc::new(loaded.segment), highest: None, lowest: None });
-        tail = replay.segment(number, &loaded.sectors, number == last)?;
+        replay.kept.push(RetainedSegment { segment: Arc::new(loaded.segment), highest: None, lowest: None });
+        tail = replay.replay_segment(number, &loaded.sectors, number == last)?;
         if number == last {
             replay.check_start(first)?;
             tail.repair(&replay.kept[replay.kept.len() - 1].segment, &loaded.sectors)?;
@@ -101,18 +101,18 @@ fn corrupt(segment: u32, offset: u64, sequence: u64, what: &'static str) -> LogE
 #[derive(Debug, PartialEq, Eq)]
 enum Extent {
     /// The rest of the segment is blank.
-    Nothing,
-    Whole(Range<usize>),
+    Empty,
+    Complete(Range<usize>),
     /// Some of the batch's sectors are blank, and so is everything after it.
     Torn(Range<usize>),
 }
 
 /// Finds the batch that starts at `start`. On corruption, returns the offending sector and the reason.
-fn find_batch(sectors: &[u8], start: Place) -> Result<Extent, (usize, &'static str)> {
+fn find_batch(sectors: &[u8], start: SectorAddress) -> Result<Extent, (usize, &'static str)> {
     let count = sectors.len() / SECTOR_BYTES;
-    let sector = |at| sector::inspect(slice(sectors, at..at + 1), Place { sector: at, ..start });
+    let sector = |at| sector::inspect(slice(sectors, at..at + 1), SectorAddress { sector: at, ..start });
     let Some(seen) = (start.sector..count).find(|at| sector(*at) != Sector::Blank) else {
-        return Ok(Extent::Nothing);
+        return Ok(Extent::Empty);
     };
     let Sector::Written { after } = sector(seen) else { return Err((seen, "a sector is damaged")) };
     let end = seen + 1 + after;
@@ -129,7 +129,7 @@ fn find_batch(sectors: &[u8], start: Place) -> Result<Extent, (usize, &'static s
         }
     }
     if !torn {
-        return Ok(Extent::Whole(start.sector..end));
+        return Ok(Extent::Complete(start.sector..end));
     }
     if !sector::is_blank(slice(sectors, end..count)) {
         return Err((start.sector, "a torn batch is followed by more data"));
@@ -144,7 +144,7 @@ struct Replay {
     state: Preamble,
     /// The sequence number expected for the next frame.
     sequence: u64,
-    kept: Vec<Kept>,
+    kept: Vec<RetainedSegment>,
     cache_bytes: usize,
 }
 
@@ -155,22 +155,22 @@ impl Replay {
     }
 
     /// Replays a segment, which must be the last one in [`Replay::kept`].
-    fn segment(&mut self, number: u32, sectors: &[u8], is_last: bool) -> Result<Tail, LogError> {
+    fn replay_segment(&mut self, number: u32, sectors: &[u8], is_last: bool) -> Result<Tail, LogError> {
         let mut tail = Tail { last_batch: 0..FIRST_BATCH, torn: 0..0 };
         loop {
             let start = tail.last_batch.end;
-            let place = Place { segment: number, sector: start, batch: self.sequence };
+            let place = SectorAddress { segment: number, sector: start, batch: self.sequence };
             let extent = find_batch(sectors, place)
-                .map_err(|(sector, what)| corrupt(number, byte_of(sector), self.sequence, what))?;
-            let wrong = |what| Err(corrupt(number, byte_of(start), self.sequence, what));
+                .map_err(|(sector, what)| corrupt(number, sector_offset(sector), self.sequence, what))?;
+            let wrong = |what| Err(corrupt(number, sector_offset(start), self.sequence, what));
             match extent {
-                Extent::Nothing | Extent::Torn(_) if start == FIRST_BATCH => {
+                Extent::Empty | Extent::Torn(_) if start == FIRST_BATCH => {
                     return wrong("the first batch is missing or torn");
                 }
                 Extent::Torn(_) if !is_last => return wrong("a torn batch is followed by another segment"),
-                Extent::Nothing => return Ok(tail),
+                Extent::Empty => return Ok(tail),
                 Extent::Torn(torn) => return Ok(Tail { torn, ..tail }),
-                Extent::Whole(batch) => {
+                Extent::Complete(batch) => {
                     self.batch(number, sectors, batch.clone())?;
                     tail.last_batch = batch;
                 }
@@ -179,13 +179,13 @@ impl Replay {
     }
 
     fn batch(&mut self, number: u32, sectors: &[u8], batch: Range<usize>) -> Result<(), LogError> {
-        let data = sector::data_of(slice(sectors, batch.clone()));
+        let data = sector::frame_data(slice(sectors, batch.clone()));
         let first = self.sequence;
         let mut at = 0;
         loop {
             let wrong = |sequence, what| {
                 let offset =
-                    byte_of(batch.start + at / DATA_BYTES) + (SECTOR_BYTES - DATA_BYTES + at % DATA_BYTES) as u64;
+                    sector_offset(batch.start + at / DATA_BYTES) + (SECTOR_BYTES - DATA_BYTES + at % DATA_BYTES) as u64;
                 corrupt(number, offset, sequence, what)
             };
             let Some(frame) = frame::decode(&data[at..]).map_err(|what| wrong(self.sequence, what))? else { break };
@@ -193,40 +193,41 @@ impl Replay {
             let place = u32::try_from(batch.start * DATA_BYTES + at).unwrap_or(u32::MAX);
             let bytes = frame.bytes;
             let starts_segment = batch.start == FIRST_BATCH && at == 0;
-            let taken = self.frame(frame, starts_segment, EntryPlace::Written { segment: number, offset: place });
+            let taken =
+                self.replay_frame(frame, starts_segment, EntryPlace::Written { segment: number, offset: place });
             taken.map_err(|what| wrong(self.sequence, what))?;
             self.sequence += 1;
             at += bytes;
         }
         if self.sequence == first {
-            return Err(corrupt(number, byte_of(batch.start), first, "a batch contains no frames"));
+            return Err(corrupt(number, sector_offset(batch.start), first, "a batch contains no frames"));
         }
         Ok(())
     }
 
-    fn frame(&mut self, frame: Frame, starts_segment: bool, place: EntryPlace) -> Result<(), &'static str> {
+    fn replay_frame(&mut self, frame: Frame, starts_segment: bool, place: EntryPlace) -> Result<(), &'static str> {
         if frame.sequence != self.sequence {
             return Err("the frame sequence numbers are not consecutive");
         }
-        if starts_segment != matches!(frame.record, Record::Preamble(_)) {
+        if starts_segment != matches!(frame.record, LogRecord::Preamble(_)) {
             return Err("the preamble is missing or is not at the start of the segment");
         }
         let is_first_segment = self.kept.len() == 1;
         match frame.record {
-            Record::Preamble(preamble) if is_first_segment => {
+            LogRecord::Preamble(preamble) if is_first_segment => {
                 self.state = preamble;
                 self.index = Index::new(preamble.next, self.cache_bytes);
             }
-            Record::Preamble(preamble) => {
+            LogRecord::Preamble(preamble) => {
                 let committed = preamble.committed;
                 if preamble != (Preamble { committed, next: self.index.next(), ..self.state }) {
                     return Err("the preamble does not match the previous segments");
                 }
                 self.state.committed = committed;
             }
-            Record::Vote(vote) => self.state.vote = Some(vote),
-            Record::Committed(id) => self.state.committed = Some(id),
-            Record::Entry(entry) => {
+            LogRecord::Vote(vote) => self.state.vote = Some(vote),
+            LogRecord::Committed(id) => self.state.committed = Some(id),
+            LogRecord::Entry(entry) => {
                 if entry.id.index != self.index.next() {
                     return Err("the entry indexes are not consecutive");
                 }
@@ -237,13 +238,13 @@ impl Replay {
                     kept.lowest = Some(kept.lowest.map_or(entry.id.index, |lowest| lowest.min(entry.id.index)));
                 }
             }
-            Record::Truncate(next) => {
+            LogRecord::Truncate(next) => {
                 if next >= self.index.next() || self.state.purged.is_some_and(|purged| next <= purged.index) {
                     return Err("a truncation refers to entries that do not exist");
                 }
                 self.index.truncate(next);
             }
-            Record::Purge(id) => {
+            LogRecord::Purge(id) => {
                 if self.state.purged.is_some_and(|purged| id.index <= purged.index) {
                     return Err("a purge refers to entries that were already purged");
                 }
@@ -274,15 +275,15 @@ mod tests {
     use super::super::sector::Batch;
     use super::*;
 
-    fn batch(place: Place, frames: &[u8]) -> Vec<u8> {
+    fn batch(place: SectorAddress, frames: &[u8]) -> Vec<u8> {
         let mut batch = Batch::default();
         batch.push(frames);
-        batch.seal(place).to_vec()
+        batch.finalize(place).to_vec()
     }
 
     #[test]
     fn every_torn_batch_is_detected() {
-        let place = Place { segment: 1, sector: 0, batch: 9 };
+        let place = SectorAddress { segment: 1, sector: 0, batch: 9 };
         let whole = batch(place, &[5; 4 * DATA_BYTES]);
         for lost in 0..16_u32 {
             let mut sectors = whole.clone();
@@ -291,8 +292,8 @@ mod tests {
                 sectors[at * SECTOR_BYTES..(at + 1) * SECTOR_BYTES].fill(0);
             }
             let expected = match lost {
-                0 => Extent::Whole(0..4),
-                15 => Extent::Nothing,
+                0 => Extent::Complete(0..4),
+                15 => Extent::Empty,
                 _ => Extent::Torn(0..4),
             };
             assert_eq!(find_batch(&sectors, place), Ok(expected), "{lost:04b}");
@@ -301,10 +302,10 @@ mod tests {
 
     #[test]
     fn torn_batch_before_another_is_rejected() {
-        let place = Place { segment: 1, sector: 0, batch: 9 };
+        let place = SectorAddress { segment: 1, sector: 0, batch: 9 };
         let mut sectors = batch(place, &[5; 3 * DATA_BYTES]);
-        sectors.extend(batch(Place { sector: 3, batch: 10, ..place }, &[6; 10]));
-        assert_eq!(find_batch(&sectors, place), Ok(Extent::Whole(0..3)));
+        sectors.extend(batch(SectorAddress { sector: 3, batch: 10, ..place }, &[6; 10]));
+        assert_eq!(find_batch(&sectors, place), Ok(Extent::Complete(0..3)));
         for lost in 0..3 {
             let mut torn = sectors.clone();
             torn[lost * SECTOR_BYTES..(lost + 1) * SECTOR_BYTES].fill(0);

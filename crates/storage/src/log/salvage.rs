@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use types::{ClusterId, NodeId};
 
-use super::frame::{self, Frame, Record};
-use super::sector::{SECTOR_BYTES, data_of};
+use super::frame::{self, Frame, LogRecord};
+use super::sector::{SECTOR_BYTES, frame_data};
 use super::segment::{Directory, FIRST_BATCH, SystemDisk};
 use super::{LogEntry, LogError};
 
@@ -24,7 +24,7 @@ pub fn salvage(path: &Path, cluster: ClusterId, node: NodeId, take: &mut dyn FnM
     for number in directory.segments()? {
         if let Some(sectors) = directory.read_damaged(number)? {
             let batches = sectors.get(FIRST_BATCH * SECTOR_BYTES..).unwrap_or_default();
-            take_entries(&data_of(batches), take);
+            take_entries(&frame_data(batches), take);
         }
     }
     Ok(())
@@ -35,7 +35,7 @@ fn take_entries(data: &[u8], take: &mut dyn FnMut(LogEntry)) {
     while let Some(next) = (at..data.len()).find(|at| frame::has_header(&data[*at..])) {
         let bytes = match frame::decode(&data[next..]) {
             Ok(Some(Frame { record, bytes, .. })) => {
-                if let Record::Entry(entry) = record {
+                if let LogRecord::Entry(entry) = record {
                     take(entry);
                 }
                 bytes

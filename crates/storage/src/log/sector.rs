@@ -3,19 +3,19 @@
 /// Size of an atomic disk write.
 pub(super) const SECTOR_BYTES: usize = 512;
 /// Size of a sector header: the CRC, and one word with the marker and the number of following sectors.
-const HEAD_BYTES: usize = 8;
+const SECTOR_HEADER_BYTES: usize = 8;
 /// Bytes of frame data in one sector.
-pub(super) const DATA_BYTES: usize = SECTOR_BYTES - HEAD_BYTES;
+pub(super) const DATA_BYTES: usize = SECTOR_BYTES - SECTOR_HEADER_BYTES;
 /// Present in every written sector, so that none is all zero or nearly so.
 const MARKER: u32 = 0xC5;
 /// Maximum number of sectors after the first in a batch: the 24 bits that share a word with the marker.
-const AFTER_LIMIT: usize = (1 << 24) - 1;
+const MAX_FOLLOWING_SECTORS: usize = (1 << 24) - 1;
 
 static BLANK: [u8; SECTOR_BYTES] = [0; SECTOR_BYTES];
 
 /// A sector's address. The CRC covers it, so a misplaced sector fails verification.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct SectorAddress {
     pub(super) segment: u32,
     /// Sector number within the segment.
     pub(super) sector: usize,
@@ -36,7 +36,7 @@ pub(super) enum Sector {
 }
 
 /// Classifies one sector.
-pub(super) fn inspect(bytes: &[u8], place: Place) -> Sector {
+pub(super) fn inspect(bytes: &[u8], place: SectorAddress) -> Sector {
     if bytes == BLANK {
         return Sector::Blank;
     }
@@ -53,7 +53,7 @@ pub(super) fn is_blank(bytes: &[u8]) -> bool {
     bytes.chunks(SECTOR_BYTES).all(|sector| *sector == BLANK[..sector.len()])
 }
 
-fn checksum(covered: &[u8], place: Place) -> u32 {
+fn checksum(covered: &[u8], place: SectorAddress) -> u32 {
     let mut seed = [0; 20];
     seed[..4].copy_from_slice(&place.segment.to_le_bytes());
     seed[4..12].copy_from_slice(&(place.sector as u64).to_le_bytes());
@@ -62,10 +62,10 @@ fn checksum(covered: &[u8], place: Place) -> u32 {
 }
 
 /// Extracts the frame data from consecutive sectors by stripping their headers.
-pub(super) fn data_of(sectors: &[u8]) -> Vec<u8> {
+pub(super) fn frame_data(sectors: &[u8]) -> Vec<u8> {
     let mut data = Vec::with_capacity(sectors.len() / SECTOR_BYTES * DATA_BYTES);
     for sector in sectors.chunks_exact(SECTOR_BYTES) {
-        data.extend_from_slice(&sector[HEAD_BYTES..]);
+        data.extend_from_slice(&sector[SECTOR_HEADER_BYTES..]);
     }
     data
 }
@@ -103,13 +103,13 @@ impl Batch {
     }
 
     /// Fills in the sector headers for a batch that starts at `first`, and returns the bytes to write.
-    pub(super) fn seal(&mut self, first: Place) -> &[u8] {
+    pub(super) fn finalize(&mut self, first: SectorAddress) -> &[u8] {
         let count = self.sectors.len() / SECTOR_BYTES;
-        debug_assert!(count <= AFTER_LIMIT);
+        debug_assert!(count <= MAX_FOLLOWING_SECTORS);
         for (at, sector) in self.sectors.chunks_exact_mut(SECTOR_BYTES).enumerate() {
             let after = u32::try_from(count - 1 - at).unwrap_or(u32::MAX);
-            sector[4..HEAD_BYTES].copy_from_slice(&(after << 8 | MARKER).to_le_bytes());
-            let crc = checksum(&sector[4..], Place { sector: first.sector + at, ..first });
+            sector[4..SECTOR_HEADER_BYTES].copy_from_slice(&(after << 8 | MARKER).to_le_bytes());
+            let crc = checksum(&sector[4..], SectorAddress { sector: first.sector + at, ..first });
             sector[..4].copy_from_slice(&crc.to_le_bytes());
         }
         &self.sectors
@@ -128,7 +128,7 @@ impl Batch {
 mod tests {
     use super::*;
 
-    const PLACE: Place = Place { segment: 3, sector: 7, batch: 42 };
+    const PLACE: SectorAddress = SectorAddress { segment: 3, sector: 7, batch: 42 };
 
     #[test]
     fn data_round_trips_through_sectors() {
@@ -137,9 +137,9 @@ mod tests {
             let mut batch = Batch::default();
             data.chunks(100).for_each(|piece| batch.push(piece));
             assert_eq!(batch.len(), length);
-            let sectors = batch.seal(PLACE);
+            let sectors = batch.finalize(PLACE);
             assert_eq!(sectors.len(), sectors_for(length) * SECTOR_BYTES);
-            assert_eq!(data_of(sectors)[..length], data);
+            assert_eq!(frame_data(sectors)[..length], data);
         }
     }
 
@@ -147,12 +147,12 @@ mod tests {
     fn misplaced_sector_counts_as_damaged() {
         let mut batch = Batch::default();
         batch.push(&[0; 600]);
-        let sectors = batch.seal(PLACE).to_vec();
+        let sectors = batch.finalize(PLACE).to_vec();
         assert_eq!(inspect(&sectors[..512], PLACE), Sector::Written { after: 1 });
-        assert_eq!(inspect(&sectors[512..], Place { sector: 8, ..PLACE }), Sector::Written { after: 0 });
+        assert_eq!(inspect(&sectors[512..], SectorAddress { sector: 8, ..PLACE }), Sector::Written { after: 0 });
         assert_eq!(inspect(&sectors[512..], PLACE), Sector::Damaged);
-        assert_eq!(inspect(&sectors[..512], Place { segment: 4, ..PLACE }), Sector::Damaged);
-        assert_eq!(inspect(&sectors[..512], Place { batch: 43, ..PLACE }), Sector::Damaged);
+        assert_eq!(inspect(&sectors[..512], SectorAddress { segment: 4, ..PLACE }), Sector::Damaged);
+        assert_eq!(inspect(&sectors[..512], SectorAddress { batch: 43, ..PLACE }), Sector::Damaged);
         assert_eq!(inspect(&BLANK, PLACE), Sector::Blank);
     }
 }

@@ -13,8 +13,8 @@ use rustix::fs::{FlockOperation, flock};
 use types::{ClusterId, NodeId};
 
 use super::LogError;
-use super::frame::{Preamble, Record};
-use super::sector::{Batch, Place, SECTOR_BYTES};
+use super::frame::{LogRecord, Preamble};
+use super::sector::{Batch, SECTOR_BYTES, SectorAddress};
 
 /// The sector of a segment's first batch, which is the preamble.
 pub(super) const FIRST_BATCH: usize = 1;
@@ -70,7 +70,7 @@ pub(super) struct Segment {
 
 impl Segment {
     pub(super) fn write(&self, first_sector: usize, sectors: &[u8]) -> Result<(), LogError> {
-        let offset = byte_of(first_sector);
+        let offset = sector_offset(first_sector);
         self.disk.write(&self.file, sectors, offset).map_err(LogError::io("write", &self.path))
     }
 
@@ -80,18 +80,18 @@ impl Segment {
 
     pub(super) fn read(&self, first_sector: usize, count: usize) -> io::Result<Vec<u8>> {
         let mut sectors = vec![0; count * SECTOR_BYTES];
-        self.file.read_exact_at(&mut sectors, byte_of(first_sector))?;
+        self.file.read_exact_at(&mut sectors, sector_offset(first_sector))?;
         Ok(sectors)
     }
 }
 
 /// Returns the byte offset at which a sector starts.
-pub(super) const fn byte_of(sector: usize) -> u64 {
+pub(super) const fn sector_offset(sector: usize) -> u64 {
     sector as u64 * SECTOR_BYTES as u64
 }
 
 /// A segment as read during recovery.
-pub(super) struct Loaded {
+pub(super) struct LoadedSegment {
     pub(super) segment: Segment,
     pub(super) first_sequence: u64,
     /// The contents of the entire file.
@@ -141,7 +141,7 @@ impl Directory {
     }
 
     /// Reads a segment. `expected` is the frame sequence number to report if the header is corrupt.
-    pub(super) fn load(&self, number: u32, expected: u64) -> Result<Loaded, LogError> {
+    pub(super) fn load(&self, number: u32, expected: u64) -> Result<LoadedSegment, LogError> {
         let path = self.path.join(file_name(number));
         let corrupt = |what| LogError::Corrupt { segment: number, offset: 0, sequence: expected, what };
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(LogError::io("open", &path))?;
@@ -154,17 +154,17 @@ impl Directory {
 
         let header = sectors.first_chunk().ok_or_else(|| corrupt("the file has no header"))?;
         let header = Header::decode(header, number).map_err(|problem| match problem {
-            Problem::Corrupt(what) => corrupt(what),
-            Problem::Version(version) => LogError::Version { segment: number, version },
+            HeaderError::Corrupt(what) => corrupt(what),
+            HeaderError::Version(version) => LogError::Version { segment: number, version },
         })?;
         if (header.cluster, header.node) != (self.cluster, self.node) {
-            return Err(LogError::Foreign { segment: number });
+            return Err(LogError::WrongOwner { segment: number });
         }
-        if byte_of(header.sectors as usize) != length {
+        if sector_offset(header.sectors as usize) != length {
             return Err(corrupt("the file size does not match its header"));
         }
         let segment = Segment { number, sectors: header.sectors as usize, file, path, disk: Arc::clone(&self.disk) };
-        Ok(Loaded { segment, first_sequence: header.first_sequence, sectors })
+        Ok(LoadedSegment { segment, first_sequence: header.first_sequence, sectors })
     }
 
     /// Reads a segment that may be damaged. Returns `None` if it belongs to another log.
@@ -173,7 +173,7 @@ impl Directory {
         let file = File::open(&path).map_err(LogError::io("open", &path))?;
         file.take(SEGMENT_BYTES_LIMIT).read_to_end(&mut sectors).map_err(LogError::io("read", &path))?;
         match sectors.first_chunk().map(|header| Header::decode(header, number)) {
-            Some(Err(Problem::Version(version))) => Err(LogError::Version { segment: number, version }),
+            Some(Err(HeaderError::Version(version))) => Err(LogError::Version { segment: number, version }),
             Some(Ok(header)) if (header.cluster, header.node) != (self.cluster, self.node) => Ok(None),
             // The data after a damaged header may still be intact.
             _ => Ok(Some(sectors)),
@@ -183,7 +183,7 @@ impl Directory {
     /// Preallocates a zero-filled file for the next segment. It is synced incrementally, so that no batch has to wait
     /// for all of it. If it does not fit on the disk, the partial file is removed, because other writers may need the
     /// remaining space.
-    pub(super) fn make_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
+    pub(super) fn preallocate_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
         self.remove_spare()?;
         self.fill_spare(bytes, stop).inspect_err(|_| {
             if let Err(error) = self.remove_spare() {
@@ -233,9 +233,13 @@ impl Directory {
         let header =
             Header { cluster: self.cluster, node: self.node, segment: number, sectors, first_sequence: sequence };
         let mut batch = Batch::default();
-        Record::Preamble(preamble).encode(sequence, &mut batch);
+        LogRecord::Preamble(preamble).encode(sequence, &mut batch);
         let mut start = header.encode().to_vec();
-        start.extend_from_slice(batch.seal(Place { segment: number, sector: FIRST_BATCH, batch: sequence }));
+        start.extend_from_slice(batch.finalize(SectorAddress {
+            segment: number,
+            sector: FIRST_BATCH,
+            batch: sequence,
+        }));
 
         self.disk.write(&spare, &start, 0).map_err(LogError::io("write", &from))?;
         self.disk.sync(&spare).map_err(LogError::io("sync", &from))?;
@@ -283,7 +287,7 @@ struct Header {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Problem {
+enum HeaderError {
     Corrupt(&'static str),
     Version(u32),
 }
@@ -305,16 +309,16 @@ impl Header {
         sector
     }
 
-    fn decode(sector: &[u8; SECTOR_BYTES], number: u32) -> Result<Self, Problem> {
+    fn decode(sector: &[u8; SECTOR_BYTES], number: u32) -> Result<Self, HeaderError> {
         let mut take = &sector[..];
         let mut magic = MAGIC;
         take.copy_to_slice(&mut magic);
         let version = take.get_u32_le();
         if magic != MAGIC || take.get_u32_le() != Self::checksum(sector) {
-            return Err(Problem::Corrupt("the segment header is damaged"));
+            return Err(HeaderError::Corrupt("the segment header is damaged"));
         }
         if version != FORMAT {
-            return Err(Problem::Version(version));
+            return Err(HeaderError::Version(version));
         }
         let mut cluster = ClusterId::default();
         take.copy_to_slice(&mut cluster.0);
@@ -326,7 +330,7 @@ impl Header {
             first_sequence: take.get_u64_le(),
         };
         if header.segment != number {
-            return Err(Problem::Corrupt("the file name does not match the segment number in its header"));
+            return Err(HeaderError::Corrupt("the file name does not match the segment number in its header"));
         }
         Ok(header)
     }
@@ -348,16 +352,16 @@ mod tests {
     #[test]
     fn header_round_trips() {
         assert_eq!(Header::decode(&header().encode(), 5), Ok(header()));
-        assert!(matches!(Header::decode(&header().encode(), 6), Err(Problem::Corrupt(_))));
+        assert!(matches!(Header::decode(&header().encode(), 6), Err(HeaderError::Corrupt(_))));
     }
 
     #[test]
     fn unknown_format_version_is_reported() {
         let mut sector = header().encode();
         sector[8] = 7;
-        assert!(matches!(Header::decode(&sector, 5), Err(Problem::Corrupt(_))), "a flipped bit is not a version");
+        assert!(matches!(Header::decode(&sector, 5), Err(HeaderError::Corrupt(_))), "a flipped bit is not a version");
         let crc = Header::checksum(&sector);
         sector[FIELDS_AT - 4..FIELDS_AT].copy_from_slice(&crc.to_le_bytes());
-        assert_eq!(Header::decode(&sector, 5), Err(Problem::Version(7)));
+        assert_eq!(Header::decode(&sector, 5), Err(HeaderError::Version(7)));
     }
 }

@@ -11,19 +11,19 @@ use std::thread::{self, JoinHandle};
 use types::{ClusterId, NodeId, limits};
 
 use super::background_io::Housekeeper;
-use super::frame::{self, COMMITTED_FRAME_BYTES, Frame, Preamble, Record, entry_frame_bytes};
-use super::index::{Index, Wanted};
-use super::recover::{Kept, Recovered, recover};
-use super::sector::{Batch, DATA_BYTES, SECTOR_BYTES, data_of};
-use super::segment::{Directory, Disk, SECOND_BATCH, SEGMENT_BYTES_LIMIT, Segment, SystemDisk, byte_of};
+use super::frame::{self, COMMITTED_FRAME_BYTES, Frame, LogRecord, Preamble, entry_frame_bytes};
+use super::index::{Index, UncachedEntry};
+use super::recover::{Recovered, RetainedSegment, recover};
+use super::sector::{Batch, DATA_BYTES, SECTOR_BYTES, frame_data};
+use super::segment::{Directory, Disk, SECOND_BATCH, SEGMENT_BYTES_LIMIT, Segment, SystemDisk, sector_offset};
 use super::shared::{Bounds, Shared};
 use super::writer::Writer;
-use super::{Done, LogEntry, LogError, LogId, LogState, LogStore, Vote};
+use super::{IoCallback, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
 /// Maximum bytes of frame data per file read, unless a single entry is larger.
 const READ_BYTES: u32 = 1 << 20;
 /// The smallest segment has room for the header, the preamble and some data.
-const FEWEST_SECTORS: u64 = 4;
+const MIN_SEGMENT_SECTORS: u64 = 4;
 
 /// Size limits of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl LogOptions {
         if !self.segment_bytes.is_multiple_of(sector_bytes) {
             return Err(LogError::Options("the segment size must be a multiple of the sector size"));
         }
-        if !(FEWEST_SECTORS * sector_bytes..=SEGMENT_BYTES_LIMIT).contains(&self.segment_bytes) {
+        if !(MIN_SEGMENT_SECTORS * sector_bytes..=SEGMENT_BYTES_LIMIT).contains(&self.segment_bytes) {
             return Err(LogError::Options("the segment size must be between 2 KiB and 1 GiB"));
         }
         if self.queue_bytes == 0 || self.queue_changes == 0 {
@@ -68,7 +68,7 @@ impl LogOptions {
     }
 
     /// Returns the bytes of frames that fit in a new segment, leaving space for one commit ID frame.
-    fn room_bytes(&self) -> usize {
+    fn capacity_bytes(&self) -> usize {
         let sectors = usize::try_from(self.segment_bytes).unwrap_or(usize::MAX) / SECTOR_BYTES;
         (sectors - SECOND_BATCH) * DATA_BYTES - COMMITTED_FRAME_BYTES
     }
@@ -128,12 +128,12 @@ impl SegmentLog {
                 recovered
             }
             None => {
-                let spare = directory.make_spare(options.segment_bytes, &stop)?;
+                let spare = directory.preallocate_spare(options.segment_bytes, &stop)?;
                 let segment = directory.start_segment(spare, 1, 0, Preamble::default())?;
                 Recovered {
                     index: Index::new(0, options.cache_bytes),
                     state: Preamble::default(),
-                    segments: vec![Kept { segment: Arc::new(segment), highest: None, lowest: None }],
+                    segments: vec![RetainedSegment { segment: Arc::new(segment), highest: None, lowest: None }],
                     next_sector: SECOND_BATCH,
                     next_sequence: 1,
                 }
@@ -153,7 +153,7 @@ impl SegmentLog {
         let Some(segment) = kept.back().map(|kept| Arc::clone(&kept.segment)) else {
             return Err(LogError::Writer("there is no segment"));
         };
-        let room_bytes = options.room_bytes();
+        let room_bytes = options.capacity_bytes();
         let bounds = Bounds {
             queue_bytes: options.queue_bytes,
             queue_changes: options.queue_changes,
@@ -202,7 +202,7 @@ impl Appender {
     /// # Correctness
     /// A callback that finds the queue full deadlocks. Each callback must therefore append at most once, and nothing
     /// else may append to that log.
-    pub fn append(&self, entries: Vec<LogEntry>, done: Done) {
+    pub fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         self.0.append(entries, done);
     }
 }
@@ -219,11 +219,11 @@ impl Drop for SegmentLog {
 }
 
 impl LogStore for SegmentLog {
-    fn append(&self, entries: Vec<LogEntry>, done: Done) {
+    fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         self.shared.append(entries, done);
     }
 
-    fn save_vote(&self, vote: Vote, done: Done) {
+    fn save_vote(&self, vote: Vote, done: IoCallback) {
         self.shared.save_vote(vote, done);
     }
 
@@ -235,7 +235,7 @@ impl LogStore for SegmentLog {
         let mut entries = Vec::with_capacity(wanted.len() + cached.len());
         let mut rest = wanted.as_slice();
         while let Some(first) = rest.first() {
-            let near = |wanted: &&Wanted| {
+            let near = |wanted: &&UncachedEntry| {
                 wanted.segment == first.segment && wanted.offset - first.offset + wanted.frame_bytes <= READ_BYTES
             };
             let (run, later) = rest.split_at(rest.iter().take_while(near).count().max(1));
@@ -283,18 +283,18 @@ impl LogStore for SegmentLog {
 }
 
 /// Reads nearby entries of one segment with a single file read.
-fn read_run(segment: &Segment, run: &[Wanted], entries: &mut Vec<LogEntry>) -> Result<(), LogError> {
+fn read_run(segment: &Segment, run: &[UncachedEntry], entries: &mut Vec<LogEntry>) -> Result<(), LogError> {
     let (Some(first), Some(last)) = (run.first(), run.last()) else { return Ok(()) };
     let first_sector = first.offset as usize / DATA_BYTES;
     let end = last.offset as usize + last.frame_bytes as usize;
     let sectors = segment
         .read(first_sector, end.div_ceil(DATA_BYTES) - first_sector)
         .map_err(|error| unreadable(first, error))?;
-    let data = data_of(&sectors);
+    let data = frame_data(&sectors);
     for wanted in run {
         let start = wanted.offset as usize - first_sector * DATA_BYTES;
         let what = match frame::decode(&data[start..start + wanted.frame_bytes as usize]) {
-            Ok(Some(Frame { record: Record::Entry(entry), .. })) if entry.id == wanted.id => {
+            Ok(Some(Frame { record: LogRecord::Entry(entry), .. })) if entry.id == wanted.id => {
                 entries.push(entry);
                 continue;
             }
@@ -306,11 +306,11 @@ fn read_run(segment: &Segment, run: &[Wanted], entries: &mut Vec<LogEntry>) -> R
     Ok(())
 }
 
-fn unreadable(wanted: &Wanted, source: io::Error) -> LogError {
+fn unreadable(wanted: &UncachedEntry, source: io::Error) -> LogError {
     LogError::Entry {
         index: wanted.id.index,
         segment: wanted.segment,
-        offset: byte_of(wanted.offset as usize / DATA_BYTES),
+        offset: sector_offset(wanted.offset as usize / DATA_BYTES),
         source: Arc::new(source),
     }
 }

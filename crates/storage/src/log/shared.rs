@@ -5,35 +5,35 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use super::frame::{Preamble, Record, entry_frame_bytes};
-use super::index::{Index, Place, Wanted};
+use super::frame::{LogRecord, Preamble, entry_frame_bytes};
+use super::index::{EntryLocation, Index, UncachedEntry};
 use super::segment::Segment;
-use super::{Done, LogEntry, LogError, LogId, LogState, Vote};
+use super::{IoCallback, LogEntry, LogError, LogId, LogState, Vote};
 
 /// A queued change.
 pub(super) struct Change {
     pub(super) work: Work,
-    pub(super) done: Option<Done>,
+    pub(super) done: Option<IoCallback>,
 }
 
 /// What the writer does for a change.
 #[derive(Debug)]
 pub(super) enum Work {
-    /// Writes the record. The ticket matches the entry's [`Place::Queued`].
-    Write { record: Record, ticket: u64 },
+    /// Writes the record. The ticket matches the entry's [`EntryLocation::Queued`].
+    Write { record: LogRecord, ticket: u64 },
     /// Starts a new segment. It is never batched with earlier changes.
     Roll,
     /// Writes nothing, and completes once all earlier changes have.
     Wait,
     /// Writes nothing, and fails when its turn comes.
-    Refuse(LogError),
+    Reject(LogError),
 }
 
 impl Change {
     pub(super) fn frame_bytes(&self) -> usize {
         match &self.work {
             Work::Write { record, .. } => record.frame_bytes(),
-            Work::Roll | Work::Wait | Work::Refuse(_) => 0,
+            Work::Roll | Work::Wait | Work::Reject(_) => 0,
         }
     }
 
@@ -41,7 +41,7 @@ impl Change {
     pub(super) fn complete(self, batch: Result<(), &LogError>) {
         let Some(done) = self.done else { return };
         done(match self.work {
-            Work::Refuse(error) => Err(error.into()),
+            Work::Reject(error) => Err(error.into()),
             _ => batch.map_err(|error| error.clone().into()),
         });
     }
@@ -58,13 +58,13 @@ pub(super) struct Bounds {
 
 /// The commit ID and failure status at the moment the writer dequeued a batch.
 #[derive(Debug)]
-pub(super) struct Taken {
+pub(super) struct BatchStatus {
     pub(super) committed: Option<LogId>,
     pub(super) failed: Option<LogError>,
 }
 
 pub(super) struct Shared {
-    current: Mutex<Current>,
+    current: Mutex<SharedInner>,
     /// Signals the writer that changes are queued.
     work: Condvar,
     /// Signals callers that the queue has capacity.
@@ -72,7 +72,7 @@ pub(super) struct Shared {
     bounds: Bounds,
 }
 
-struct Current {
+struct SharedInner {
     index: Index,
     vote: Option<Vote>,
     purged: Option<LogId>,
@@ -102,7 +102,7 @@ impl Shared {
         lowest: BTreeMap<u32, u64>,
         bounds: Bounds,
     ) -> Self {
-        let current = Current {
+        let current = SharedInner {
             index,
             vote: state.vote,
             purged: state.purged,
@@ -123,12 +123,12 @@ impl Shared {
 
     /// Ignores poisoning. A panic under this lock is a bug, and a panic of the writer fails the log through
     /// [`Shared::abandon`].
-    fn lock(&self) -> MutexGuard<'_, Current> {
+    fn lock(&self) -> MutexGuard<'_, SharedInner> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits for queue capacity, then applies `change`.
-    fn submit<T>(&self, change: impl FnOnce(&mut Current) -> T) -> T {
+    fn submit<T>(&self, change: impl FnOnce(&mut SharedInner) -> T) -> T {
         let mut current = self.lock();
         while !current.is_abandoned
             && (current.queue_bytes >= self.bounds.queue_bytes || current.queue.len() >= self.bounds.queue_changes)
@@ -138,9 +138,10 @@ impl Shared {
             current.waiting -= 1;
         }
         let result = change(&mut current);
-        let too_soon = if cfg!(feature = "unsafe-acknowledge-before-sync") { current.take_done() } else { None };
+        let too_soon =
+            if cfg!(feature = "unsafe-acknowledge-before-sync") { current.take_last_callback() } else { None };
         if current.is_abandoned {
-            refuse(current);
+            fail_queued(current);
         } else {
             if current.is_idle && !current.queue.is_empty() {
                 self.work.notify_one();
@@ -153,20 +154,20 @@ impl Shared {
         result
     }
 
-    pub(super) fn append(&self, entries: Vec<LogEntry>, done: Done) {
+    pub(super) fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         self.submit(|current| match current.check(&entries, self.bounds.frame_bytes) {
             Ok(()) => current.append(entries, done),
-            Err(error) => current.push(Work::Refuse(error), Some(done)),
+            Err(error) => current.push(Work::Reject(error), Some(done)),
         });
     }
 
-    pub(super) fn save_vote(&self, vote: Vote, done: Done) {
+    pub(super) fn save_vote(&self, vote: Vote, done: IoCallback) {
         self.submit(|current| match current.failed.clone() {
             None => {
                 current.vote = Some(vote);
-                current.push(Work::Write { record: Record::Vote(vote), ticket: 0 }, Some(done));
+                current.push(Work::Write { record: LogRecord::Vote(vote), ticket: 0 }, Some(done));
             }
-            Some(error) => current.push(Work::Refuse(error), Some(done)),
+            Some(error) => current.push(Work::Reject(error), Some(done)),
         });
     }
 
@@ -181,7 +182,7 @@ impl Shared {
             let next = last.map_or(current.index.first(), |last| last.saturating_add(1));
             if next < current.index.next() {
                 current.index.truncate(next);
-                current.push(Work::Write { record: Record::Truncate(next), ticket: 0 }, None);
+                current.push(Work::Write { record: LogRecord::Truncate(next), ticket: 0 }, None);
             }
             Ok(())
         })
@@ -193,7 +194,7 @@ impl Shared {
             if current.purged.is_none_or(|purged| purged.index < up_to.index) {
                 current.purged = Some(up_to);
                 current.index.purge(up_to.index.saturating_add(1));
-                current.push(Work::Write { record: Record::Purge(up_to), ticket: 0 }, None);
+                current.push(Work::Write { record: LogRecord::Purge(up_to), ticket: 0 }, None);
             }
             Ok(())
         })
@@ -252,7 +253,7 @@ impl Shared {
         &self,
         range: Range<u64>,
         max_bytes: usize,
-    ) -> (Vec<Wanted>, BTreeMap<u32, Arc<Segment>>, Vec<LogEntry>) {
+    ) -> (Vec<UncachedEntry>, BTreeMap<u32, Arc<Segment>>, Vec<LogEntry>) {
         let current = self.lock();
         let (wanted, cached) = current.index.collect(range, max_bytes);
         let segments = match (wanted.first(), wanted.last()) {
@@ -267,7 +268,7 @@ impl Shared {
 
     /// Waits for changes and moves one batch of them into `changes`. Returns `None` once the log is closed and the
     /// queue is empty.
-    pub(super) fn take(&self, changes: &mut Vec<Change>, batch_bytes: usize) -> Option<Taken> {
+    pub(super) fn take_batch(&self, changes: &mut Vec<Change>, batch_bytes: usize) -> Option<BatchStatus> {
         let mut current = self.lock();
         while current.queue.is_empty() {
             if current.is_closing {
@@ -291,7 +292,7 @@ impl Shared {
         if current.waiting > 0 {
             self.room.notify_all();
         }
-        Some(Taken { committed: current.committed, failed: current.failed.clone() })
+        Some(BatchStatus { committed: current.committed, failed: current.failed.clone() })
     }
 
     /// Records where entries were written. Each tuple is `(index, ticket, offset)`.
@@ -340,13 +341,13 @@ impl Shared {
         self.fail(&LogError::Writer("its thread has exited"));
         let mut current = self.lock();
         current.is_abandoned = true;
-        refuse(current);
+        fail_queued(current);
         self.room.notify_all();
     }
 }
 
 /// Fails all queued changes when there is no writer left to do so.
-fn refuse(mut current: MutexGuard<'_, Current>) {
+fn fail_queued(mut current: MutexGuard<'_, SharedInner>) {
     let error = current.failed.clone().unwrap_or(LogError::Writer("its thread has exited"));
     let changes = std::mem::take(&mut current.queue);
     current.queue_bytes = 0;
@@ -356,8 +357,8 @@ fn refuse(mut current: MutexGuard<'_, Current>) {
     }
 }
 
-impl Current {
-    fn push(&mut self, work: Work, done: Option<Done>) {
+impl SharedInner {
+    fn push(&mut self, work: Work, done: Option<IoCallback>) {
         let change = Change { work, done };
         self.queue_bytes += change.frame_bytes();
         self.queue.push_back(change);
@@ -368,8 +369,8 @@ impl Current {
     ///
     /// Calling it before the sync deliberately violates the contract of [`super::LogStore`]: a killed process then
     /// loses acknowledged entries. This shows that the durability tests can fail.
-    fn take_done(&mut self) -> Option<Done> {
-        self.queue.back_mut().filter(|change| !matches!(change.work, Work::Refuse(_)))?.done.take()
+    fn take_last_callback(&mut self) -> Option<IoCallback> {
+        self.queue.back_mut().filter(|change| !matches!(change.work, Work::Reject(_)))?.done.take()
     }
 
     fn check(&self, entries: &[LogEntry], limit: usize) -> Result<(), LogError> {
@@ -377,7 +378,7 @@ impl Current {
         for (expected, entry) in (self.index.next()..).zip(entries) {
             let bytes = entry_frame_bytes(entry.payload.bytes().len());
             if entry.id.index != expected {
-                return Err(LogError::Hole { expected, found: entry.id.index });
+                return Err(LogError::Gap { expected, found: entry.id.index });
             }
             if bytes > limit {
                 return Err(LogError::TooLarge { index: expected, bytes, limit });
@@ -386,14 +387,14 @@ impl Current {
         Ok(())
     }
 
-    fn append(&mut self, entries: Vec<LogEntry>, done: Done) {
+    fn append(&mut self, entries: Vec<LogEntry>, done: IoCallback) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
         for entry in entries {
             // Cannot overflow: `check` has limited the size.
             let bytes = u32::try_from(entry_frame_bytes(entry.payload.bytes().len())).unwrap_or(u32::MAX);
-            self.index.push(&entry, bytes, Place::Queued { ticket });
-            self.push(Work::Write { record: Record::Entry(entry), ticket }, None);
+            self.index.push(&entry, bytes, EntryLocation::Queued { ticket });
+            self.push(Work::Write { record: LogRecord::Entry(entry), ticket }, None);
         }
         match self.queue.back_mut() {
             Some(Change { work: Work::Write { ticket: last, .. }, done: free }) if *last == ticket => {

@@ -7,16 +7,16 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::background_io::Housekeeper;
-use super::frame::{COMMITTED_FRAME_BYTES, Preamble, Record};
-use super::recover::Kept;
-use super::sector::{Batch, DATA_BYTES, Place, sectors_for};
+use super::frame::{COMMITTED_FRAME_BYTES, LogRecord, Preamble};
+use super::recover::RetainedSegment;
+use super::sector::{Batch, DATA_BYTES, SectorAddress, sectors_for};
 use super::segment::{Directory, SECOND_BATCH, Segment};
 use super::shared::{Change, Shared, Work};
 use super::sync_metrics::timed;
 use super::{LogError, LogId};
 
 /// How long the `unsafe-acknowledge-before-sync` build delays an acknowledged batch, to simulate a slow disk.
-const HELD_BACK: Duration = Duration::from_millis(300);
+const UNSAFE_WRITE_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 pub(super) struct Writer {
@@ -27,7 +27,7 @@ pub(super) struct Writer {
     pub(super) batch_bytes: usize,
     /// The active segment, which is the last one in `kept`.
     pub(super) segment: Arc<Segment>,
-    pub(super) kept: VecDeque<Kept>,
+    pub(super) kept: VecDeque<RetainedSegment>,
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
     /// The state after all frames written so far. The callers' view is ahead of it by the queued changes.
@@ -41,12 +41,12 @@ impl Writer {
     /// Writes until the log is closed.
     pub(super) fn run(mut self) {
         let _abandoned = AbandonOnDrop(Arc::clone(&self.shared));
-        self.housekeeper.order_spare();
+        self.housekeeper.request_spare();
         self.drop_purged();
         let mut changes = Vec::new();
-        while let Some(taken) = self.shared.take(&mut changes, self.batch_bytes) {
+        while let Some(taken) = self.shared.take_batch(&mut changes, self.batch_bytes) {
             if cfg!(feature = "unsafe-acknowledge-before-sync") {
-                std::thread::sleep(HELD_BACK);
+                std::thread::sleep(UNSAFE_WRITE_DELAY);
             }
             let result = match taken.failed {
                 Some(error) => Err(error),
@@ -88,7 +88,7 @@ impl Writer {
                     error = &error as &dyn std::error::Error,
                     "cannot start a new log segment; continuing in the current one"
                 );
-                self.housekeeper.order_spare();
+                self.housekeeper.request_spare();
                 Ok(())
             }
         }
@@ -103,7 +103,7 @@ impl Writer {
         if self.next_sector + sectors_for(bytes) > self.segment.sectors {
             return Err(LogError::Writer("a batch is larger than a segment"));
         }
-        let place = Place { segment: self.segment.number, sector: self.next_sector, batch: self.next_sequence };
+        let place = SectorAddress { segment: self.segment.number, sector: self.next_sector, batch: self.next_sequence };
         self.batch.clear();
         self.places.clear();
         for change in changes {
@@ -112,20 +112,20 @@ impl Writer {
             }
         }
         if let Some(committed) = committed.filter(|_| committed != self.written.committed) {
-            self.encode(&Record::Committed(committed), 0);
+            self.encode(&LogRecord::Committed(committed), 0);
         }
         let sectors = sectors_for(self.batch.len());
-        self.segment.write(place.sector, self.batch.seal(place))?;
+        self.segment.write(place.sector, self.batch.finalize(place))?;
         timed(|| self.segment.sync())?;
         self.next_sector += sectors;
         self.shared.set_written(self.segment.number, &self.places);
         Ok(())
     }
 
-    fn encode(&mut self, record: &Record, ticket: u64) {
+    fn encode(&mut self, record: &LogRecord, ticket: u64) {
         let written = &mut self.written;
         match record {
-            Record::Entry(entry) => {
+            LogRecord::Entry(entry) => {
                 let index = entry.id.index;
                 // Cannot overflow: segments are smaller than 4 GiB.
                 let offset = u32::try_from(self.next_sector * DATA_BYTES + self.batch.len()).unwrap_or(u32::MAX);
@@ -135,14 +135,14 @@ impl Writer {
                     kept.highest = kept.highest.max(Some(index));
                 }
             }
-            Record::Vote(vote) => written.vote = Some(*vote),
-            Record::Truncate(next) => written.next = *next,
-            Record::Purge(id) => {
+            LogRecord::Vote(vote) => written.vote = Some(*vote),
+            LogRecord::Truncate(next) => written.next = *next,
+            LogRecord::Purge(id) => {
                 written.purged = Some(*id);
                 written.next = written.next.max(id.index.saturating_add(1));
             }
-            Record::Committed(id) => written.committed = Some(*id),
-            Record::Preamble(_) => {}
+            LogRecord::Committed(id) => written.committed = Some(*id),
+            LogRecord::Preamble(_) => {}
         }
         record.encode(self.next_sequence, &mut self.batch);
         self.next_sequence += 1;
@@ -158,7 +158,7 @@ impl Writer {
         match self.housekeeper.take_spare() {
             Some(spare) => Ok(spare),
             // Retry here, because disk space may have been freed since.
-            None => self.directory.make_spare(self.segment_bytes, &NEVER),
+            None => self.directory.preallocate_spare(self.segment_bytes, &NEVER),
         }
     }
 
@@ -168,9 +168,9 @@ impl Writer {
         self.segment = Arc::new(segment);
         self.next_sequence += 1;
         self.next_sector = SECOND_BATCH;
-        self.kept.push_back(Kept { segment: Arc::clone(&self.segment), highest: None, lowest: None });
+        self.kept.push_back(RetainedSegment { segment: Arc::clone(&self.segment), highest: None, lowest: None });
         self.shared.add_segment(Arc::clone(&self.segment));
-        self.housekeeper.order_spare();
+        self.housekeeper.request_spare();
         Ok(())
     }
 

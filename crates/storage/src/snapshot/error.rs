@@ -22,7 +22,7 @@ pub enum SnapshotError {
     UnknownVersion(u8),
     /// A chunk's snapshot ID differs from that of the first chunk.
     #[error("a chunk belongs to another snapshot")]
-    OtherSnapshot,
+    WrongSnapshot,
     #[error("received snapshot chunk {found}, expected chunk {expected}")]
     OutOfOrder { expected: u64, found: u64 },
     #[error("the snapshot has too many chunks")]
@@ -40,12 +40,12 @@ pub enum SnapshotError {
     #[error("{0}")]
     Level(UnknownLevel),
     #[error("the snapshot belongs to another cluster")]
-    OtherCluster,
+    WrongCluster,
     #[error("the snapshot ends after {0} chunks, without a trailer")]
     Incomplete(u64),
     /// A record exceeds the size limit, or the stream ends in the middle of one.
     #[error("the snapshot's record stream is malformed or truncated")]
-    Cut,
+    BadFraming,
     /// A record has an unknown format.
     #[error("cannot decode record {number} of the snapshot")]
     DecodeRecord {
@@ -65,7 +65,7 @@ pub enum SnapshotError {
     Unexpected(#[from] UnexpectedRecord),
     /// The received records do not match the digest in the trailer.
     #[error("the received state does not match the snapshot's digest")]
-    OtherState,
+    DigestMismatch,
 }
 
 impl SnapshotError {

@@ -8,37 +8,37 @@ use prost::Message;
 use state::{Level, Levels};
 use types::limits;
 
-use super::{CHUNKS, ID_BYTES, Place, SnapshotError};
+use super::{ChunkId, ID_BYTES, MAX_CHUNKS, SnapshotError};
 use crate::codec::{DecodeError, InSchema, decode_exact};
 use crate::head::Head;
 use crate::schema::snapshot_frame::Kind;
 use crate::schema::{self as pb, FORMAT};
 
 /// Decrypts the chunks of one snapshot and rejects any that is out of sequence.
-pub(super) struct Frames {
+pub(super) struct FrameReader {
     pub(super) barrier: Arc<Barrier>,
     /// The levels that the reader supports.
     pub(super) known: Levels,
     /// The expected ID of the next chunk. Unless it is preset, the first chunk determines the snapshot ID.
-    next: Option<Place>,
+    next: Option<ChunkId>,
     head: Option<Head>,
     trailer: Option<pb::SnapshotTrailer>,
 }
 
 /// The head and trailer of a completely received snapshot.
-pub(super) struct Ends {
+pub(super) struct HeadAndTrailer {
     pub(super) head: Head,
     pub(super) trailer: pb::SnapshotTrailer,
 }
 
-impl Frames {
+impl FrameReader {
     pub(super) const fn new(barrier: Arc<Barrier>) -> Self {
-        Self { barrier, known: Levels::KNOWN, next: None, head: None, trailer: None }
+        Self { barrier, known: Levels::SUPPORTED, next: None, head: None, trailer: None }
     }
 
     /// Requires the first chunk to belong to the snapshot `id`.
-    pub(super) fn expect(&mut self, id: [u8; ID_BYTES]) {
-        self.next = Some(Place { id, number: 0 });
+    pub(super) fn expect_snapshot(&mut self, id: [u8; ID_BYTES]) {
+        self.next = Some(ChunkId { id, number: 0 });
     }
 
     /// Returns the number of chunks accepted so far.
@@ -50,14 +50,14 @@ impl Frames {
     ///
     /// # Errors
     /// After an error, the same chunk number is still expected.
-    pub(super) fn take(&mut self, chunk: &[u8]) -> Result<Option<Bytes>, SnapshotError> {
+    pub(super) fn push_chunk(&mut self, chunk: &[u8]) -> Result<Option<Bytes>, SnapshotError> {
         if chunk.len() > limits::SNAPSHOT_CHUNK_BYTES {
             return Err(SnapshotError::TooLarge(chunk.len()));
         }
         let place = self.expect_next(chunk)?;
         let frame = open_frame(&self.barrier, chunk)?;
         if place.number == 0 {
-            self.must_know_level(&frame)?;
+            self.ensure_supported_level(&frame)?;
         }
         let mut records = None;
         match (decode_frame(place.number, frame)?, &self.head, &self.trailer) {
@@ -66,7 +66,7 @@ impl Frames {
             (Kind::Trailer(trailer), Some(_), None) => self.trailer = Some(trailer),
             _ => return Err(SnapshotError::Misplaced(place.number)),
         }
-        self.next = Some(Place { number: place.number + 1, ..place });
+        self.next = Some(ChunkId { number: place.number + 1, ..place });
         Ok(records)
     }
 
@@ -74,39 +74,39 @@ impl Frames {
     ///
     /// # Errors
     /// [`SnapshotError`] if chunks are missing.
-    pub(super) fn finish(self) -> Result<Ends, SnapshotError> {
+    pub(super) fn finish(self) -> Result<HeadAndTrailer, SnapshotError> {
         let chunks = self.count();
         let (Some(head), Some(trailer)) = (self.head, self.trailer) else {
             return Err(SnapshotError::Incomplete(chunks));
         };
         expect_count("chunks", trailer.chunks, chunks)?;
-        Ok(Ends { head, trailer })
+        Ok(HeadAndTrailer { head, trailer })
     }
 
-    fn expect_next(&self, chunk: &[u8]) -> Result<Place, SnapshotError> {
-        let (place, _) = Place::split(chunk)?;
-        let expected = self.next.unwrap_or(Place { number: 0, ..place });
+    fn expect_next(&self, chunk: &[u8]) -> Result<ChunkId, SnapshotError> {
+        let (place, _) = ChunkId::split(chunk)?;
+        let expected = self.next.unwrap_or(ChunkId { number: 0, ..place });
         if place.id != expected.id {
-            return Err(SnapshotError::OtherSnapshot);
+            return Err(SnapshotError::WrongSnapshot);
         }
         if place.number != expected.number {
             return Err(SnapshotError::OutOfOrder { expected: expected.number, found: place.number });
         }
-        if place.number >= CHUNKS {
+        if place.number >= MAX_CHUNKS {
             return Err(SnapshotError::TooManyChunks);
         }
         Ok(place)
     }
 
     /// Checks the state's level first, because a newer header may have fields that this release does not know.
-    fn must_know_level(&self, frame: &Bytes) -> Result<(), SnapshotError> {
+    fn ensure_supported_level(&self, frame: &Bytes) -> Result<(), SnapshotError> {
         let Ok(pb::SnapshotFrame { kind: Some(Kind::Header(header)) }) = pb::SnapshotFrame::decode(frame.clone())
         else {
             return Ok(());
         };
         let level = Level::from_schema(header.level, "SnapshotHeader.level");
         let level = level.map_err(|source| SnapshotError::Decode { chunk: 0, source })?;
-        self.known.must_have(level).map_err(SnapshotError::Level)
+        self.known.check_supported(level).map_err(SnapshotError::Level)
     }
 
     fn read_header(&self, header: pb::SnapshotHeader) -> Result<Head, SnapshotError> {
@@ -115,14 +115,14 @@ impl Frames {
             return Err(decode(DecodeError::UnknownFormat(header.format.into())));
         }
         if header.cluster[..] != self.barrier.cluster().0 {
-            return Err(SnapshotError::OtherCluster);
+            return Err(SnapshotError::WrongCluster);
         }
         Head::from_schema(header.head, "SnapshotHeader.head").map_err(decode)
     }
 }
 
 pub(super) fn open_frame(barrier: &Barrier, chunk: &[u8]) -> Result<Bytes, SnapshotError> {
-    let (place, sealed) = Place::split(chunk)?;
+    let (place, sealed) = ChunkId::split(chunk)?;
     let mut opened = barrier
         .open(SealedKind::SnapshotChunk, &place.prefix(), sealed)
         .map_err(|source| SnapshotError::Open { chunk: place.number, source })?;

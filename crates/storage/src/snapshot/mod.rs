@@ -33,8 +33,8 @@ pub use error::SnapshotError;
 pub use receiver::SnapshotReceiver;
 pub use sender::{Chunks, SnapshotSource};
 pub(crate) use sender::{Entries, chunks_of, entries_of};
-pub use verify::Checked;
 pub(crate) use verify::SnapshotCheck;
+pub use verify::VerifiedSnapshot;
 
 use crate::head::Head;
 
@@ -45,32 +45,32 @@ const PREFIX_BYTES: usize = 1 + ID_BYTES + 8;
 /// Bytes of the record stream per chunk. The remainder is overhead for the prefix, the barrier record and the frame.
 const STREAM_BYTES: usize = limits::SNAPSHOT_CHUNK_BYTES - 128;
 /// Maximum size of one record in the stream, including its key.
-const RECORD_BYTES: usize = 16 << 20;
+const MAX_RECORD_BYTES: usize = 16 << 20;
 /// Maximum number of chunks in a snapshot, which amounts to 1 TiB.
-const CHUNKS: u64 = 1 << 22;
+const MAX_CHUNKS: u64 = 1 << 22;
 
 /// A completely received and verified snapshot.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Received {
+pub struct ReceivedSnapshot {
     /// The state's position in the Raft log.
     pub head: Head,
     pub state: State,
 }
 
-impl fmt::Debug for Received {
+impl fmt::Debug for ReceivedSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Received").field("head", &self.head).finish_non_exhaustive()
+        f.debug_struct("ReceivedSnapshot").field("head", &self.head).finish_non_exhaustive()
     }
 }
 
 /// Identifies a chunk by its snapshot and its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct ChunkId {
     id: [u8; ID_BYTES],
     number: u64,
 }
 
-impl Place {
+impl ChunkId {
     fn prefix(self) -> [u8; PREFIX_BYTES] {
         let mut prefix = [VERSION; PREFIX_BYTES];
         prefix[1..1 + ID_BYTES].copy_from_slice(&self.id);

@@ -10,9 +10,9 @@ use key_service::Barrier;
 use state::{Levels, StateBuilder};
 use types::limits;
 
-use super::frames::{Ends, Frames, decode_frame, expect_count, open_frame};
+use super::frames::{FrameReader, HeadAndTrailer, decode_frame, expect_count, open_frame};
 use super::records::RecordReader;
-use super::{Place, Received, SnapshotError};
+use super::{ChunkId, ReceivedSnapshot, SnapshotError};
 use crate::digest::digest;
 use crate::schema::snapshot_frame::Kind;
 
@@ -21,7 +21,7 @@ use crate::schema::snapshot_frame::Kind;
 /// Chunks stay encrypted in a spool file until the last one arrives. The file is unnamed, so it disappears when the
 /// receiver is dropped or the process exits. It need not be durable, because a checkpoint persists the received state.
 pub struct SnapshotReceiver {
-    frames: Frames,
+    frames: FrameReader,
     directory: PathBuf,
     spool: BufWriter<File>,
 }
@@ -34,12 +34,12 @@ impl SnapshotReceiver {
     pub fn new(directory: &Path, barrier: Arc<Barrier>) -> Result<Self, SnapshotError> {
         fs::create_dir_all(directory).map_err(SnapshotError::io("create the directory for", directory))?;
         let spool = tempfile::tempfile_in(directory).map_err(SnapshotError::io("make", directory))?;
-        Ok(Self { frames: Frames::new(barrier), directory: directory.to_owned(), spool: BufWriter::new(spool) })
+        Ok(Self { frames: FrameReader::new(barrier), directory: directory.to_owned(), spool: BufWriter::new(spool) })
     }
 
     /// Restricts the levels that the receiver accepts to `known`.
     #[must_use]
-    pub fn knowing(mut self, known: Levels) -> Self {
+    pub fn with_supported_levels(mut self, known: Levels) -> Self {
         self.frames.known = known;
         self
     }
@@ -49,7 +49,7 @@ impl SnapshotReceiver {
     /// # Errors
     /// After a [`SnapshotError`], the receiver must be discarded.
     pub fn push(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
-        match self.frames.take(chunk)? {
+        match self.frames.push_chunk(chunk)? {
             Some(_) => self.spool(chunk),
             None => Ok(()),
         }
@@ -59,9 +59,9 @@ impl SnapshotReceiver {
     ///
     /// # Errors
     /// [`SnapshotError`] if chunks are missing or the result differs from the state that was sent.
-    pub fn finish(self) -> Result<Received, SnapshotError> {
+    pub fn finish(self) -> Result<ReceivedSnapshot, SnapshotError> {
         let barrier = self.frames.barrier.clone();
-        let Ends { head, trailer } = self.frames.finish()?;
+        let HeadAndTrailer { head, trailer } = self.frames.finish()?;
         let failed = |action| SnapshotError::io(action, &self.directory);
         let mut spool = self.spool.into_inner().map_err(|error| failed("write")(error.into_error()))?;
         spool.rewind().map_err(failed("read"))?;
@@ -69,24 +69,24 @@ impl SnapshotReceiver {
         let mut records = RecordReader::default();
         let mut builder = StateBuilder::default();
         while let Some(chunk) = spool.next_chunk()? {
-            let (place, _) = Place::split(&chunk)?;
+            let (place, _) = ChunkId::split(&chunk)?;
             let frame = open_frame(&barrier, &chunk)?;
-            let Kind::Records(part) = decode_frame(place.number, frame)? else { return Err(SnapshotError::Cut) };
+            let Kind::Records(part) = decode_frame(place.number, frame)? else { return Err(SnapshotError::BadFraming) };
             records.push(&part);
             while let Some((key, record)) = records.next()? {
                 builder.push(key, record)?;
             }
         }
-        if !records.is_at_an_end() {
-            return Err(SnapshotError::Cut);
+        if !records.is_at_record_boundary() {
+            return Err(SnapshotError::BadFraming);
         }
         expect_count("records", trailer.records, records.count)?;
         let state = builder.finish()?;
         // Hash the rebuilt state instead of the received bytes, to verify that it equals the sender's.
         if digest(&state)[..] == trailer.digest[..] {
-            Ok(Received { head, state })
+            Ok(ReceivedSnapshot { head, state })
         } else {
-            Err(SnapshotError::OtherState)
+            Err(SnapshotError::DigestMismatch)
         }
     }
 

@@ -3,12 +3,12 @@
 use bytes::{Buf, Bytes, BytesMut};
 use state::{Record, RecordKey, RecordKind};
 
-use super::{RECORD_BYTES, SnapshotError};
+use super::{MAX_RECORD_BYTES, SnapshotError};
 use crate::codec::{DecodeError, decode_exact, decode_record_from};
 use crate::schema as pb;
 
 /// A record's key, decoded value and encoded bytes. The value is `None` for a deleted record.
-type Stored = (RecordKey, Option<Record>, Bytes);
+type StreamEntry = (RecordKey, Option<Record>, Bytes);
 
 /// Splits the record stream into records.
 #[derive(Default)]
@@ -25,20 +25,20 @@ impl RecordReader {
     }
 
     /// Returns whether the stream ends on a record boundary.
-    pub(super) fn is_at_an_end(&self) -> bool {
+    pub(super) fn is_at_record_boundary(&self) -> bool {
         self.stream.is_empty()
     }
 
     /// Returns the next record of a complete state, or `None` if more input is needed. A deletion is an error.
     pub(super) fn next(&mut self) -> Result<Option<(RecordKey, Record)>, SnapshotError> {
         let number = self.count;
-        let Some((key, record, _)) = self.next_stored()? else { return Ok(None) };
+        let Some((key, record, _)) = self.next_entry()? else { return Ok(None) };
         let gone = || SnapshotError::DecodeRecord { number, source: DecodeError::Missing("SnapshotRecord.record") };
         Ok(Some((key, record.ok_or_else(gone)?)))
     }
 
     /// Returns the next record or deletion, or `None` if more input is needed.
-    pub(super) fn next_stored(&mut self) -> Result<Option<Stored>, SnapshotError> {
+    pub(super) fn next_entry(&mut self) -> Result<Option<StreamEntry>, SnapshotError> {
         let Some(bytes) = self.next_bytes()? else { return Ok(None) };
         let read = read_record(bytes).map_err(|source| SnapshotError::DecodeRecord { number: self.count, source })?;
         self.count += 1;
@@ -51,10 +51,10 @@ impl RecordReader {
         let length = match prost::encoding::decode_varint(&mut rest) {
             Ok(length) => usize::try_from(length).unwrap_or(usize::MAX),
             Err(_) if self.stream.len() < LONGEST_VARINT => return Ok(None),
-            Err(_) => return Err(SnapshotError::Cut),
+            Err(_) => return Err(SnapshotError::BadFraming),
         };
-        if length > RECORD_BYTES {
-            return Err(SnapshotError::Cut);
+        if length > MAX_RECORD_BYTES {
+            return Err(SnapshotError::BadFraming);
         }
         if rest.len() < length {
             return Ok(None);
@@ -65,7 +65,7 @@ impl RecordReader {
     }
 }
 
-fn read_record(bytes: Bytes) -> Result<Stored, DecodeError> {
+fn read_record(bytes: Bytes) -> Result<StreamEntry, DecodeError> {
     let record: pb::SnapshotRecord = decode_exact(bytes)?;
     let kind = u8::try_from(record.kind).ok().and_then(RecordKind::of_number);
     let kind = kind.ok_or(DecodeError::Invalid("SnapshotRecord.kind"))?;

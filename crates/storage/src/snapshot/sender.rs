@@ -7,7 +7,7 @@ use key_service::Barrier;
 use prost::Message;
 use state::{Level, Record, RecordKey, State};
 
-use super::{ID_BYTES, Place, STREAM_BYTES};
+use super::{ChunkId, ID_BYTES, STREAM_BYTES};
 use crate::codec::{InSchema, encode_record};
 use crate::digest::StateDigest;
 use crate::head::Head;
@@ -37,7 +37,7 @@ impl SnapshotSource for Barrier {
 pub(crate) fn chunks_of(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, level: Level, left: Entries) -> Chunks {
     Box::new(Sender {
         barrier,
-        place: Place { id, number: 0 },
+        place: ChunkId { id, number: 0 },
         head: Some(head),
         level,
         records: Records { left, stream: BytesMut::new(), count: 0 },
@@ -51,7 +51,7 @@ pub(crate) fn entries_of(state: &State) -> Entries {
 
 struct Sender {
     barrier: Arc<Barrier>,
-    place: Place,
+    place: ChunkId,
     /// `None` once the header has been emitted.
     head: Option<Head>,
     level: Level,

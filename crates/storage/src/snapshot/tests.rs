@@ -26,7 +26,7 @@ fn send(barrier: &Arc<Barrier>, history: &History) -> Vec<Vec<u8>> {
     barrier.clone().chunks(history.head(), history.state.clone()).collect()
 }
 
-fn receive(barrier: &Arc<Barrier>, chunks: &[Vec<u8>]) -> Result<Received, SnapshotError> {
+fn receive(barrier: &Arc<Barrier>, chunks: &[Vec<u8>]) -> Result<ReceivedSnapshot, SnapshotError> {
     let directory = tempfile::tempdir().unwrap();
     let mut receiver = SnapshotReceiver::new(directory.path(), barrier.clone())?;
     for chunk in chunks {
@@ -39,12 +39,12 @@ fn receive(barrier: &Arc<Barrier>, chunks: &[Vec<u8>]) -> Result<Received, Snaps
 /// Encrypts frames as the sender does, but allows malformed ones.
 fn seal(barrier: &Barrier, frames: Vec<Kind>) -> Vec<Vec<u8>> {
     let frames = frames.into_iter().map(|kind| pb::SnapshotFrame { kind: Some(kind) }.encode_to_vec());
-    frames.zip(0..).map(|(frame, number)| Place { id: [7; 16], number }.seal(barrier, &frame)).collect()
+    frames.zip(0..).map(|(frame, number)| ChunkId { id: [7; 16], number }.seal(barrier, &frame)).collect()
 }
 
 fn unseal(barrier: &Barrier, chunks: &[Vec<u8>]) -> Vec<Kind> {
     let open = |chunk: &Vec<u8>| {
-        let (place, sealed) = Place::split(chunk).unwrap();
+        let (place, sealed) = ChunkId::split(chunk).unwrap();
         let frame = barrier.open(SealedKind::SnapshotChunk, &place.prefix(), sealed).unwrap();
         pb::SnapshotFrame::decode(frame.as_slice()).unwrap().kind.unwrap()
     };
@@ -125,7 +125,7 @@ fn chunk_from_another_snapshot_is_rejected() {
     let mut chunks = send(&barrier, &history);
     let other = send(&barrier, &history);
     chunks[1] = other[1].clone();
-    assert!(matches!(receive(&barrier, &chunks).unwrap_err(), SnapshotError::OtherSnapshot));
+    assert!(matches!(receive(&barrier, &chunks).unwrap_err(), SnapshotError::WrongSnapshot));
     let id = chunks[0][1..17].to_vec();
     chunks[1][1..17].copy_from_slice(&id);
     assert!(matches!(receive(&barrier, &chunks).unwrap_err(), SnapshotError::Open { chunk: 1, .. }));
@@ -186,7 +186,8 @@ fn unsupported_level_is_reported_first() {
     assert!(matches!(refused, SnapshotError::Level(_)), "{refused}");
 
     let directory = tempfile::tempdir().unwrap();
-    let mut old = SnapshotReceiver::new(directory.path(), barrier.clone()).unwrap().knowing(Levels::UNNAMED);
+    let mut old =
+        SnapshotReceiver::new(directory.path(), barrier.clone()).unwrap().with_supported_levels(Levels::LEGACY);
     let mut frames = unseal(&barrier, &send(&barrier, &history(50)));
     let Kind::Header(header) = &mut frames[0] else { panic!("no header") };
     header.level = 2;
@@ -209,11 +210,11 @@ fn inconsistent_frames_are_rejected() {
     let wrong = pb::SnapshotTrailer { records: trailer.records + 1, ..trailer.clone() };
     assert!(matches!(refused(with_trailer(wrong)), SnapshotError::Count { what: "records", .. }));
     let wrong = pb::SnapshotTrailer { digest: Bytes::from_static(&[0; 32]), ..trailer.clone() };
-    assert!(matches!(refused(with_trailer(wrong)), SnapshotError::OtherState));
+    assert!(matches!(refused(with_trailer(wrong)), SnapshotError::DigestMismatch));
 
     let end = Kind::Trailer(trailer.clone());
     let cut = Kind::Records(bytes.slice(..bytes.len() - 1));
-    assert!(matches!(refused(vec![header.clone(), cut, end.clone()]), SnapshotError::Cut));
+    assert!(matches!(refused(vec![header.clone(), cut, end.clone()]), SnapshotError::BadFraming));
     assert!(matches!(refused(vec![records.clone(), end.clone()]), SnapshotError::Misplaced(0)));
     let twice = vec![header.clone(), header.clone(), end.clone()];
     assert!(matches!(refused(twice), SnapshotError::Misplaced(1)));
@@ -221,7 +222,10 @@ fn inconsistent_frames_are_rejected() {
     assert!(matches!(refused(after_the_end), SnapshotError::Misplaced(3)));
 
     let endless = Kind::Records(Bytes::from_static(&[0xff; 12]));
-    assert!(matches!(refused(vec![header.clone(), endless, end]), SnapshotError::Cut | SnapshotError::Count { .. }));
+    assert!(matches!(
+        refused(vec![header.clone(), endless, end]),
+        SnapshotError::BadFraming | SnapshotError::Count { .. }
+    ));
 }
 
 proptest! {

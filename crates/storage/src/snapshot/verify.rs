@@ -8,7 +8,7 @@ use std::sync::Arc;
 use key_service::Barrier;
 use state::{Levels, Record, RecordKey, RecordKind};
 
-use super::frames::{Ends, Frames, expect_count};
+use super::frames::{FrameReader, HeadAndTrailer, expect_count};
 use super::records::RecordReader;
 use super::{ID_BYTES, SnapshotError};
 use crate::digest::StateDigest;
@@ -16,7 +16,7 @@ use crate::head::Head;
 
 /// Consumes the chunks of one snapshot, computing their digest and record counts.
 pub(crate) struct SnapshotCheck {
-    frames: Frames,
+    frames: FrameReader,
     records: RecordReader,
     digest: StateDigest,
     counts: BTreeMap<RecordKind, u64>,
@@ -24,7 +24,7 @@ pub(crate) struct SnapshotCheck {
 
 /// Summary of a complete snapshot whose records match the sender's digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Checked {
+pub struct VerifiedSnapshot {
     /// The state's position in the Raft log.
     pub head: Head,
     /// The digest of the records. For a complete state, it equals [`crate::digest()`].
@@ -32,7 +32,7 @@ pub struct Checked {
     counts: BTreeMap<RecordKind, u64>,
 }
 
-impl Checked {
+impl VerifiedSnapshot {
     /// Returns the number of records of `kind`.
     pub fn count(&self, kind: RecordKind) -> u64 {
         self.counts.get(&kind).copied().unwrap_or_default()
@@ -42,9 +42,9 @@ impl Checked {
 impl SnapshotCheck {
     /// Creates a verifier for the snapshot with the given ID.
     pub(crate) fn new(barrier: Arc<Barrier>, known: Levels, id: [u8; ID_BYTES]) -> Self {
-        let mut frames = Frames::new(barrier);
+        let mut frames = FrameReader::new(barrier);
         frames.known = known;
-        frames.expect(id);
+        frames.expect_snapshot(id);
         Self { frames, records: RecordReader::default(), digest: StateDigest::default(), counts: BTreeMap::new() }
     }
 
@@ -55,9 +55,9 @@ impl SnapshotCheck {
         chunk: &[u8],
         mut each: impl FnMut(RecordKey, Option<Record>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, SnapshotError> {
-        let Some(part) = self.frames.take(chunk)? else { return Ok(ControlFlow::Continue(())) };
+        let Some(part) = self.frames.push_chunk(chunk)? else { return Ok(ControlFlow::Continue(())) };
         self.records.push(&part);
-        while let Some((key, record, bytes)) = self.records.next_stored()? {
+        while let Some((key, record, bytes)) = self.records.next_entry()? {
             self.digest.add(key, &bytes);
             *self.counts.entry(key.kind).or_default() += u64::from(record.is_some());
             if each(key, record).is_break() {
@@ -68,17 +68,17 @@ impl SnapshotCheck {
     }
 
     /// Completes the verification after the last chunk.
-    pub(crate) fn finish(self) -> Result<Checked, SnapshotError> {
-        let Ends { head, trailer } = self.frames.finish()?;
-        if !self.records.is_at_an_end() {
-            return Err(SnapshotError::Cut);
+    pub(crate) fn finish(self) -> Result<VerifiedSnapshot, SnapshotError> {
+        let HeadAndTrailer { head, trailer } = self.frames.finish()?;
+        if !self.records.is_at_record_boundary() {
+            return Err(SnapshotError::BadFraming);
         }
         expect_count("records", trailer.records, self.records.count)?;
         let digest = self.digest.finish();
         if digest[..] == trailer.digest[..] {
-            Ok(Checked { head, digest, counts: self.counts })
+            Ok(VerifiedSnapshot { head, digest, counts: self.counts })
         } else {
-            Err(SnapshotError::OtherState)
+            Err(SnapshotError::DigestMismatch)
         }
     }
 }

@@ -23,10 +23,10 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::process::signal;
-use crate::wait::{PATIENCE, until_async};
+use crate::wait::{WAIT_TIMEOUT, until_async};
 
 pub use pooler::Pooler;
-pub use users::Blocked;
+pub use users::UserChangeLock;
 
 /// The name of the superuser on every server.
 pub const MASTER: &str = "master";
@@ -38,7 +38,7 @@ const ATTEMPTS: usize = 5;
 
 /// A database product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Software {
+pub enum DatabaseKind {
     Postgres,
     MariaDb,
     MySql,
@@ -48,7 +48,7 @@ pub enum Software {
 /// A running database server, which is stopped on drop.
 #[derive(Debug)]
 pub struct DatabaseServer {
-    software: Software,
+    software: DatabaseKind,
     port: u16,
     ca: String,
     process: Child,
@@ -57,20 +57,20 @@ pub struct DatabaseServer {
 
 impl DatabaseServer {
     /// Starts a server on 127.0.0.1, with a certificate for that address.
-    pub async fn start(software: Software) -> Result<Self> {
-        Self::run(&Programs::find(software)?).await
+    pub async fn start(software: DatabaseKind) -> Result<Self> {
+        Self::run(&Binaries::find(software)?).await
     }
 
-    async fn run(programs: &Programs) -> Result<Self> {
+    async fn run(programs: &Binaries) -> Result<Self> {
         let software = programs.software;
         let dir = TempDir::with_prefix("conclave-database-")?;
-        own(dir.path())?;
+        chown_for_server(dir.path())?;
         let ca = write_certificates(dir.path())?;
         programs.install(dir.path())?;
         for _ in 0..ATTEMPTS {
             let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
             let mut process = programs.serve(dir.path(), port)?;
-            let started = until_async("a database to start", PATIENCE, async || {
+            let started = until_async("a database to start", WAIT_TIMEOUT, async || {
                 Ok(if process.try_wait()?.is_some() {
                     Some(false)
                 } else {
@@ -80,7 +80,7 @@ impl DatabaseServer {
             if started.await? {
                 let server = Self { software, port, ca, process, dir };
                 // Replica set members get their users from the first member.
-                if software == Software::MongoDb && !programs.is_member {
+                if software == DatabaseKind::MongoDb && !programs.is_member {
                     server.create_master().await?;
                 }
                 return Ok(server);
@@ -101,10 +101,10 @@ impl DatabaseServer {
     /// Returns the value of `engine` in secrets for this server.
     pub const fn engine(&self) -> &'static str {
         match self.software {
-            Software::Postgres => "postgres",
-            Software::MariaDb => "mariadb",
-            Software::MySql => "mysql",
-            Software::MongoDb => "mongo",
+            DatabaseKind::Postgres => "postgres",
+            DatabaseKind::MariaDb => "mariadb",
+            DatabaseKind::MySql => "mysql",
+            DatabaseKind::MongoDb => "mongo",
         }
     }
 
@@ -117,7 +117,7 @@ impl DatabaseServer {
 
     /// Returns the PEM certificate of the CA that MySQL generated itself. The server certificate that it issued has no
     /// host name.
-    pub fn own_ca(&self) -> Result<String> {
+    pub fn generated_ca(&self) -> Result<String> {
         Ok(fs::read_to_string(self.dir.path().join("data/ca.pem"))?)
     }
 
@@ -130,25 +130,25 @@ impl Drop for DatabaseServer {
     fn drop(&mut self) {
         // Stop immediately. PostgreSQL gets SIGQUIT, because SIGKILL would orphan its child processes. The others get
         // SIGKILL, because MariaDB would otherwise flush all its data.
-        signal(self.process.id(), if self.software == Software::Postgres { Signal::QUIT } else { Signal::KILL });
+        signal(self.process.id(), if self.software == DatabaseKind::Postgres { Signal::QUIT } else { Signal::KILL });
         let _ended = self.process.wait();
     }
 }
 
-struct Programs {
-    software: Software,
+struct Binaries {
+    software: DatabaseKind,
     directory: PathBuf,
     /// Whether the server is a member of a MongoDB replica set.
     is_member: bool,
 }
 
-impl Programs {
-    fn find(software: Software) -> Result<Self> {
+impl Binaries {
+    fn find(software: DatabaseKind) -> Result<Self> {
         let directory = crate::tool(match software {
-            Software::Postgres => "postgres",
-            Software::MariaDb => "mariadb",
-            Software::MySql => "mysql",
-            Software::MongoDb => "mongodb",
+            DatabaseKind::Postgres => "postgres",
+            DatabaseKind::MariaDb => "mariadb",
+            DatabaseKind::MySql => "mysql",
+            DatabaseKind::MongoDb => "mongodb",
         })?;
         Ok(Self { software, directory, is_member: false })
     }
@@ -157,35 +157,35 @@ impl Programs {
     fn install(&self, dir: &Path) -> Result<()> {
         let data = format!("{}/data", dir.display());
         let install = match self.software {
-            Software::Postgres => {
+            DatabaseKind::Postgres => {
                 write(&dir.join("password"), MASTER_PASSWORD)?;
                 let mut install = self.command(&self.directory.join("initdb"), dir);
                 install.args(["--no-sync", "--auth=scram-sha-256", "--encoding=UTF8", "--locale=C"]);
                 install.args(["-U", MASTER, "--pwfile"]).arg(dir.join("password")).args(["-D", &data]);
                 install
             }
-            Software::MariaDb => {
+            DatabaseKind::MariaDb => {
                 let mut install = self.command(&self.directory.join("mariadb-install-db"), dir);
                 install.args(["--no-defaults", "--skip-test-db", "--skip-name-resolve"]);
                 install.args(["--auth-root-authentication-method=normal", &format!("--datadir={data}")]);
                 install
             }
-            Software::MySql => {
+            DatabaseKind::MySql => {
                 let mut install = self.command(&self.directory.join("mysqld"), dir);
                 install.args(["--no-defaults", "--initialize-insecure", "--user=root"]);
                 install.args(["--innodb-doublewrite=0", &format!("--datadir={data}")]);
                 install
             }
-            Software::MongoDb => return Ok(fs::create_dir(data)?),
+            DatabaseKind::MongoDb => return Ok(fs::create_dir(data)?),
         };
-        template::make(install, dir).with_context(|| format!("failed to initialize {:?}", self.software))
+        template::initialize(install, dir).with_context(|| format!("failed to initialize {:?}", self.software))
     }
 
     fn serve(&self, dir: &Path, port: u16) -> Result<Child> {
         let path = |name: &str| dir.join(name).display().to_string();
         let mut settings = Vec::new();
         let program = match self.software {
-            Software::Postgres => {
+            DatabaseKind::Postgres => {
                 for (name, value) in [
                     ("port", port.to_string()),
                     ("listen_addresses", "127.0.0.1".to_owned()),
@@ -202,7 +202,7 @@ impl Programs {
                 settings.extend(["-D".to_owned(), path("data")]);
                 self.directory.join("postgres")
             }
-            Software::MariaDb | Software::MySql => {
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
                 let mut master = String::new();
                 writeln!(master, "CREATE USER IF NOT EXISTS {MASTER}@'%' IDENTIFIED BY '{MASTER_PASSWORD}';")?;
                 writeln!(master, "GRANT ALL ON *.* TO {MASTER}@'%' WITH GRANT OPTION;")?;
@@ -211,7 +211,7 @@ impl Programs {
                     .extend(["--no-defaults", "--bind-address=127.0.0.1", "--skip-name-resolve"].map(str::to_owned));
                 settings
                     .extend(["--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=32M"].map(str::to_owned));
-                if self.software == Software::MySql {
+                if self.software == DatabaseKind::MySql {
                     settings.extend(["--mysqlx=OFF", "--user=root", "--disable-log-bin"].map(str::to_owned));
                 }
                 for (name, value) in [
@@ -226,12 +226,12 @@ impl Programs {
                     settings.push(format!("--{name}={value}"));
                 }
                 let servers = match self.software {
-                    Software::MySql => [self.directory.join("mysqld"), self.directory.join("../sbin/mysqld")],
+                    DatabaseKind::MySql => [self.directory.join("mysqld"), self.directory.join("../sbin/mysqld")],
                     _ => [self.directory.join("mariadbd"), self.directory.join("../sbin/mariadbd")],
                 };
                 servers.into_iter().find(|program| program.is_file()).context("server binary not found")?
             }
-            Software::MongoDb => {
+            DatabaseKind::MongoDb => {
                 let both = fs::read_to_string(dir.join("certificate.pem"))? + &fs::read_to_string(dir.join("key.pem"))?;
                 write(&dir.join("both.pem"), &both)?;
                 settings.extend(
@@ -269,10 +269,10 @@ impl Programs {
         let has_logged = |line: &str| fs::read_to_string(dir.join("log")).is_ok_and(|log| log.contains(line));
         match self.software {
             // The last line of the file holds the server's status.
-            Software::Postgres => fs::read_to_string(dir.join("data/postmaster.pid"))
+            DatabaseKind::Postgres => fs::read_to_string(dir.join("data/postmaster.pid"))
                 .is_ok_and(|file| file.lines().last().is_some_and(|state| state.trim() == "ready")),
-            Software::MariaDb | Software::MySql => has_logged("ready for connections"),
-            Software::MongoDb => has_logged("Waiting for connections"),
+            DatabaseKind::MariaDb | DatabaseKind::MySql => has_logged("ready for connections"),
+            DatabaseKind::MongoDb => has_logged("Waiting for connections"),
         }
     }
 
@@ -281,7 +281,7 @@ impl Programs {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin").env("HOME", dir).current_dir(dir);
         // MongoDB and MySQL are installed under `target/`, which may be accessible only to root.
-        if geteuid().is_root() && !matches!(self.software, Software::MongoDb | Software::MySql) {
+        if geteuid().is_root() && !matches!(self.software, DatabaseKind::MongoDb | DatabaseKind::MySql) {
             command.uid(NOBODY).gid(NOBODY);
         }
         command
@@ -290,11 +290,11 @@ impl Programs {
 
 /// Returns the PEM certificate of a CA that no server uses.
 pub fn foreign_ca() -> Result<String> {
-    Ok(authority()?.1)
+    Ok(generate_ca()?.1)
 }
 
 /// Generates a CA and returns it with its PEM certificate.
-fn authority() -> Result<(Issuer<'static, KeyPair>, String)> {
+fn generate_ca() -> Result<(Issuer<'static, KeyPair>, String)> {
     let mut ca = CertificateParams::default();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate()?;
@@ -304,7 +304,7 @@ fn authority() -> Result<(Issuer<'static, KeyPair>, String)> {
 
 /// Generates a CA and a server certificate for 127.0.0.1, and writes `ca.pem`, `certificate.pem` and `key.pem`.
 pub(crate) fn write_certificates(dir: &Path) -> Result<String> {
-    let (ca, ca_pem) = authority()?;
+    let (ca, ca_pem) = generate_ca()?;
     let key = KeyPair::generate()?;
     let mut server = CertificateParams::default();
     server.subject_alt_names = vec![SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST))];
@@ -318,11 +318,11 @@ pub(crate) fn write_certificates(dir: &Path) -> Result<String> {
 fn write(path: &Path, content: &str) -> Result<()> {
     fs::write(path, content)?;
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
-    own(path)
+    chown_for_server(path)
 }
 
 /// Changes a file's owner to the user that the server runs as.
-fn own(path: &Path) -> Result<()> {
+fn chown_for_server(path: &Path) -> Result<()> {
     if geteuid().is_root() {
         chown(path, Some(NOBODY), Some(NOBODY))?;
     }

@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use super::{DatabaseServer, MASTER, MASTER_PASSWORD, Programs, own, write};
+use super::{Binaries, DatabaseServer, MASTER, MASTER_PASSWORD, chown_for_server, write};
 use crate::process::signal;
-use crate::wait::{PATIENCE, until_async};
+use crate::wait::{WAIT_TIMEOUT, until_async};
 
 /// A running PgBouncer, which is stopped on drop. It looks up users' passwords on its server and uses the server's
 /// certificate.
@@ -26,7 +26,7 @@ impl Pooler {
     pub async fn start(server: &DatabaseServer, mode: &str) -> Result<Self> {
         let program = crate::tool("pgbouncer")?;
         let dir = TempDir::with_prefix("conclave-pooler-")?;
-        own(dir.path())?;
+        chown_for_server(dir.path())?;
         let port = crate::ports::free_port()?;
         let (users, settings, behind) = (dir.path().join("users"), dir.path().join("settings"), server.dir.path());
         write(&users, &format!("\"{MASTER}\" \"{MASTER_PASSWORD}\"\n"))?;
@@ -41,12 +41,12 @@ impl Pooler {
         ];
         write(&settings, &lines.join("\n"))?;
         let log = fs::File::create(dir.path().join("log"))?;
-        let mut pooler = Programs::find(server.software)?.command(&program, dir.path());
+        let mut pooler = Binaries::find(server.software)?.command(&program, dir.path());
         pooler.arg(settings).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let process = pooler.spawn().with_context(|| format!("cannot start {}", program.display()))?;
         let pooler = Self { port, process, _dir: dir };
         let listens = async || Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok().then_some(()));
-        until_async("a pooler to start", PATIENCE, listens).await?;
+        until_async("a pooler to start", WAIT_TIMEOUT, listens).await?;
         Ok(pooler)
     }
 

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use mongodb::bson::{Document, doc};
 
-use super::{DatabaseServer, Programs, Software};
-use crate::wait::{PATIENCE, until_async};
+use super::{Binaries, DatabaseKind, DatabaseServer};
+use crate::wait::{WAIT_TIMEOUT, until_async};
 
 pub(super) const NAME: &str = "members";
 /// The shared key with which members authenticate to each other.
@@ -13,7 +13,7 @@ pub(super) const KEY: &str = "ofTheMembersForTestsOnly";
 impl DatabaseServer {
     /// Starts the members of a replica set. The first is the primary until it stops.
     pub async fn start_replica_set() -> Result<Vec<Self>> {
-        let programs = Programs { is_member: true, ..Programs::find(Software::MongoDb)? };
+        let programs = Binaries { is_member: true, ..Binaries::find(DatabaseKind::MongoDb)? };
         let member = || Box::pin(Self::run(&programs));
         let (first, second, third) = tokio::try_join!(member(), member(), member())?;
         let members = vec![first, second, third];
@@ -23,7 +23,7 @@ impl DatabaseServer {
         let first = &members[0];
         first.mongodb(None, doc! {"replSetInitiate": set}).await?;
         let elected = async || Ok(first.is_primary().await?.then_some(()));
-        until_async("a primary", PATIENCE, elected).await?;
+        until_async("a primary", WAIT_TIMEOUT, elected).await?;
         first.create_master().await?;
         Ok(members)
     }

@@ -12,40 +12,40 @@ use rustix::process::geteuid;
 use super::MASTER_PASSWORD;
 
 /// The file that identifies Cargo's target directory.
-const MARK: &str = "CACHEDIR.TAG";
+const TARGET_MARKER: &str = "CACHEDIR.TAG";
 /// The subdirectory of the target directory that holds the cache.
-const FOLDER: &str = "databases";
+const CACHE_DIR: &str = "databases";
 
 /// Creates `dir/data` by running `install`, or by copying its cached result.
-pub(super) fn make(mut install: Command, dir: &Path) -> Result<()> {
+pub(super) fn initialize(mut install: Command, dir: &Path) -> Result<()> {
     let data = dir.join("data");
-    let kept = place(&install, dir);
+    let kept = cache_path(&install, dir);
     if let Some(kept) = kept.as_ref().filter(|kept| kept.is_dir()) {
         return copy(kept, &data);
     }
     let installed = install.output()?;
     ensure!(installed.status.success(), "{}", String::from_utf8_lossy(&installed.stderr));
     if let Some(place) = kept {
-        keep(&data, &place);
+        store_in_cache(&data, &place);
     }
     Ok(())
 }
 
 /// Returns the cache path for this command's result, independent of `dir`. Returns `None` if the tests run outside
 /// Cargo's target directory.
-fn place(install: &Command, dir: &Path) -> Option<PathBuf> {
+fn cache_path(install: &Command, dir: &Path) -> Option<PathBuf> {
     let tests = std::env::current_exe().ok()?;
-    let target = tests.ancestors().find(|folder| folder.join(MARK).is_file())?;
+    let target = tests.ancestors().find(|folder| folder.join(TARGET_MARKER).is_file())?;
     let command = format!("{install:?}").replace(dir.to_str()?, "");
     // The binary may have been replaced by another version.
     let program = fs::metadata(install.get_program()).ok()?.modified().ok()?;
     let mut hasher = DefaultHasher::new();
     (command, program, MASTER_PASSWORD, geteuid().as_raw()).hash(&mut hasher);
-    Some(target.join(FOLDER).join(format!("{:016x}", hasher.finish())))
+    Some(target.join(CACHE_DIR).join(format!("{:016x}", hasher.finish())))
 }
 
 /// Caches a copy for later servers. Failures, such as a full disk or a race with another process, are ignored.
-fn keep(data: &Path, place: &Path) {
+fn store_in_cache(data: &Path, place: &Path) {
     let unfinished = place.with_extension(std::process::id().to_string());
     let _exists = place.parent().map(fs::create_dir_all);
     if copy(data, &unfinished).is_err() || fs::rename(&unfinished, place).is_err() {

@@ -10,78 +10,81 @@ use serde_json::Value;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-use super::{DatabaseServer, MASTER, MASTER_PASSWORD, Software};
+use super::{DatabaseKind, DatabaseServer, MASTER, MASTER_PASSWORD};
 
 /// ER_ACCESS_DENIED_ERROR.
 const ACCESS_DENIED: u16 = 1045;
 /// The database that holds MongoDB's users.
 const ADMIN: &str = "admin";
 /// The MongoDB role that allows users to change their own password, which they cannot do by default.
-const CHANGES_ITSELF: &str = "changesItself";
+const CHANGE_OWN_PASSWORD_ROLE: &str = "changesItself";
 
 impl DatabaseServer {
     /// Creates a user who may change their own password. The name and password are safely quoted.
     pub async fn create_user(&self, name: &str, password: &str) -> Result<()> {
         match self.software {
-            Software::Postgres => {
+            DatabaseKind::Postgres => {
                 let (name, password) = (quoted(name, '"'), quoted(password, '\''));
-                self.ask(&format!("CREATE ROLE {name} WITH LOGIN PASSWORD {password}")).await.map(drop)
+                self.query(&format!("CREATE ROLE {name} WITH LOGIN PASSWORD {password}")).await.map(drop)
             }
-            Software::MariaDb | Software::MySql => {
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
                 let (name, password) = (literal(name), literal(password));
-                self.ask(&format!("CREATE USER {name}@'%' IDENTIFIED BY {password}")).await.map(drop)
+                self.query(&format!("CREATE USER {name}@'%' IDENTIFIED BY {password}")).await.map(drop)
             }
-            Software::MongoDb => {
-                self.command(doc! {"createUser": name, "pwd": password, "roles": [CHANGES_ITSELF]}).await.map(drop)
-            }
+            DatabaseKind::MongoDb => self
+                .command(doc! {"createUser": name, "pwd": password, "roles": [CHANGE_OWN_PASSWORD_ROLE]})
+                .await
+                .map(drop),
         }
     }
 
     pub async fn set_password(&self, name: &str, password: &str) -> Result<()> {
         match self.software {
-            Software::Postgres => {
+            DatabaseKind::Postgres => {
                 let (name, password) = (quoted(name, '"'), quoted(password, '\''));
-                self.ask(&format!("ALTER ROLE {name} PASSWORD {password}")).await.map(drop)
+                self.query(&format!("ALTER ROLE {name} PASSWORD {password}")).await.map(drop)
             }
-            Software::MariaDb => {
+            DatabaseKind::MariaDb => {
                 let (name, password) = (literal(name), literal(password));
-                self.ask(&format!("SET PASSWORD FOR {name}@'%' = PASSWORD({password})")).await.map(drop)
+                self.query(&format!("SET PASSWORD FOR {name}@'%' = PASSWORD({password})")).await.map(drop)
             }
-            Software::MySql => {
+            DatabaseKind::MySql => {
                 let (name, password) = (literal(name), literal(password));
-                self.ask(&format!("SET PASSWORD FOR {name}@'%' = {password}")).await.map(drop)
+                self.query(&format!("SET PASSWORD FOR {name}@'%' = {password}")).await.map(drop)
             }
-            Software::MongoDb => self.command(doc! {"updateUser": name, "pwd": password}).await.map(drop),
+            DatabaseKind::MongoDb => self.command(doc! {"updateUser": name, "pwd": password}).await.map(drop),
         }
     }
 
     /// Grants a user a privilege that new users do not have.
     pub async fn grant(&self, user: &str) -> Result<()> {
         match self.software {
-            Software::Postgres => self.ask(&format!("GRANT pg_monitor TO {}", quoted(user, '"'))).await.map(drop),
-            Software::MariaDb | Software::MySql => {
-                self.ask(&format!("GRANT SELECT ON mysql.* TO {}@'%'", literal(user))).await.map(drop)
+            DatabaseKind::Postgres => self.query(&format!("GRANT pg_monitor TO {}", quoted(user, '"'))).await.map(drop),
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
+                self.query(&format!("GRANT SELECT ON mysql.* TO {}@'%'", literal(user))).await.map(drop)
             }
-            Software::MongoDb => self.command(doc! {"grantRolesToUser": user, "roles": [right()]}).await.map(drop),
+            DatabaseKind::MongoDb => {
+                self.command(doc! {"grantRolesToUser": user, "roles": [granted_role()]}).await.map(drop)
+            }
         }
     }
 
     /// Returns whether a user has the privilege from [`Self::grant`].
     pub async fn is_granted(&self, user: &str) -> Result<bool> {
         match self.software {
-            Software::Postgres => {
+            DatabaseKind::Postgres => {
                 let has_role = format!("SELECT 1 WHERE pg_has_role({}, 'pg_monitor', 'USAGE')", quoted(user, '\''));
-                Ok(!self.ask(&has_role).await?.is_empty())
+                Ok(!self.query(&has_role).await?.is_empty())
             }
-            Software::MariaDb | Software::MySql => {
-                let grants = self.ask(&format!("SHOW GRANTS FOR {}@'%'", literal(user))).await?;
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
+                let grants = self.query(&format!("SHOW GRANTS FOR {}@'%'", literal(user))).await?;
                 Ok(grants.iter().any(|grant| grant.starts_with("GRANT SELECT ON `mysql`.*")))
             }
-            Software::MongoDb => {
+            DatabaseKind::MongoDb => {
                 let known = self.command(doc! {"usersInfo": user}).await?;
                 let user = known.get_array("users")?.first().and_then(|user| user.as_document());
                 let roles = user.context("no such user")?.get_array("roles")?;
-                Ok(roles.contains(&Bson::from(right())))
+                Ok(roles.contains(&Bson::from(granted_role())))
             }
         }
     }
@@ -90,19 +93,19 @@ impl DatabaseServer {
     ///
     /// # Errors
     /// Fails if the login fails for any reason other than bad credentials.
-    pub async fn takes(&self, secret: &Value) -> Result<bool> {
+    pub async fn accepts_login(&self, secret: &Value) -> Result<bool> {
         let text = |name: &str| secret[name].as_str().with_context(|| format!("the secret has no {name}"));
         let (user, password) = (text("username")?, text("password")?);
         match self.software {
-            Software::Postgres => match self.postgres(user, password).await {
+            DatabaseKind::Postgres => match self.postgres(user, password).await {
                 Err(error) if error.code() == Some(&SqlState::INVALID_PASSWORD) => Ok(false),
                 answer => Ok(answer.map(|_| true)?),
             },
-            Software::MariaDb | Software::MySql => match self.mariadb(user, password).await {
+            DatabaseKind::MariaDb | DatabaseKind::MySql => match self.mariadb(user, password).await {
                 Err(mysql_async::Error::Server(error)) if error.code == ACCESS_DENIED => Ok(false),
                 answer => Ok(answer?.disconnect().await.map(|()| true)?),
             },
-            Software::MongoDb => match self.mongodb(Some((user, password)), doc! {"ping": 1}).await {
+            DatabaseKind::MongoDb => match self.mongodb(Some((user, password)), doc! {"ping": 1}).await {
                 Err(error) if matches!(&*error.kind, ErrorKind::Authentication { .. }) => Ok(false),
                 answer => Ok(answer.map(|_| true)?),
             },
@@ -110,21 +113,21 @@ impl DatabaseServer {
     }
 
     /// Blocks changes to users until the returned guard is released or the changes time out.
-    pub async fn block_changes(&self) -> Result<Blocked<'_>> {
+    pub async fn block_changes(&self) -> Result<UserChangeLock<'_>> {
         Ok(match self.software {
-            Software::Postgres => {
+            DatabaseKind::Postgres => {
                 let client = self.postgres(MASTER, MASTER_PASSWORD).await?;
                 client.batch_execute("BEGIN; LOCK TABLE pg_authid IN SHARE MODE").await?;
-                Blocked::Postgres(client)
+                UserChangeLock::Postgres(client)
             }
-            Software::MariaDb | Software::MySql => {
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
                 let mut connection = self.mariadb(MASTER, MASTER_PASSWORD).await?;
                 connection.query_drop("FLUSH TABLES WITH READ LOCK").await?;
-                Blocked::MariaDb(connection)
+                UserChangeLock::MariaDb(connection)
             }
-            Software::MongoDb => {
+            DatabaseKind::MongoDb => {
                 self.command(doc! {"fsync": 1, "lock": true}).await?;
-                Blocked::MongoDb(self)
+                UserChangeLock::MongoDb(self)
             }
         })
     }
@@ -132,41 +135,43 @@ impl DatabaseServer {
     /// Returns the number of blocked user changes.
     pub async fn waiting_changes(&self) -> Result<usize> {
         let waiting = match self.software {
-            Software::Postgres => "SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
-            Software::MariaDb | Software::MySql => {
+            DatabaseKind::Postgres => "SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
                 "SELECT id FROM information_schema.processlist WHERE state LIKE 'Waiting for%lock%'"
             }
-            Software::MongoDb => {
+            DatabaseKind::MongoDb => {
                 let waiting = self.command(doc! {"currentOp": 1, "waitingForLock": true}).await?;
                 return Ok(waiting.get_array("inprog")?.len());
             }
         };
-        Ok(self.ask(waiting).await?.len())
+        Ok(self.query(waiting).await?.len())
     }
 
     /// Returns the number of sessions that the server's idle timeout would close. Always 0 for MongoDB, which closes
     /// none.
     pub async fn idle_sessions(&self) -> Result<usize> {
         let idle = match self.software {
-            Software::Postgres => "SELECT pid FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'",
-            Software::MariaDb | Software::MySql => {
+            DatabaseKind::Postgres => "SELECT pid FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'",
+            DatabaseKind::MariaDb | DatabaseKind::MySql => {
                 "SELECT id FROM information_schema.processlist WHERE command = 'Sleep'"
             }
-            Software::MongoDb => return Ok(0),
+            DatabaseKind::MongoDb => return Ok(0),
         };
-        Ok(self.ask(idle).await?.len())
+        Ok(self.query(idle).await?.len())
     }
 
     /// Creates MongoDB's first user, which any local client may do, and the role for other users.
     pub(super) async fn create_master(&self) -> Result<()> {
         self.mongodb(None, doc! {"createUser": MASTER, "pwd": MASTER_PASSWORD, "roles": ["root"]}).await?;
         let own_password = doc! {"resource": {"db": ADMIN, "collection": ""}, "actions": ["changeOwnPassword"]};
-        self.command(doc! {"createRole": CHANGES_ITSELF, "privileges": [own_password], "roles": []}).await.map(drop)
+        self.command(doc! {"createRole": CHANGE_OWN_PASSWORD_ROLE, "privileges": [own_password], "roles": []})
+            .await
+            .map(drop)
     }
 
     /// Runs a statement as the superuser and returns the first column of the result.
-    pub async fn ask(&self, statement: &str) -> Result<Vec<String>> {
-        if self.software == Software::Postgres {
+    pub async fn query(&self, statement: &str) -> Result<Vec<String>> {
+        if self.software == DatabaseKind::Postgres {
             let rows = self.postgres(MASTER, MASTER_PASSWORD).await?.simple_query(statement).await?;
             let first = |message| match message {
                 SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
@@ -219,7 +224,7 @@ impl DatabaseServer {
 /// A lock that blocks changes to a server's users.
 #[derive(Debug)]
 #[must_use]
-pub enum Blocked<'a> {
+pub enum UserChangeLock<'a> {
     /// Held by a PostgreSQL session.
     Postgres(Client),
     /// Held by a MariaDB or MySQL session.
@@ -228,7 +233,7 @@ pub enum Blocked<'a> {
     MongoDb(&'a DatabaseServer),
 }
 
-impl Blocked<'_> {
+impl UserChangeLock<'_> {
     /// Releases the lock.
     pub async fn release(self) -> Result<()> {
         match self {
@@ -241,7 +246,7 @@ impl Blocked<'_> {
 }
 
 /// Returns the role that [`DatabaseServer::grant`] grants to a MongoDB user.
-fn right() -> Document {
+fn granted_role() -> Document {
     doc! {"role": "readWrite", "db": "app"}
 }
 

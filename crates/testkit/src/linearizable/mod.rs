@@ -23,11 +23,11 @@ use crate::history::{History, Operation};
 use search::Search;
 
 /// The search budget for one secret's history, equivalent to a few seconds.
-const STEPS: u64 = 4_000_000;
+const MAX_STEPS: u64 = 4_000_000;
 
 /// Statistics of a successful check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Checked {
+pub struct CheckStats {
     /// Number of secrets.
     pub keys: usize,
     /// Total number of operations.
@@ -65,8 +65,8 @@ pub struct Violation {
 ///
 /// # Errors
 /// Returns the shortest violation or, if there is none, the first secret whose check was inconclusive.
-pub fn check(history: &History) -> Result<Checked, Failure> {
-    let mut checked = Checked::default();
+pub fn check(history: &History) -> Result<CheckStats, Failure> {
+    let mut checked = CheckStats::default();
     let mut violated = Vec::new();
     let mut undecided = None;
     for (key, operations) in history.by_key() {
@@ -102,7 +102,7 @@ enum Verdict {
 
 /// Checks the history of one secret.
 fn decide(operations: &[Operation]) -> Verdict {
-    Search::new(register::events(operations)).run(STEPS)
+    Search::new(register::events(operations)).run(MAX_STEPS)
 }
 
 impl fmt::Display for Failure {

@@ -30,12 +30,12 @@ pub(super) enum Step {
     IsAbsent,
     IsPresent,
     Is(u32),
-    IsAnotherThan(u32),
+    IsOtherThan(u32),
 }
 
 impl Step {
     /// Returns the next state, or `None` if the observed result is impossible in `state`.
-    pub(super) fn on(self, state: State) -> Option<State> {
+    pub(super) fn apply(self, state: State) -> Option<State> {
         match self {
             Self::Create(version) => state.is_none().then_some(Some(version)),
             Self::CreateIfAbsent(version) => Some(Some(state.unwrap_or(version))),
@@ -47,12 +47,12 @@ impl Step {
             Self::IsAbsent => state.is_none().then_some(state),
             Self::IsPresent => state.is_some().then_some(state),
             Self::Is(version) => (state == Some(version)).then_some(state),
-            Self::IsAnotherThan(version) => state.is_some_and(|current| current != version).then_some(state),
+            Self::IsOtherThan(version) => state.is_some_and(|current| current != version).then_some(state),
         }
     }
 
     /// Returns the version that must be current for the observed result.
-    pub(super) fn needs(self) -> Option<u32> {
+    pub(super) fn required_version(self) -> Option<u32> {
         match self {
             Self::Is(version) | Self::Swap { from: version, .. } => Some(version),
             _ => None,
@@ -60,20 +60,20 @@ impl Step {
     }
 
     /// Returns the version that this step makes current if it takes effect.
-    pub(super) fn makes(self) -> Option<u32> {
+    pub(super) fn written_version(self) -> Option<u32> {
         match self {
             Self::Create(version)
             | Self::CreateIfAbsent(version)
             | Self::Put(version)
             | Self::PutIfPresent(version) => Some(version),
             Self::Swap { to, .. } | Self::SwapIfCurrent { to, .. } => Some(to),
-            Self::Delete | Self::IsAbsent | Self::IsPresent | Self::Is(_) | Self::IsAnotherThan(_) => None,
+            Self::Delete | Self::IsAbsent | Self::IsPresent | Self::Is(_) | Self::IsOtherThan(_) => None,
         }
     }
 
     /// Returns whether the step never changes the state.
-    pub(super) fn only_looks(self) -> bool {
-        matches!(self, Self::IsAbsent | Self::IsPresent | Self::Is(_) | Self::IsAnotherThan(_))
+    pub(super) fn is_read_only(self) -> bool {
+        matches!(self, Self::IsAbsent | Self::IsPresent | Self::Is(_) | Self::IsOtherThan(_))
     }
 }
 
@@ -90,12 +90,12 @@ impl Step {
 /// An acknowledged write also took effect before the first completion that observed it. Deletes and swaps with an
 /// unknown outcome stay open, because the states that they produce can also arise in other ways.
 pub(super) fn events(operations: &[Operation]) -> Vec<Event> {
-    let mut numbers = Numbers::default();
-    let sightings = Sightings::of(operations);
+    let mut numbers = VersionNumbers::default();
+    let sightings = Observations::of(operations);
     operations.iter().filter_map(|operation| event(operation, &sightings, &mut numbers)).collect()
 }
 
-fn event(operation: &Operation, sightings: &Sightings<'_>, numbers: &mut Numbers) -> Option<Event> {
+fn event(operation: &Operation, sightings: &Observations<'_>, numbers: &mut VersionNumbers) -> Option<Event> {
     let invoked = operation.invoked.tick;
     let answered = operation.completed.filter(|_| operation.outcome != Outcome::Unknown).map(|moment| moment.tick);
     let sooner = |version: &str| answered.min(sightings.first_after(version, invoked).or(answered));
@@ -113,7 +113,7 @@ fn event(operation: &Operation, sightings: &Sightings<'_>, numbers: &mut Numbers
             let number = numbers.of(version);
             match sightings.first_after(version, invoked) {
                 Some(seen) => at(Some(seen), Step::Put(number)),
-                None if sightings.could_miss(version, invoked) => None,
+                None if sightings.can_omit(version, invoked) => None,
                 None => at(None, Step::PutIfPresent(number)),
             }
         }
@@ -130,15 +130,17 @@ fn event(operation: &Operation, sightings: &Sightings<'_>, numbers: &mut Numbers
         (_, Outcome::Found(version)) => at(answered, Step::Is(numbers.of(version))),
         (_, Outcome::Absent) => at(answered, Step::IsAbsent),
         (_, Outcome::Exists) => at(answered, Step::IsPresent),
-        (Request::Swap { from, .. }, Outcome::NotCurrent) => at(answered, Step::IsAnotherThan(numbers.of(from))),
+        (Request::Swap { from, .. }, Outcome::NotCurrent) => at(answered, Step::IsOtherThan(numbers.of(from))),
         // The result does not fit the request, so no state can produce it.
-        (Request::Get, Outcome::Done) | (_, Outcome::NotCurrent) => at(answered, Step::Is(Numbers::NOBODYS)),
+        (Request::Get, Outcome::Done) | (_, Outcome::NotCurrent) => {
+            at(answered, Step::Is(VersionNumbers::NEVER_WRITTEN))
+        }
     }
 }
 
 /// Which versions were observed, and when.
 #[derive(Debug, Default)]
-struct Sightings<'a> {
+struct Observations<'a> {
     /// For each version, the completion ticks of the operations that observed it.
     seen: BTreeMap<&'a str, Vec<u64>>,
     /// Versions mentioned by any operation other than the write that creates them.
@@ -149,7 +151,7 @@ struct Sightings<'a> {
     last_not_current: Option<u64>,
 }
 
-impl<'a> Sightings<'a> {
+impl<'a> Observations<'a> {
     fn of(operations: &'a [Operation]) -> Self {
         let mut all = Self::default();
         for operation in operations {
@@ -183,20 +185,20 @@ impl<'a> Sightings<'a> {
     }
 
     /// Returns whether a put that was never observed can be omitted.
-    fn could_miss(&self, version: &str, invoked: u64) -> bool {
+    fn can_omit(&self, version: &str, invoked: u64) -> bool {
         !self.named.contains(version) && self.last_not_current.is_none_or(|said| said < invoked)
     }
 }
 
 /// Interns version IDs as numbers.
 #[derive(Debug, Default)]
-struct Numbers(BTreeMap<String, u32>);
+struct VersionNumbers(BTreeMap<String, u32>);
 
-impl Numbers {
-    const NOBODYS: u32 = u32::MAX;
+impl VersionNumbers {
+    const NEVER_WRITTEN: u32 = u32::MAX;
 
     fn of(&mut self, version: &str) -> u32 {
-        let next = u32::try_from(self.0.len()).unwrap_or(Self::NOBODYS);
+        let next = u32::try_from(self.0.len()).unwrap_or(Self::NEVER_WRITTEN);
         *self.0.entry(version.to_owned()).or_insert(next)
     }
 }

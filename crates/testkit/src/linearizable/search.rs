@@ -26,7 +26,7 @@ struct Link {
 
 /// The numbers of pending events that require a version and that could make it current.
 #[derive(Clone, Copy, Debug, Default)]
-struct Wanted {
+struct VersionDemand {
     need: usize,
     make: usize,
 }
@@ -53,7 +53,7 @@ pub(super) struct Search {
     placed: Vec<u64>,
     choices: Vec<Choice>,
     state: State,
-    wanted: BTreeMap<u32, Wanted>,
+    wanted: BTreeMap<u32, VersionDemand>,
     /// The visited configurations: a set of linearized events and the resulting state.
     visited: HashSet<(Box<[u64]>, State)>,
 }
@@ -62,22 +62,22 @@ impl Search {
     pub(super) fn new(events: Vec<Event>) -> Self {
         let mut moments: Vec<(u64, bool, usize)> = Vec::new();
         let mut open = Vec::new();
-        let mut wanted: BTreeMap<u32, Wanted> = BTreeMap::new();
+        let mut wanted: BTreeMap<u32, VersionDemand> = BTreeMap::new();
         for (number, event) in events.iter().enumerate() {
             match event.completed {
                 Some(completed) => moments.extend([(event.invoked, false, number), (completed, true, number)]),
                 None => open.push(number),
             }
-            if let Some(version) = event.step.needs() {
+            if let Some(version) = event.step.required_version() {
                 wanted.entry(version).or_default().need += 1;
             }
-            if let Some(version) = event.step.makes() {
+            if let Some(version) = event.step.written_version() {
                 wanted.entry(version).or_default().make += 1;
             }
         }
         moments.sort_unstable();
         open.sort_unstable_by_key(|number| events[*number].invoked);
-        let (links, ends) = linked(&moments, events.len());
+        let (links, ends) = build_list(&moments, events.len());
         let placed = vec![0; events.len().div_ceil(64)];
         let (choices, visited) = (Vec::new(), HashSet::new());
         Self { events, links, ends, open, placed, choices, state: None, wanted, visited }
@@ -99,7 +99,7 @@ impl Search {
                     candidates = self.candidates();
                 }
             } else if let Some(choice) = self.choices.pop() {
-                candidates = self.take_back(choice);
+                candidates = self.backtrack(choice);
             } else {
                 return Verdict::Violated;
             }
@@ -115,36 +115,36 @@ impl Search {
         // An operation invoked after the earliest pending completion must follow the event that completes there.
         while link != HEAD && !self.links[link].is_completion {
             let event = self.links[link].event;
-            if self.events[event].step.on(self.state).is_some() {
-                if self.events[event].step.only_looks() {
+            if self.events[event].step.apply(self.state).is_some() {
+                if self.events[event].step.is_read_only() {
                     return vec![event];
                 }
                 writes.push(event);
             }
             link = self.links[link].next;
         }
-        let until = if link == HEAD { u64::MAX } else { self.until(self.links[link].event) };
-        writes.retain(|event| !self.is_still_wanted(*event));
-        writes.sort_unstable_by_key(|event| std::cmp::Reverse(self.until(*event)));
+        let until = if link == HEAD { u64::MAX } else { self.completion_tick(self.links[link].event) };
+        writes.retain(|event| !self.is_current_version_needed(*event));
+        writes.sort_unstable_by_key(|event| std::cmp::Reverse(self.completion_tick(*event)));
         let open = self.open.iter().copied().take_while(|event| self.events[*event].invoked < until);
-        let open =
-            open.filter(|event| !self.is_placed(*event) && self.events[*event].step.on(self.state) != Some(self.state));
-        let mut candidates: Vec<usize> = open.filter(|event| !self.is_still_wanted(*event)).collect();
+        let open = open
+            .filter(|event| !self.is_placed(*event) && self.events[*event].step.apply(self.state) != Some(self.state));
+        let mut candidates: Vec<usize> = open.filter(|event| !self.is_current_version_needed(*event)).collect();
         candidates.reverse();
         candidates.append(&mut writes);
         candidates
     }
 
-    fn until(&self, event: usize) -> u64 {
+    fn completion_tick(&self, event: usize) -> u64 {
         self.events[event].completed.unwrap_or(u64::MAX)
     }
 
     /// Returns whether an event other than `event` must still observe the current version, and nothing can make it
     /// current again.
-    fn is_still_wanted(&self, event: usize) -> bool {
+    fn is_current_version_needed(&self, event: usize) -> bool {
         let Some(current) = self.state else { return false };
         let wanted = self.wanted.get(&current).copied().unwrap_or_default();
-        let by_itself = usize::from(self.events[event].step.needs() == Some(current));
+        let by_itself = usize::from(self.events[event].step.required_version() == Some(current));
         wanted.need > by_itself && wanted.make == 0
     }
 
@@ -154,7 +154,7 @@ impl Search {
 
     /// Linearizes `event` next, unless that leads to a visited configuration.
     fn place(&mut self, event: usize, others: &mut Vec<usize>) -> bool {
-        let Some(after) = self.events[event].step.on(self.state) else { return false };
+        let Some(after) = self.events[event].step.apply(self.state) else { return false };
         self.placed[event / 64] ^= 1 << (event % 64);
         if !self.visited.insert((self.placed.clone().into(), after)) {
             self.placed[event / 64] ^= 1 << (event % 64);
@@ -162,7 +162,7 @@ impl Search {
         }
         self.choices.push(Choice { event, before: self.state, others: std::mem::take(others) });
         self.state = after;
-        self.note(event, |count| *count -= 1);
+        self.update_demand(event, |count| *count -= 1);
         let (invoked, completed) = self.ends[event];
         if invoked != HEAD {
             self.unlink(invoked);
@@ -172,10 +172,10 @@ impl Search {
     }
 
     /// Undoes the last choice and returns the remaining candidates for its position.
-    fn take_back(&mut self, Choice { event, before, others }: Choice) -> Vec<usize> {
+    fn backtrack(&mut self, Choice { event, before, others }: Choice) -> Vec<usize> {
         self.state = before;
         self.placed[event / 64] ^= 1 << (event % 64);
-        self.note(event, |count| *count += 1);
+        self.update_demand(event, |count| *count += 1);
         let (invoked, completed) = self.ends[event];
         if invoked != HEAD {
             self.relink(completed);
@@ -184,12 +184,12 @@ impl Search {
         others
     }
 
-    fn note(&mut self, event: usize, change: fn(&mut usize)) {
+    fn update_demand(&mut self, event: usize, change: fn(&mut usize)) {
         let step = self.events[event].step;
-        if let Some(wanted) = step.needs().and_then(|version| self.wanted.get_mut(&version)) {
+        if let Some(wanted) = step.required_version().and_then(|version| self.wanted.get_mut(&version)) {
             change(&mut wanted.need);
         }
-        if let Some(wanted) = step.makes().and_then(|version| self.wanted.get_mut(&version)) {
+        if let Some(wanted) = step.written_version().and_then(|version| self.wanted.get_mut(&version)) {
             change(&mut wanted.make);
         }
     }
@@ -209,7 +209,7 @@ impl Search {
 }
 
 /// Builds the time-ordered list of invocations and completions, and returns it with each event's two link indexes.
-fn linked(moments: &[(u64, bool, usize)], events: usize) -> (Vec<Link>, Vec<(usize, usize)>) {
+fn build_list(moments: &[(u64, bool, usize)], events: usize) -> (Vec<Link>, Vec<(usize, usize)>) {
     let count = moments.len() + 1;
     let mut links = vec![Link { event: usize::MAX, is_completion: false, previous: count - 1, next: 1 % count }];
     let mut ends = vec![(HEAD, HEAD); events];

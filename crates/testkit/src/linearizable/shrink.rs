@@ -10,9 +10,9 @@ use crate::history::{Operation, Outcome, Request};
 /// and so is the history without any operation that changes nothing. If a search exceeds its budget, the result is
 /// merely longer.
 pub(super) fn shortest(operations: Vec<Operation>) -> Vec<Operation> {
-    let mut rest = first_violated(&operations).unwrap_or(operations);
+    let mut rest = shortest_violating_prefix(&operations).unwrap_or(operations);
     for position in (0..rest.len()).rev() {
-        if !only_looks(&rest[position]) {
+        if !is_read_only(&rest[position]) {
             continue;
         }
         let mut without = rest.clone();
@@ -25,15 +25,15 @@ pub(super) fn shortest(operations: Vec<Operation>) -> Vec<Operation> {
 }
 
 /// Finds the shortest violating prefix by binary search, since every longer prefix also violates.
-fn first_violated(operations: &[Operation]) -> Option<Vec<Operation>> {
+fn shortest_violating_prefix(operations: &[Operation]) -> Option<Vec<Operation>> {
     let mut ends: Vec<u64> = operations.iter().filter_map(|o| o.completed).map(|moment| moment.tick).collect();
     ends.sort_unstable();
-    let first = ends.partition_point(|end| decide(&until(operations, *end)) != Verdict::Violated);
-    Some(until(operations, *ends.get(first)?))
+    let first = ends.partition_point(|end| decide(&prefix_until(operations, *end)) != Verdict::Violated);
+    Some(prefix_until(operations, *ends.get(first)?))
 }
 
 /// Returns the history as known at tick `end`.
-fn until(operations: &[Operation], end: u64) -> Vec<Operation> {
+fn prefix_until(operations: &[Operation], end: u64) -> Vec<Operation> {
     let known = operations.iter().filter(|operation| operation.invoked.tick < end).cloned();
     let known = known.map(|operation| match operation.completed {
         Some(completed) if completed.tick <= end => operation,
@@ -42,7 +42,7 @@ fn until(operations: &[Operation], end: u64) -> Vec<Operation> {
     known.collect()
 }
 
-fn only_looks(operation: &Operation) -> bool {
+fn is_read_only(operation: &Operation) -> bool {
     match (&operation.request, &operation.outcome) {
         (Request::Get, _) | (_, Outcome::Refused(_)) => true,
         (_, outcome) => matches!(outcome, Outcome::Absent | Outcome::Exists | Outcome::NotCurrent),

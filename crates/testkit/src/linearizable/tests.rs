@@ -4,10 +4,10 @@ use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
 
 use super::*;
-use crate::history::{Moment, Outcome, Request};
+use crate::history::{EventTime, Outcome, Request};
 
-fn moment(tick: u64) -> Moment {
-    Moment { tick, at: Duration::from_millis(tick) }
+fn moment(tick: u64) -> EventTime {
+    EventTime { tick, at: Duration::from_millis(tick) }
 }
 
 fn operation(invoked: u64, completed: u64, request: Request, outcome: Outcome) -> Operation {
@@ -254,11 +254,11 @@ fn brute_force(operations: &[Operation]) -> bool {
         let end = |n: usize| if is_open(n) { u64::MAX } else { operations[n].completed.unwrap().tick };
         let horizon = left().map(end).min().unwrap();
         left().filter(|n| operations[*n].invoked.tick < horizon).any(|n| {
-            let after = answer(&operations[n], state);
+            let after = apply(&operations[n], state);
             after.is_some_and(|after| follow(operations, placed | (1 << n), after))
         })
     }
-    fn answer<'a>(operation: &'a Operation, state: Option<&'a str>) -> Option<Option<&'a str>> {
+    fn apply<'a>(operation: &'a Operation, state: Option<&'a str>) -> Option<Option<&'a str>> {
         let (outcome, after) = match (&operation.request, state) {
             (Request::Create(version), None) => (Done, Some(version.as_str())),
             (Request::Create(_), Some(_)) => (Exists, state),
@@ -279,7 +279,7 @@ fn brute_force(operations: &[Operation]) -> bool {
 }
 
 #[derive(Clone, Debug)]
-struct Drawn {
+struct OperationSpec {
     kind: u8,
     versions: (usize, usize),
     interval: (u64, u64),
@@ -288,15 +288,20 @@ struct Drawn {
     twist: u8,
 }
 
-fn drawn() -> impl Strategy<Value = Vec<Drawn>> {
+fn operation_specs() -> impl Strategy<Value = Vec<OperationSpec>> {
     let one = (0..10u8, (0..4usize, 0..4usize), (0..24u64, 1..12u64), 0..12u64, 0..9u8);
-    let one =
-        one.prop_map(|(kind, versions, interval, effect, twist)| Drawn { kind, versions, interval, effect, twist });
+    let one = one.prop_map(|(kind, versions, interval, effect, twist)| OperationSpec {
+        kind,
+        versions,
+        interval,
+        effect,
+        twist,
+    });
     prop::collection::vec(one, 1..8)
 }
 
 /// Applies the operations to a single copy, then corrupts some results. About half of the histories are linearizable.
-fn played(drawn: &[Drawn]) -> Vec<Operation> {
+fn simulate(drawn: &[OperationSpec]) -> Vec<Operation> {
     // Ticks are unique, and each effect lies within its operation's interval.
     let unique = |tick: u64, position: usize, of: u64| tick * 64 + (position as u64) * 3 + of;
     let mut operations: Vec<(u64, u8, Operation)> = Vec::new();
@@ -360,8 +365,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(4_000))]
 
     #[test]
-    fn search_agrees_with_brute_force(drawn in drawn()) {
-        let operations = played(&drawn);
+    fn search_agrees_with_brute_force(drawn in operation_specs()) {
+        let operations = simulate(&drawn);
         let expected = if brute_force(&operations) { Verdict::Linearizable } else { Verdict::Violated };
         prop_assert_eq!(decide(&operations), expected);
         if expected == Verdict::Violated {
@@ -377,8 +382,8 @@ fn generator_produces_both_verdicts() {
     use proptest::strategy::ValueTree;
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let mut draw = || -> Result<bool, TestCaseError> {
-        let tree = drawn().new_tree(&mut runner).map_err(TestCaseError::Fail)?;
-        Ok(brute_force(&played(&tree.current())))
+        let tree = operation_specs().new_tree(&mut runner).map_err(TestCaseError::Fail)?;
+        Ok(brute_force(&simulate(&tree.current())))
     };
     let with_order = (0..1_000).filter(|_| draw().unwrap()).count();
     assert!((200..800).contains(&with_order), "{with_order} of 1000");

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 
 use crate::cluster::{Cluster, Node};
 use crate::process::argument_after;
-use proxy::{Flow, Passage, Proxy};
+use proxy::{Flow, LinkState, Proxy};
 
 /// The table that is appended to a node's configuration.
 const DIAL_TABLE: &str = "\n[peer.dial]\n";
@@ -97,7 +97,7 @@ impl Links {
 
     /// Blocks all traffic from `from` to `to`.
     pub fn cut(&self, from: u64, to: u64) {
-        self.change(from, to, |flow| flow.passage = Passage::Held);
+        self.change(from, to, |flow| flow.passage = LinkState::Held);
     }
 
     /// Blocks traffic between two nodes in both directions.
@@ -132,8 +132,8 @@ impl Links {
 
     /// Closes all connections between two nodes, and new ones immediately, like a firewall that rejects packets.
     pub fn refuse(&self, a: u64, b: u64) {
-        self.change(a, b, |flow| flow.passage = Passage::Refused);
-        self.change(b, a, |flow| flow.passage = Passage::Refused);
+        self.change(a, b, |flow| flow.passage = LinkState::Refused);
+        self.change(b, a, |flow| flow.passage = LinkState::Refused);
     }
 
     /// Restores a link and removes its delay. Data sent during a cut is delivered now.

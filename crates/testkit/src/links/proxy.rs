@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
 /// Maximum number of connections per proxy. Further connections wait to be accepted.
-const CONNECTIONS: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 /// Number of bytes read at a time.
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Maximum number of chunks in flight per direction, enough that a delay does not limit throughput.
@@ -20,12 +20,12 @@ const CHUNKS: usize = 256;
 /// The faults applied to one direction.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Flow {
-    pub(super) passage: Passage,
+    pub(super) passage: LinkState,
     pub(super) delay: Duration,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Passage {
+pub(super) enum LinkState {
     #[default]
     Open,
     /// Data is buffered until the link reopens.
@@ -47,7 +47,7 @@ pub(super) struct Proxy {
 impl Proxy {
     /// Accepts connections until the runtime shuts down.
     pub(super) async fn run(self) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS));
+        let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         while let Ok(place) = places.clone().acquire_owned().await {
             // Either the connection was aborted before it was accepted, or the process is out of file descriptors.
             let Ok((dialled, _)) = self.listener.accept().await else { continue };
@@ -68,11 +68,12 @@ async fn connection(
     there: watch::Receiver<Flow>,
     back: watch::Receiver<Flow>,
 ) -> io::Result<()> {
-    let held = [&there, &back].into_iter().any(|flow| flow.borrow().passage == Passage::Held);
-    let (refused_there, refused_back) = (until(there.clone(), Passage::Refused), until(back.clone(), Passage::Refused));
+    let held = [&there, &back].into_iter().any(|flow| flow.borrow().passage == LinkState::Held);
+    let (refused_there, refused_back) =
+        (wait_for_state(there.clone(), LinkState::Refused), wait_for_state(back.clone(), LinkState::Refused));
     let carried = async {
         if held {
-            return begun_in_vain(dialled, there, back).await;
+            return stall_until_healed(dialled, there, back).await;
         }
         let served = TcpStream::connect(server).await?;
         dialled.set_nodelay(true)?;
@@ -92,14 +93,14 @@ async fn connection(
 
 /// Stalls a connection dialled during a cut, since a handshake needs both directions. Closes it after healing, so that
 /// the node dials again.
-async fn begun_in_vain(
+async fn stall_until_healed(
     mut dialled: TcpStream,
     there: watch::Receiver<Flow>,
     back: watch::Receiver<Flow>,
 ) -> io::Result<()> {
     let healed = async {
-        until(there, Passage::Open).await?;
-        until(back, Passage::Open).await
+        wait_for_state(there, LinkState::Open).await?;
+        wait_for_state(back, LinkState::Open).await
     };
     let mut nowhere = tokio::io::sink();
     tokio::select! {
@@ -112,12 +113,12 @@ async fn begun_in_vain(
 async fn pump(from: impl AsyncRead + Unpin, to: impl AsyncWrite + Unpin, flow: watch::Receiver<Flow>) {
     let (sender, receiver) = mpsc::channel(CHUNKS);
     let taken = async {
-        take(from, sender, &flow).await;
+        read_chunks(from, sender, &flow).await;
         std::future::pending().await
     };
     tokio::select! {
         // If the connection broke, the other direction notices on its own.
-        _ = give(receiver, to, flow.clone()) => {}
+        _ = write_chunks(receiver, to, flow.clone()) => {}
         () = taken => {}
     }
 }
@@ -126,7 +127,7 @@ async fn pump(from: impl AsyncRead + Unpin, to: impl AsyncWrite + Unpin, flow: w
 type Chunk = (Instant, Vec<u8>);
 
 /// Reads from the sender, even during a cut, while the queue has capacity.
-async fn take(mut from: impl AsyncRead + Unpin, chunks: mpsc::Sender<Chunk>, flow: &watch::Receiver<Flow>) {
+async fn read_chunks(mut from: impl AsyncRead + Unpin, chunks: mpsc::Sender<Chunk>, flow: &watch::Receiver<Flow>) {
     let mut buffer = vec![0; CHUNK_BYTES];
     // Treat an error as EOF: the receiver gets only what was sent before it.
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
@@ -138,22 +139,22 @@ async fn take(mut from: impl AsyncRead + Unpin, chunks: mpsc::Sender<Chunk>, flo
 }
 
 /// Delivers chunks when they are due and the link is open, followed by EOF.
-async fn give(
+async fn write_chunks(
     mut chunks: mpsc::Receiver<Chunk>,
     mut to: impl AsyncWrite + Unpin,
     flow: watch::Receiver<Flow>,
 ) -> io::Result<()> {
     while let Some((due, chunk)) = chunks.recv().await {
         tokio::time::sleep_until(due).await;
-        until(flow.clone(), Passage::Open).await?;
+        wait_for_state(flow.clone(), LinkState::Open).await?;
         to.write_all(&chunk).await?;
     }
-    until(flow, Passage::Open).await?;
+    wait_for_state(flow, LinkState::Open).await?;
     to.shutdown().await
 }
 
 /// Waits until the link is in the state `passage`. Fails if the links have been dropped.
-async fn until(mut flow: watch::Receiver<Flow>, passage: Passage) -> io::Result<()> {
+async fn wait_for_state(mut flow: watch::Receiver<Flow>, passage: LinkState) -> io::Result<()> {
     let reached = flow.wait_for(|flow| flow.passage == passage).await;
     reached.map(drop).map_err(|_| io::Error::from(io::ErrorKind::ConnectionAborted))
 }

@@ -7,14 +7,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use super::*;
-use crate::PATIENCE;
+use crate::WAIT_TIMEOUT;
 
 /// A link counts as cut after this much silence. A value that is too short can only cause a false pass, never a
 /// failure.
 const SILENCE: Duration = Duration::from_millis(150);
 
 /// Starts echo servers 1, 2 and 3 and returns the links between them.
-async fn echoes() -> Links {
+async fn echo_links() -> Links {
     let mut servers = BTreeMap::new();
     for id in 1..=3 {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
@@ -36,13 +36,13 @@ async fn dial(links: &Links, from: u64, to: u64) -> TcpStream {
 }
 
 /// Sends a byte and waits for its echo.
-async fn answers(socket: &mut TcpStream) -> bool {
-    socket.write_all(b"x").await.is_ok() && comes_back(socket).await
+async fn is_echoed(socket: &mut TcpStream) -> bool {
+    socket.write_all(b"x").await.is_ok() && receives_echo(socket).await
 }
 
-async fn comes_back(socket: &mut TcpStream) -> bool {
+async fn receives_echo(socket: &mut TcpStream) -> bool {
     let mut byte = [0];
-    matches!(timeout(PATIENCE, socket.read(&mut byte)).await.unwrap(), Ok(1)) && byte == *b"x"
+    matches!(timeout(WAIT_TIMEOUT, socket.read(&mut byte)).await.unwrap(), Ok(1)) && byte == *b"x"
 }
 
 async fn is_silent(socket: &mut TcpStream) -> bool {
@@ -51,14 +51,14 @@ async fn is_silent(socket: &mut TcpStream) -> bool {
 
 /// Returns whether a new connection works.
 async fn works(links: &Links, from: u64, to: u64) -> bool {
-    answers(&mut dial(links, from, to).await).await
+    is_echoed(&mut dial(links, from, to).await).await
 }
 
 #[tokio::test]
 async fn cut_buffers_data_until_healed() {
-    let links = echoes().await;
+    let links = echo_links().await;
     let mut socket = dial(&links, 1, 2).await;
-    assert!(answers(&mut socket).await);
+    assert!(is_echoed(&mut socket).await);
 
     // Block node 1's requests first, then node 2's responses.
     for (from, to) in [(1, 2), (2, 1)] {
@@ -66,17 +66,17 @@ async fn cut_buffers_data_until_healed() {
         socket.write_all(b"x").await.unwrap();
         assert!(is_silent(&mut socket).await, "{from} to {to}");
         links.heal(from, to);
-        assert!(comes_back(&mut socket).await);
-        assert!(answers(&mut socket).await);
+        assert!(receives_echo(&mut socket).await);
+        assert!(is_echoed(&mut socket).await);
     }
     // A connection dialled by node 2 uses the same two links.
     let mut other = dial(&links, 2, 1).await;
-    assert!(answers(&mut other).await);
+    assert!(is_echoed(&mut other).await);
     links.cut(1, 2);
     other.write_all(b"x").await.unwrap();
     assert!(is_silent(&mut other).await);
     links.heal_all();
-    assert!(comes_back(&mut other).await);
+    assert!(receives_echo(&mut other).await);
 }
 
 #[tokio::test]
@@ -92,20 +92,20 @@ async fn cut_affects_only_one_direction() {
     links.cut(1, 2);
     dialler.write_all(b"x").await.unwrap();
     server.write_all(b"x").await.unwrap();
-    assert!(comes_back(&mut dialler).await, "2 still speaks to 1");
+    assert!(receives_echo(&mut dialler).await, "2 still speaks to 1");
     assert!(is_silent(&mut server).await, "1 does not speak to 2");
     // EOF does not arrive before healing either.
     drop(dialler);
     assert!(is_silent(&mut server).await);
     links.heal(1, 2);
     let mut rest = Vec::new();
-    timeout(PATIENCE, server.read_to_end(&mut rest)).await.unwrap().unwrap();
+    timeout(WAIT_TIMEOUT, server.read_to_end(&mut rest)).await.unwrap().unwrap();
     assert_eq!(rest, b"x");
 }
 
 #[tokio::test]
 async fn connection_dialled_during_cut_fails() {
-    let links = echoes().await;
+    let links = echo_links().await;
     for (from, to) in [(1, 2), (2, 1)] {
         links.cut(from, to);
         let mut begun = dial(&links, 1, 2).await;
@@ -113,19 +113,19 @@ async fn connection_dialled_during_cut_fails() {
         assert!(is_silent(&mut begun).await);
         links.heal(from, to);
         // The connection is closed so that the node dials again, and none of its data has arrived.
-        assert!(!matches!(timeout(PATIENCE, begun.read(&mut [0])).await.unwrap(), Ok(1..)));
+        assert!(!matches!(timeout(WAIT_TIMEOUT, begun.read(&mut [0])).await.unwrap(), Ok(1..)));
         assert!(works(&links, 1, 2).await);
     }
 }
 
 #[tokio::test]
 async fn partition_separates_groups() {
-    let links = echoes().await;
+    let links = echo_links().await;
     let open_are = async |open: &[Direction]| {
         for (from, to) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
             let mut socket = dial(&links, from, to).await;
             if open.contains(&(from, to)) {
-                assert!(answers(&mut socket).await, "{from} to {to}");
+                assert!(is_echoed(&mut socket).await, "{from} to {to}");
             } else {
                 socket.write_all(b"x").await.unwrap();
                 assert!(is_silent(&mut socket).await, "{from} to {to}");
@@ -146,11 +146,11 @@ async fn partition_separates_groups() {
 async fn delay_preserves_data_and_order() {
     const DELAY: Duration = Duration::from_millis(100);
     const BYTES: usize = 1 << 20;
-    let links = echoes().await;
+    let links = echo_links().await;
     links.delay(1, 2, DELAY);
     let mut socket = dial(&links, 1, 2).await;
     let began = Instant::now();
-    assert!(answers(&mut socket).await);
+    assert!(is_echoed(&mut socket).await);
     assert!(began.elapsed() >= DELAY);
 
     let sent: Vec<u8> = (0..BYTES).map(|number| u8::try_from(number % 251).unwrap()).collect();
@@ -158,18 +158,18 @@ async fn delay_preserves_data_and_order() {
     let expected = sent.clone();
     let writer = tokio::spawn(async move { write.write_all(&sent).await });
     let mut seen = vec![0; BYTES];
-    timeout(PATIENCE, read.read_exact(&mut seen)).await.unwrap().unwrap();
+    timeout(WAIT_TIMEOUT, read.read_exact(&mut seen)).await.unwrap().unwrap();
     writer.await.unwrap().unwrap();
     assert!(seen == expected);
 }
 
 #[tokio::test]
 async fn refused_link_closes_connections() {
-    let links = echoes().await;
+    let links = echo_links().await;
     let (mut one, mut other) = (dial(&links, 1, 2).await, dial(&links, 2, 1).await);
-    assert!(answers(&mut one).await && answers(&mut other).await);
+    assert!(is_echoed(&mut one).await && is_echoed(&mut other).await);
     links.refuse(1, 2);
-    assert!(!answers(&mut one).await && !answers(&mut other).await);
+    assert!(!is_echoed(&mut one).await && !is_echoed(&mut other).await);
     assert!(!works(&links, 1, 2).await && works(&links, 1, 3).await);
     links.heal_all();
     assert!(works(&links, 1, 2).await && works(&links, 2, 1).await);
@@ -178,5 +178,5 @@ async fn refused_link_closes_connections() {
 #[tokio::test]
 #[should_panic(expected = "there is no link from 1 to 4")]
 async fn cutting_unknown_link_panics() {
-    echoes().await.cut(1, 4);
+    echo_links().await.cut(1, 4);
 }

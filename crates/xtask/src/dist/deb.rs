@@ -38,10 +38,10 @@ const PRIVATE: [&str; 2] = ["etc/conclave", DATA];
 /// Packages `program` into `out`. `date` is the source timestamp, in seconds since the Unix epoch.
 pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
     let tree = out.join("tree");
-    fill(&tree, program)?;
+    stage_files(&tree, program)?;
     changelog(&tree, date)?;
-    fs::write(place(&tree, "DEBIAN/conffiles")?, CONFFILES)?;
-    fs::write(place(&tree, "DEBIAN/control")?, control(program, date)?)?;
+    fs::write(staged_path(&tree, "DEBIAN/conffiles")?, CONFFILES)?;
+    fs::write(staged_path(&tree, "DEBIAN/control")?, control(program, date)?)?;
 
     Step::new("modes", "chmod").args(["--recursive", "a-s,u=rwX,go=rX"]).args([&tree]).run()?;
     documentation::archive(&tree.join("usr"), date, out)?;
@@ -57,16 +57,16 @@ pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
     fs::remove_dir_all(&tree).context("cannot remove the staging directory")
 }
 
-fn fill(tree: &Path, program: &Path) -> Result<()> {
+fn stage_files(tree: &Path, program: &Path) -> Result<()> {
     for (file, packed) in FILES {
-        fs::copy(root().join(file), place(tree, packed)?).with_context(|| format!("cannot copy {file}"))?;
+        fs::copy(root().join(file), staged_path(tree, packed)?).with_context(|| format!("cannot copy {file}"))?;
     }
-    fs::copy(program, place(tree, "usr/bin/conclave")?)?;
+    fs::copy(program, staged_path(tree, "usr/bin/conclave")?)?;
     fs::create_dir_all(tree.join(DATA))?;
     fs::create_dir_all(tree.join(LOGS))?;
     for (shell, packed) in COMPLETIONS {
         let script = output(Step::new("completions", program).args(["completions", shell]))?;
-        fs::write(place(tree, packed)?, script + "\n")?;
+        fs::write(staged_path(tree, packed)?, script + "\n")?;
     }
     documentation::install(program, &tree.join("usr"))
 }
@@ -75,7 +75,7 @@ fn fill(tree: &Path, program: &Path) -> Result<()> {
 fn changelog(tree: &Path, date: &str) -> Result<()> {
     let (version, release) = (version(date)?, env!("CARGO_PKG_VERSION"));
     let day = output(Step::new("changelog", "date").args(["--utc", "--rfc-email", &format!("--date=@{date}")]))?;
-    let path = place(tree, "usr/share/doc/conclave/changelog")?;
+    let path = staged_path(tree, "usr/share/doc/conclave/changelog")?;
     let entry = format!(
         "conclave ({version}) unstable; urgency=medium\n\n  * Build of Conclave {release}.\n\n -- {MAINTAINER}  {day}\n"
     );
@@ -84,7 +84,7 @@ fn changelog(tree: &Path, date: &str) -> Result<()> {
 }
 
 /// Returns the path of `file` in the staging tree, creating its parent directory.
-fn place(tree: &Path, file: &str) -> Result<PathBuf> {
+fn staged_path(tree: &Path, file: &str) -> Result<PathBuf> {
     let path = tree.join(file);
     fs::create_dir_all(path.parent().unwrap_or(tree))?;
     Ok(path)

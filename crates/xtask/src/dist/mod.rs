@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf, absolute};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 
-use crate::step::{Step, say, target};
+use crate::step::{Step, print_status, target};
 
 /// The standard variable for the source timestamp, in seconds since the Unix epoch. Other tools read it too.
 const DATE: &str = "SOURCE_DATE_EPOCH";
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &DistArgs) -> Result<()> {
         Some(binary) => absolute(binary)?,
         None => release()?,
     };
-    let out = new_folder(args.out.as_deref())?;
+    let out = create_output_dir(args.out.as_deref())?;
     let program = strip(&binary, &out)?;
     deb::build(&program, &date, &out)?;
     Step::new("checksums", "sh")
@@ -42,7 +42,7 @@ pub(crate) fn run(args: &DistArgs) -> Result<()> {
         .args([&out])
         .env("LC_ALL", "C")
         .run()?;
-    say(format_args!("dist: wrote the artifacts to {}", out.display()))
+    print_status(format_args!("dist: wrote the artifacts to {}", out.display()))
 }
 
 fn date() -> Result<String> {
@@ -60,7 +60,7 @@ fn release() -> Result<PathBuf> {
     Ok(target()?.join("release/conclave"))
 }
 
-fn new_folder(chosen: Option<&Path>) -> Result<PathBuf> {
+fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
     let folder = match chosen {
         Some(chosen) => absolute(chosen)?,
         None => {

@@ -13,7 +13,7 @@ print(json.dumps(botocore.loaders.Loader().load_service_model(sys.argv[1], 'serv
 pub(super) struct Model(Value);
 
 /// A field of a structure, or the elements of a list of scalars.
-pub(super) struct Place<'a> {
+pub(super) struct FieldPath<'a> {
     pub(super) steps: Vec<Step<'a>>,
     /// The enclosing structures, outermost first.
     pub(super) within: Vec<&'a Value>,
@@ -27,7 +27,7 @@ pub(super) enum Step<'a> {
     Entry,
 }
 
-impl Place<'_> {
+impl FieldPath<'_> {
     /// Returns the dotted field name, such as `Filters.Key`.
     pub(super) fn name(&self) -> String {
         let names = self.steps.iter().filter_map(|step| match step {
@@ -86,7 +86,7 @@ impl Model {
     }
 
     /// Returns the output shape of an operation, or null if it has none.
-    pub(super) fn answer(&self, operation: &str) -> &Value {
+    pub(super) fn response(&self, operation: &str) -> &Value {
         self.shape(&self.0["operations"][operation]["output"])
     }
 
@@ -111,7 +111,7 @@ impl Model {
     }
 
     /// Returns every field of a structure, including those nested in lists and structures.
-    pub(super) fn places<'a>(&'a self, structure: &'a Value) -> Vec<Place<'a>> {
+    pub(super) fn field_paths<'a>(&'a self, structure: &'a Value) -> Vec<FieldPath<'a>> {
         let mut places = Vec::new();
         self.collect(structure, &[], &[], &mut places);
         places
@@ -122,7 +122,7 @@ impl Model {
         structure: &'a Value,
         steps: &[Step<'a>],
         within: &[&'a Value],
-        places: &mut Vec<Place<'a>>,
+        places: &mut Vec<FieldPath<'a>>,
     ) {
         let required: Vec<&str> =
             structure["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -131,7 +131,7 @@ impl Model {
             let steps = [steps, &[Step::Member(name)]].concat();
             let shape = self.shape(reference);
             let required = required.contains(&name);
-            places.push(Place { steps: steps.clone(), within: within.clone(), shape, required });
+            places.push(FieldPath { steps: steps.clone(), within: within.clone(), shape, required });
             match shape["type"].as_str() {
                 Some("structure") => self.collect(shape, &steps, &within, places),
                 Some("list") => {
@@ -140,7 +140,7 @@ impl Model {
                     if entry["type"] == "structure" {
                         self.collect(entry, &steps, &within, places);
                     } else {
-                        places.push(Place { steps, within: within.clone(), shape: entry, required: false });
+                        places.push(FieldPath { steps, within: within.clone(), shape: entry, required: false });
                     }
                 }
                 _ => {}

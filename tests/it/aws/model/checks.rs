@@ -8,16 +8,16 @@ use serde_json::{Map, Value, json};
 use testkit::{SignedClient, SignedConnection};
 use uuid::Uuid;
 
-use super::botocore::{Model, Place, members};
-use super::tables::{How, Tables, reason};
-use super::values::{self, Case, Fails};
+use super::botocore::{FieldPath, Model, members};
+use super::tables::{ErrorTest, Tables, reason};
+use super::values::{self, Case, Violation};
 
 /// The minimum number of characters of a value that an error must echo.
 const ECHOED_CHARS: usize = 60;
 
 /// The observed behavior of one operation.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Coverage {
     pub(super) served: bool,
     /// Request fields that the server reads.
     pub(super) read: BTreeSet<String>,
@@ -27,9 +27,9 @@ pub(super) struct Seen {
     pub(super) shown: BTreeSet<String>,
 }
 
-pub(super) enum Answered {
+pub(super) enum CallResult {
     Success(Value),
-    Refused { code: String, message: String },
+    Rejected { code: String, message: String },
 }
 
 pub(super) struct Checks<'a> {
@@ -37,7 +37,7 @@ pub(super) struct Checks<'a> {
     tables: &'static Tables,
     client: SignedClient,
     connection: SignedConnection,
-    pub(super) seen: BTreeMap<String, Seen>,
+    pub(super) seen: BTreeMap<String, Coverage>,
     pub(super) findings: Vec<String>,
     /// Placeholder substitutions for the requests in the error table.
     pub(super) names: Vec<(&'static str, String)>,
@@ -53,19 +53,19 @@ impl<'a> Checks<'a> {
     }
 
     /// Sets the region for subsequent calls.
-    pub(super) fn go(&mut self, region: &str) {
+    pub(super) fn set_region(&mut self, region: &str) {
         self.client = self.client.in_region(region);
     }
 
     /// Runs all request checks that can be derived from the model alone.
     pub(super) async fn requests(&mut self, operation: &str) {
-        let seen = Seen { served: self.is_served(operation).await, ..Seen::default() };
+        let seen = Coverage { served: self.is_served(operation).await, ..Coverage::default() };
         let served = seen.served;
         self.seen.insert(operation.to_owned(), seen);
         match (served, self.tables.not_served.iter().any(|(listed, _)| *listed == operation)) {
-            (true, true) => self.find(format!("{operation} is served: take it off NOT_SERVED")),
+            (true, true) => self.report_finding(format!("{operation} is served: take it off NOT_SERVED")),
             (false, false) => {
-                self.find(format!(
+                self.report_finding(format!(
                     "{operation} is an operation of the model that is not served, and not on NOT_SERVED"
                 ));
             }
@@ -75,7 +75,7 @@ impl<'a> Checks<'a> {
             return;
         }
         let model = self.model;
-        for place in model.places(model.request(operation)) {
+        for place in model.field_paths(model.request(operation)) {
             if self.is_read(operation, &place).await {
                 self.bounds(operation, &place).await;
             }
@@ -85,34 +85,34 @@ impl<'a> Checks<'a> {
     /// Checks that every modeled error is triggered here, covered by a named test, or listed with a reason.
     pub(super) async fn errors(&mut self, operation: &str) {
         for error in self.model.errors(operation) {
-            match self.tables.how(operation, error) {
-                None => {
-                    self.find(format!("{operation}: the model has {error}, and ERRORS does not say who exercises it"))
-                }
-                Some(How::Here(body)) => {
+            match self.tables.error_test(operation, error) {
+                None => self.report_finding(format!(
+                    "{operation}: the model has {error}, and ERRORS does not say who exercises it"
+                )),
+                Some(ErrorTest::Here(body)) => {
                     let named =
                         self.names.iter().fold((*body).to_owned(), |body, (name, text)| body.replace(name, text));
                     let body: Map<String, Value> = serde_json::from_str(&named).unwrap();
                     let body = with(self.request(operation), body);
                     match self.call(operation, &body).await {
-                        Answered::Refused { code, .. } if code == error => {}
-                        Answered::Refused { code, message } => {
-                            self.find(format!(
+                        CallResult::Rejected { code, .. } if code == error => {}
+                        CallResult::Rejected { code, message } => {
+                            self.report_finding(format!(
                                 "{operation} {body} is refused with {code} ({message}), not with {error}"
                             ));
                         }
-                        Answered::Success(_) => {
-                            self.find(format!("{operation} {body} is done, not refused with {error}"))
+                        CallResult::Success(_) => {
+                            self.report_finding(format!("{operation} {body} is done, not refused with {error}"))
                         }
                     }
                 }
-                Some(How::Test(_) | How::Not(_)) => {}
+                Some(ErrorTest::Test(_) | ErrorTest::Not(_)) => {}
             }
         }
     }
 
     /// Calls an operation and expects success, unless it is unsupported.
-    pub(super) async fn done(&mut self, operation: &str, body: Value) -> Value {
+    pub(super) async fn call_ok(&mut self, operation: &str, body: Value) -> Value {
         if !self.seen.get(operation).is_some_and(|seen| seen.served) {
             return Value::Null;
         }
@@ -121,22 +121,22 @@ impl<'a> Checks<'a> {
         let model = self.model;
         names(&body, "", &mut used);
         let answer = match answered {
-            Answered::Success(answer) => answer,
-            Answered::Refused { code, message } => {
-                self.find(format!("{operation} {body} is refused: {code} {message}"));
+            CallResult::Success(answer) => answer,
+            CallResult::Rejected { code, message } => {
+                self.report_finding(format!("{operation} {body} is refused: {code} {message}"));
                 return Value::Null;
             }
         };
         let mut wrong = Vec::new();
-        let shape = model.answer(operation);
+        let shape = model.response(operation);
         if shape.is_null() {
             if answer != Value::Null && answer != json!({}) {
                 wrong.push(format!("answers {answer}, and the model has no answer"));
             }
         } else {
-            is_of_shape(model, shape, &answer, "", &mut wrong);
+            validate_shape(model, shape, &answer, "", &mut wrong);
         }
-        wrong.into_iter().for_each(|wrong| self.find(format!("{operation}: {wrong}")));
+        wrong.into_iter().for_each(|wrong| self.report_finding(format!("{operation}: {wrong}")));
         let seen = self.seen.entry(operation.to_owned()).or_default();
         seen.used.extend(used);
         names(&answer, "", &mut seen.shown);
@@ -147,7 +147,9 @@ impl<'a> Checks<'a> {
     pub(super) fn members(&mut self, operation: &str) {
         let Some(seen) = self.seen.get(operation).filter(|seen| seen.served) else { return };
         let mut found = Vec::new();
-        for name in self.model.places(self.model.request(operation)).iter().map(Place::name).collect::<BTreeSet<_>>() {
+        for name in
+            self.model.field_paths(self.model.request(operation)).iter().map(FieldPath::name).collect::<BTreeSet<_>>()
+        {
             let at = format!("{operation}.{name}");
             let ignored = reason(self.tables.ignored, operation, &name).is_some();
             let unused = reason(self.tables.not_used, operation, &name).is_some();
@@ -164,7 +166,7 @@ impl<'a> Checks<'a> {
                 _ => {}
             }
         }
-        for name in answer_names(self.model, operation) {
+        for name in response_field_names(self.model, operation) {
             let at = format!("{operation}.{name}");
             match (seen.shown.contains(&name), reason(self.tables.not_shown, operation, &name).is_some()) {
                 (false, false) => found.push(format!("{at} is in no answer, and not on NOT_SHOWN")),
@@ -177,38 +179,38 @@ impl<'a> Checks<'a> {
 
     async fn is_served(&mut self, operation: &str) -> bool {
         match self.call(operation, &json!({})).await {
-            Answered::Refused { code, .. } => code != "UnknownOperationException",
-            Answered::Success(_) => true,
+            CallResult::Rejected { code, .. } => code != "UnknownOperationException",
+            CallResult::Success(_) => true,
         }
     }
 
     /// Returns whether the server reads a field, by checking that it rejects a value of the wrong type.
-    async fn is_read(&mut self, operation: &str, place: &Place<'_>) -> bool {
+    async fn is_read(&mut self, operation: &str, place: &FieldPath<'_>) -> bool {
         let mut request = self.request(operation);
-        values::put(self.model, &mut request, place, values::of_another_type(place.shape));
+        values::put(self.model, &mut request, place, values::wrong_type(place.shape));
         let body = Value::Object(request);
         let read = matches!(
             self.call(operation, &body).await,
-            Answered::Refused { code, .. } if code == "SerializationException"
+            CallResult::Rejected { code, .. } if code == "SerializationException"
         );
         let name = place.name();
         if read && !place.is_entries() {
             self.seen.entry(operation.to_owned()).or_default().read.insert(name);
         } else if !read && place.is_entries() && reason(self.tables.ignored, operation, &name).is_none() {
-            self.find(format!("{operation}.{name}: an entry of another type is not refused"));
+            self.report_finding(format!("{operation}.{name}: an entry of another type is not refused"));
         }
         read
     }
 
     /// Tries a value on each side of every bound.
-    async fn bounds(&mut self, operation: &str, place: &Place<'_>) {
+    async fn bounds(&mut self, operation: &str, place: &FieldPath<'_>) {
         let at = format!("{operation}.{}", place.name());
         let path = place.path();
         if place.required {
             let mut request = self.request(operation);
             values::put(self.model, &mut request, place, Value::Null);
             let must = "Value null at '%' failed to satisfy constraint: Member must not be null".replace('%', &path);
-            self.refused(operation, &at, "nothing", &Value::Object(request), &[must], 1).await;
+            self.expect_violations(operation, &at, "nothing", &Value::Object(request), &[must], 1).await;
         }
         for case in values::cases(self.model, place.shape) {
             let mut request = self.request(operation);
@@ -219,54 +221,65 @@ impl<'a> Checks<'a> {
             if case.fails.is_empty() {
                 let answered = self.call(operation, &body).await;
                 let refused = match answered {
-                    Answered::Refused { code, message } => {
+                    CallResult::Rejected { code, message } => {
                         let about = code == "ValidationException" && message.contains(&format!("at '{path}'"));
                         (about || code == "SerializationException").then_some(message)
                     }
-                    Answered::Success(_) => None,
+                    CallResult::Success(_) => None,
                 };
                 match (refused, exception) {
                     (Some(message), None) => {
-                        self.find(format!("{at}: a value at its {} is refused: {message}", case.bound));
+                        self.report_finding(format!("{at}: a value at its {} is refused: {message}", case.bound));
                     }
-                    (None, Some(_)) => self.find(format!("{at}, {}: take it off EXCEPTIONS", case.bound)),
+                    (None, Some(_)) => self.report_finding(format!("{at}, {}: take it off EXCEPTIONS", case.bound)),
                     _ => {}
                 }
             } else if exception.is_none() {
                 let (texts, count) = expected(place, &path, &case);
-                self.refused(operation, &at, &case.bound, &body, &texts, count).await;
-                if let Some(Fails::Words(words)) = case.fails.first() {
-                    self.words(operation, &at, &body, words).await;
+                self.expect_violations(operation, &at, &case.bound, &body, &texts, count).await;
+                if let Some(Violation::EnumValues(words)) = case.fails.first() {
+                    self.expect_enum_values(operation, &at, &body, words).await;
                 }
             }
         }
     }
 
     /// Expects a validation error with `count` failed constraints that contains `texts`.
-    async fn refused(&mut self, operation: &str, at: &str, bound: &str, body: &Value, texts: &[String], count: usize) {
+    async fn expect_violations(
+        &mut self,
+        operation: &str,
+        at: &str,
+        bound: &str,
+        body: &Value,
+        texts: &[String],
+        count: usize,
+    ) {
         let message = match self.call(operation, body).await {
-            Answered::Refused { code, message } if code == "ValidationException" => message,
-            Answered::Refused { code, message } => {
-                return self.find(format!("{at}, {bound}: {code} ({message}), not ValidationException: {texts:?}"));
+            CallResult::Rejected { code, message } if code == "ValidationException" => message,
+            CallResult::Rejected { code, message } => {
+                return self
+                    .report_finding(format!("{at}, {bound}: {code} ({message}), not ValidationException: {texts:?}"));
             }
-            Answered::Success(_) => return self.find(format!("{at}, {bound}: done, not refused with {texts:?}")),
+            CallResult::Success(_) => {
+                return self.report_finding(format!("{at}, {bound}: done, not refused with {texts:?}"));
+            }
         };
         let counted = match count {
             1 => "1 validation error detected: Value".to_owned(),
             count => format!("{count} validation errors detected: Value"),
         };
         if !message.starts_with(&counted) || !texts.iter().all(|text| message.contains(text)) {
-            self.find(format!("{at}, {bound}: not {counted:?} and {texts:?}, but {message:?}"));
+            self.report_finding(format!("{at}, {bound}: not {counted:?} and {texts:?}, but {message:?}"));
         }
     }
 
     /// Expects the error to list all values of an enum, in any order.
-    async fn words(&mut self, operation: &str, at: &str, body: &Value, words: &[String]) {
-        let Answered::Refused { message, .. } = self.call(operation, body).await else { return };
+    async fn expect_enum_values(&mut self, operation: &str, at: &str, body: &Value, words: &[String]) {
+        let CallResult::Rejected { message, .. } = self.call(operation, body).await else { return };
         let told = message.rsplit_once('[').map(|(_, rest)| rest.trim_end_matches(']')).unwrap_or_default();
         let told: BTreeSet<&str> = told.split(", ").collect();
         if told != words.iter().map(String::as_str).collect() {
-            self.find(format!("{at}: the words of the model are {words:?}, the error has {message:?}"));
+            self.report_finding(format!("{at}: the words of the model are {words:?}, the error has {message:?}"));
         }
     }
 
@@ -284,46 +297,49 @@ impl<'a> Checks<'a> {
     }
 
     /// Sends a request, and validates any error response against the model too.
-    async fn call(&mut self, operation: &str, body: &Value) -> Answered {
+    async fn call(&mut self, operation: &str, body: &Value) -> CallResult {
         self.calls += 1;
         let request = self.client.request(operation, &body.to_string());
         let request = self.client.sign(request, std::time::SystemTime::now()).unwrap();
         let answer = self.connection.send(request).await.unwrap();
         let json = answer.json().unwrap();
         if answer.status == StatusCode::OK {
-            return Answered::Success(json);
+            return CallResult::Success(json);
         }
         let code = answer.error_code();
         if answer.status != StatusCode::BAD_REQUEST {
-            self.find(format!("{operation} {body}: {} {code}", answer.status));
+            self.report_finding(format!("{operation} {body}: {} {code}", answer.status));
         }
         let modelled = self.model.is_modelled(&code);
         let beyond = self.tables.beyond.iter().any(|(of, error, _)| *of == operation && *error == code);
         if modelled && !beyond && !self.model.errors(operation).contains(&code.as_str()) {
-            self.find(format!("{operation} {body}: {code} is no error that the model has for it"));
+            self.report_finding(format!("{operation} {body}: {code} is no error that the model has for it"));
         }
         let (spelled, other) =
             if modelled && self.tables.capital_messages { ("Message", "message") } else { ("message", "Message") };
         let silent = self.tables.silent.contains(&code.as_str());
         if json[spelled].is_string() == silent || json.get(other).is_some() {
-            self.find(format!("{operation}: {code} needs {spelled:?} and no other member: {json}"));
+            self.report_finding(format!("{operation}: {code} needs {spelled:?} and no other member: {json}"));
         }
-        Answered::Refused { code, message: json[spelled].as_str().unwrap_or_default().to_owned() }
+        CallResult::Rejected { code, message: json[spelled].as_str().unwrap_or_default().to_owned() }
     }
 
-    pub(super) fn find(&mut self, finding: String) {
+    pub(super) fn report_finding(&mut self, finding: String) {
         let short: String = finding.chars().take(700).collect();
         self.findings.push(short);
     }
 }
 
 /// Returns the expected error fragments for an invalid value, and the number of failed constraints.
-fn expected(place: &Place<'_>, path: &str, case: &Case) -> (Vec<String>, usize) {
+fn expected(place: &FieldPath<'_>, path: &str, case: &Case) -> (Vec<String>, usize) {
     if place.is_entries() && place.shape["enum"].is_array() {
         return (vec![format!("at '{path}"), "Member must satisfy enum value set: [".to_owned()], 1);
     }
     if place.is_entries() {
-        return (vec![format!("at '{path}' failed to satisfy constraint: {}", values::of_entries(place.shape))], 1);
+        return (
+            vec![format!("at '{path}' failed to satisfy constraint: {}", values::element_constraints(place.shape))],
+            1,
+        );
     }
     // Expect no echo of a blob, which AWS would print in a format specific to its implementation language.
     let sensitive = place.shape["sensitive"] == true || place.shape["type"] == "blob";
@@ -334,8 +350,10 @@ fn expected(place: &Place<'_>, path: &str, case: &Case) -> (Vec<String>, usize) 
         other => format!("Value '{other}'"),
     };
     let must = case.fails.iter().map(|fails| match fails {
-        Fails::Text(text) => format!("at '{path}' failed to satisfy constraint: {text}"),
-        Fails::Words(_) => format!("at '{path}' failed to satisfy constraint: Member must satisfy enum value set: ["),
+        Violation::Text(text) => format!("at '{path}' failed to satisfy constraint: {text}"),
+        Violation::EnumValues(_) => {
+            format!("at '{path}' failed to satisfy constraint: Member must satisfy enum value set: [")
+        }
     });
     (must.chain([shown]).collect(), case.fails.len())
 }
@@ -356,29 +374,29 @@ fn names(value: &Value, before: &str, found: &mut BTreeSet<String>) {
 }
 
 /// Returns the names of all fields in an operation's response.
-pub(super) fn answer_names(model: &Model, operation: &str) -> BTreeSet<String> {
-    model.places(model.answer(operation)).iter().map(Place::name).collect()
+pub(super) fn response_field_names(model: &Model, operation: &str) -> BTreeSet<String> {
+    model.field_paths(model.response(operation)).iter().map(FieldPath::name).collect()
 }
 
 /// Validates a response against its shape: types, fields, bounds and the absence of nulls.
-fn is_of_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: &mut Vec<String>) {
+fn validate_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: &mut Vec<String>) {
     let fits = match shape["type"].as_str().unwrap_or_default() {
         "structure" => value.as_object().is_some_and(|object| {
             for (name, value) in object {
                 let path = format!("{at}.{name}");
                 match members(shape).find(|(known, _)| known == name) {
-                    Some((_, reference)) => is_of_shape(model, model.shape(reference), value, &path, wrong),
+                    Some((_, reference)) => validate_shape(model, model.shape(reference), value, &path, wrong),
                     None => wrong.push(format!("{path} is no member of the model's answer")),
                 }
             }
             true
         }),
         "list" => value.as_array().is_some_and(|entries| {
-            entries.iter().for_each(|entry| is_of_shape(model, model.shape(&shape["member"]), entry, at, wrong));
+            entries.iter().for_each(|entry| validate_shape(model, model.shape(&shape["member"]), entry, at, wrong));
             has_length(shape, entries.len())
         }),
         "map" => value.as_object().is_some_and(|object| {
-            object.values().for_each(|value| is_of_shape(model, model.shape(&shape["value"]), value, at, wrong));
+            object.values().for_each(|value| validate_shape(model, model.shape(&shape["value"]), value, at, wrong));
             true
         }),
         "string" => value.as_str().is_some_and(|text| {

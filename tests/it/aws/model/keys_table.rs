@@ -1,6 +1,6 @@
 //! Known differences between Conclave's KMS and the AWS model, each with a reason.
 
-use super::tables::How::{self, Here, Not, Test};
+use super::tables::ErrorTest::{self, Here, Not, Test};
 use super::tables::Tables;
 
 pub(super) const KMS: Tables = Tables {
@@ -171,18 +171,19 @@ const NO_ECHO: &str = "a token is not repeated in an error";
 const SOURCE_ARN: &str = "a constraint of service principals, which is refused whatever it says";
 const SOURCE_ARN_PATTERN: &str = "not of the pattern ^arn:aws[a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:[0-9]{12}:.+$";
 
-const NO_STATE: How = Not("allowed in every state of a key");
-const NO_DEPENDENCY: How = Not("of services that KMS of AWS calls, and there are none");
-const OF_STORES: How = Not(NO_STORES);
-const ONE_USAGE: How = Not("every key encrypts and decrypts");
-const NO_TOKENS: How = Not("what a grant token grants holds without it, so none is looked at");
-const SUPPORTED: How = Not("every key is of the kind that the operation is for");
-const NO_QUOTA: How = Not("no quota is in the way of it");
-const CANNOT_OPEN: How = Not("of a node that cannot open material that it has, which only damage can bring about");
-const NO_GRANT: How = Not("a grant that is not there is a NotFoundException");
-const MISSING_ALIAS: How = Here(r#"{"AliasName": "alias/none", "TargetKeyId": "@kept"}"#);
+const NO_STATE: ErrorTest = Not("allowed in every state of a key");
+const NO_DEPENDENCY: ErrorTest = Not("of services that KMS of AWS calls, and there are none");
+const OF_STORES: ErrorTest = Not(NO_STORES);
+const ONE_USAGE: ErrorTest = Not("every key encrypts and decrypts");
+const NO_TOKENS: ErrorTest = Not("what a grant token grants holds without it, so none is looked at");
+const SUPPORTED: ErrorTest = Not("every key is of the kind that the operation is for");
+const NO_QUOTA: ErrorTest = Not("no quota is in the way of it");
+const CANNOT_OPEN: ErrorTest =
+    Not("of a node that cannot open material that it has, which only damage can bring about");
+const NO_GRANT: ErrorTest = Not("a grant that is not there is a NotFoundException");
+const MISSING_ALIAS: ErrorTest = Here(r#"{"AliasName": "alias/none", "TargetKeyId": "@kept"}"#);
 
-const ERRORS: &[(&str, &str, How)] = &[
+const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("*", "DependencyTimeoutException", NO_DEPENDENCY),
     ("*", "KMSInternalException", Test("kms_errors_use_kms_spelling_and_names")),
     ("*", "NotFoundException", Here(r#"{"KeyId": "00000000-0000-4000-8000-000000000000"}"#)),

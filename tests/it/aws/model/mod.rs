@@ -18,10 +18,10 @@ use serde_json::json;
 use testkit::provision::source_root;
 use testkit::{Cluster, SignedClient};
 
-use self::botocore::{Model, Place};
-use self::checks::{Checks, answer_names};
+use self::botocore::{FieldPath, Model};
+use self::checks::{Checks, response_field_names};
 pub(crate) use self::table::{OPERATIONS, is_served};
-use self::tables::{How, Tables, reason};
+use self::tables::{ErrorTest, Tables, reason};
 
 /// Returns all operations in the KMS model.
 pub(crate) const fn key_operations() -> &'static [&'static str] {
@@ -43,7 +43,7 @@ async fn secrets_api_matches_aws_model() {
     scenario::play(&mut checks).await;
     finish(&model, TABLES, checks).await;
 
-    a_newer_model_fails_with_what_is_new(&model, &client).await;
+    check_model_additions_are_reported(&model, &client).await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -79,7 +79,7 @@ async fn finish(model: &Model, tables: &'static Tables, mut checks: Checks<'_>) 
     assert!(wrong.is_none(), "{}", wrong.unwrap());
 }
 
-async fn a_newer_model_fails_with_what_is_new(model: &Model, client: &SignedClient) {
+async fn check_model_additions_are_reported(model: &Model, client: &SignedClient) {
     let newer = model.with(|model| {
         model["operations"]["BrewCoffee"] = json!({"input": {"shape": "GetSecretValueRequest"}, "errors": []});
         model["shapes"]["GetSecretValueRequest"]["members"]["Sugar"] = json!({"shape": "DescriptionType"});
@@ -93,7 +93,7 @@ async fn a_newer_model_fails_with_what_is_new(model: &Model, client: &SignedClie
     for operation in ["BrewCoffee", "GetSecretValue"] {
         checks.requests(operation).await;
     }
-    checks.done("GetSecretValue", json!({"SecretId": "model/kept"})).await;
+    checks.call_ok("GetSecretValue", json!({"SecretId": "model/kept"})).await;
     checks.errors("GetSecretValue").await;
     checks.members("GetSecretValue");
     for new in [
@@ -117,10 +117,10 @@ fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
         stale.push(format!("OPERATIONS: the model's are {operations:?}"));
     }
     let requests = |operation: &&str| {
-        let places = model.places(model.request(operation));
-        places.iter().map(Place::name).collect::<Vec<_>>()
+        let places = model.field_paths(model.request(operation));
+        places.iter().map(FieldPath::name).collect::<Vec<_>>()
     };
-    let answers = |operation: &&str| answer_names(model, operation).into_iter().collect();
+    let answers = |operation: &&str| response_field_names(model, operation).into_iter().collect();
     type Reasons = &'static [(&'static str, &'static str)];
     type Members<'a> = &'a (dyn Fn(&&str) -> Vec<String> + 'a);
     let lists: [(&str, Reasons, Members<'_>); 3] = [
@@ -162,8 +162,8 @@ fn missing_tests(tables: &Tables) -> Vec<String> {
         read_sources(&source_root().join(folder), &mut sources);
     }
     let named = tables.errors.iter().filter_map(|(operation, error, how)| match how {
-        How::Test(test) => Some((operation, error, *test)),
-        How::Here(_) | How::Not(_) => None,
+        ErrorTest::Test(test) => Some((operation, error, *test)),
+        ErrorTest::Here(_) | ErrorTest::Not(_) => None,
     });
     let missing = named.filter(|(_, _, test)| !sources.contains(&format!("fn {test}()")));
     missing.map(|(operation, error, test)| format!("ERRORS, {operation} {error}: no test is named {test}")).collect()

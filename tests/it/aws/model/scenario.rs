@@ -32,10 +32,12 @@ async fn create(checks: &mut Checks<'_>) {
         "Name": KEPT, "ClientRequestToken": FIRST, "Description": "one of a few", "KmsKeyId": DEFAULT_KEY,
         "SecretString": "first", "Tags": [{"Key": "team", "Value": "blue"}],
     });
-    checks.done("CreateSecret", created).await;
+    checks.call_ok("CreateSecret", created).await;
     let binary = json!({"Name": BINARY, "ClientRequestToken": token(), "SecretBinary": "AAE="});
-    checks.done("CreateSecret", binary).await;
-    checks.done("CreateSecret", json!({"Name": SCHEDULED, "ClientRequestToken": token(), "SecretString": "s"})).await;
+    checks.call_ok("CreateSecret", binary).await;
+    checks
+        .call_ok("CreateSecret", json!({"Name": SCHEDULED, "ClientRequestToken": token(), "SecretString": "s"}))
+        .await;
 }
 
 async fn versions(checks: &mut Checks<'_>) {
@@ -47,20 +49,20 @@ async fn versions(checks: &mut Checks<'_>) {
         "ClientRequestToken": SECOND, "SecretString": "second", "VersionStages": ["AWSPENDING"],
         "RotationToken": "0".repeat(36),
     });
-    checks.done("PutSecretValue", of_kept(put)).await;
+    checks.call_ok("PutSecretValue", of_kept(put)).await;
     let put = json!({"SecretId": BINARY, "ClientRequestToken": token(), "SecretBinary": "AAI="});
-    checks.done("PutSecretValue", put).await;
+    checks.call_ok("PutSecretValue", put).await;
     let moved = json!({"VersionStage": "AWSCURRENT", "RemoveFromVersionId": FIRST, "MoveToVersionId": SECOND});
-    checks.done("UpdateSecretVersionStage", of_kept(moved)).await;
+    checks.call_ok("UpdateSecretVersionStage", of_kept(moved)).await;
     let got = json!({"VersionId": SECOND, "VersionStage": "AWSCURRENT"});
-    checks.done("GetSecretValue", of_kept(got)).await;
-    checks.done("GetSecretValue", json!({"SecretId": BINARY})).await;
+    checks.call_ok("GetSecretValue", of_kept(got)).await;
+    checks.call_ok("GetSecretValue", json!({"SecretId": BINARY})).await;
     let update =
         json!({"ClientRequestToken": token(), "Description": "another", "KmsKeyId": "", "SecretString": "third"});
-    checks.done("UpdateSecret", of_kept(update)).await;
+    checks.call_ok("UpdateSecret", of_kept(update)).await;
     let update = json!({"SecretId": BINARY, "ClientRequestToken": token(), "SecretBinary": "AAM="});
-    checks.done("UpdateSecret", update).await;
-    checks.done("DescribeSecret", of_kept(json!({}))).await;
+    checks.call_ok("UpdateSecret", update).await;
+    checks.call_ok("DescribeSecret", of_kept(json!({}))).await;
     let listed = of_kept(json!({"MaxResults": 1, "IncludeDeprecated": true}));
     pages(checks, "ListSecretVersionIds", listed).await;
 }
@@ -72,18 +74,18 @@ async fn listings(checks: &mut Checks<'_>) {
     });
     pages(checks, "ListSecrets", listed).await;
     pages(checks, "BatchGetSecretValue", json!({"MaxResults": 1, "Filters": filters})).await;
-    checks.done("BatchGetSecretValue", json!({"SecretIdList": [KEPT, BINARY, "model/missing"]})).await;
+    checks.call_ok("BatchGetSecretValue", json!({"SecretIdList": [KEPT, BINARY, "model/missing"]})).await;
 }
 
 async fn tags_and_passwords(checks: &mut Checks<'_>) {
     let tags = json!([{"Key": "team", "Value": "red"}, {"Key": "cost"}]);
-    checks.done("TagResource", json!({"SecretId": KEPT, "Tags": tags})).await;
-    checks.done("UntagResource", json!({"SecretId": KEPT, "TagKeys": ["cost"]})).await;
+    checks.call_ok("TagResource", json!({"SecretId": KEPT, "Tags": tags})).await;
+    checks.call_ok("UntagResource", json!({"SecretId": KEPT, "TagKeys": ["cost"]})).await;
     let drawn = json!({
         "PasswordLength": 20, "ExcludeCharacters": "x", "ExcludeNumbers": true, "ExcludePunctuation": true,
         "ExcludeUppercase": true, "ExcludeLowercase": false, "IncludeSpace": true, "RequireEachIncludedType": true,
     });
-    checks.done("GetRandomPassword", drawn).await;
+    checks.call_ok("GetRandomPassword", drawn).await;
 }
 
 async fn policies(checks: &mut Checks<'_>) {
@@ -93,11 +95,11 @@ async fn policies(checks: &mut Checks<'_>) {
     let named = json!({"SecretId": KEPT, "PolicyName": "default"});
     let mut put = named.clone();
     (put["ResourcePolicy"], put["BlockPublicPolicy"]) = (json!(policy), json!(false));
-    checks.done("PutResourcePolicy", put).await;
-    checks.done("GetResourcePolicy", named.clone()).await;
-    checks.done("ListResourcePolicies", json!({"SecretId": KEPT, "MaxResults": 1})).await;
-    checks.done("ValidateResourcePolicy", json!({"SecretId": KEPT, "ResourcePolicy": policy})).await;
-    checks.done("DeleteResourcePolicy", named).await;
+    checks.call_ok("PutResourcePolicy", put).await;
+    checks.call_ok("GetResourcePolicy", named.clone()).await;
+    checks.call_ok("ListResourcePolicies", json!({"SecretId": KEPT, "MaxResults": 1})).await;
+    checks.call_ok("ValidateResourcePolicy", json!({"SecretId": KEPT, "ResourcePolicy": policy})).await;
+    checks.call_ok("DeleteResourcePolicy", named).await;
 }
 
 async fn replication(checks: &mut Checks<'_>) {
@@ -107,46 +109,48 @@ async fn replication(checks: &mut Checks<'_>) {
         "Name": name, "ClientRequestToken": token(), "SecretString": "r", "AddReplicaRegions": replicas("us-east-2"),
         "ForceOverwriteReplicaSecret": true,
     });
-    checks.done("CreateSecret", created.clone()).await;
+    checks.call_ok("CreateSecret", created.clone()).await;
     let more = json!({
         "SecretId": name, "AddReplicaRegions": replicas("us-west-1"), "ForceOverwriteReplicaSecret": true,
     });
-    checks.done("ReplicateSecretToRegions", more).await;
+    checks.call_ok("ReplicateSecretToRegions", more).await;
     // Reading each replica sets its last-accessed date, which then appears in every replication status.
     for region in ["us-east-2", "us-west-1"] {
-        checks.go(region);
-        checks.done("GetSecretValue", json!({"SecretId": name})).await;
+        checks.set_region(region);
+        checks.call_ok("GetSecretValue", json!({"SecretId": name})).await;
     }
-    checks.go(HOME);
-    checks.done("DescribeSecret", json!({"SecretId": name})).await;
-    checks.done("ListSecrets", json!({"Filters": [{"Key": "name", "Values": [name]}]})).await;
+    checks.set_region(HOME);
+    checks.call_ok("DescribeSecret", json!({"SecretId": name})).await;
+    checks.call_ok("ListSecrets", json!({"Filters": [{"Key": "name", "Values": [name]}]})).await;
     checks
-        .done("ReplicateSecretToRegions", json!({"SecretId": name, "AddReplicaRegions": replicas("us-west-2")}))
+        .call_ok("ReplicateSecretToRegions", json!({"SecretId": name, "AddReplicaRegions": replicas("us-west-2")}))
         .await;
     // Repeating the request returns the current replication status.
-    checks.done("CreateSecret", created).await;
-    checks.done("RemoveRegionsFromReplication", json!({"SecretId": name, "RemoveReplicaRegions": ["us-west-2"]})).await;
-    checks.go("us-west-1");
-    checks.done("StopReplicationToReplica", json!({"SecretId": name})).await;
-    checks.go(HOME);
+    checks.call_ok("CreateSecret", created).await;
+    checks
+        .call_ok("RemoveRegionsFromReplication", json!({"SecretId": name, "RemoveReplicaRegions": ["us-west-2"]}))
+        .await;
+    checks.set_region("us-west-1");
+    checks.call_ok("StopReplicationToReplica", json!({"SecretId": name})).await;
+    checks.set_region(HOME);
 }
 
 async fn deletion(checks: &mut Checks<'_>) {
     let window = json!({"SecretId": SCHEDULED, "RecoveryWindowInDays": 7});
-    checks.done("DeleteSecret", window.clone()).await;
-    checks.done("RestoreSecret", json!({"SecretId": SCHEDULED})).await;
-    checks.done("DeleteSecret", window).await;
-    checks.done("DescribeSecret", json!({"SecretId": SCHEDULED})).await;
+    checks.call_ok("DeleteSecret", window.clone()).await;
+    checks.call_ok("RestoreSecret", json!({"SecretId": SCHEDULED})).await;
+    checks.call_ok("DeleteSecret", window).await;
+    checks.call_ok("DescribeSecret", json!({"SecretId": SCHEDULED})).await;
     let planned = json!({"Filters": [{"Key": "name", "Values": [SCHEDULED]}], "IncludePlannedDeletion": true});
-    checks.done("ListSecrets", planned).await;
-    checks.done("DeleteSecret", json!({"SecretId": BINARY, "ForceDeleteWithoutRecovery": true})).await;
+    checks.call_ok("ListSecrets", planned).await;
+    checks.call_ok("DeleteSecret", json!({"SecretId": BINARY, "ForceDeleteWithoutRecovery": true})).await;
 }
 
 /// Fetches the first two pages.
 async fn pages(checks: &mut Checks<'_>, operation: &str, mut body: Value) {
-    let first = checks.done(operation, body.clone()).await;
+    let first = checks.call_ok(operation, body.clone()).await;
     body["NextToken"] = first["NextToken"].clone();
-    checks.done(operation, body).await;
+    checks.call_ok(operation, body).await;
 }
 
 fn token() -> String {

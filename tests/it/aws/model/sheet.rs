@@ -6,32 +6,35 @@ use std::path::PathBuf;
 
 use testkit::provision::source_root;
 
-use super::botocore::{Model, Place};
-use super::checks::{Seen, answer_names};
-use super::tables::{How, Tables, reason};
+use super::botocore::{FieldPath, Model};
+use super::checks::{Coverage, response_field_names};
+use super::tables::{ErrorTest, Tables, reason};
 
 /// Set this variable to rewrite the section instead of comparing it.
 pub(super) const REWRITE_VARIABLE: &str = "CONCLAVE_REWRITE_CONFORMANCE";
 
 /// Renders a sheet: one row per operation, and numbered reasons for everything that is not exercised.
-pub(super) fn render(model: &Model, tables: &Tables, seen: &BTreeMap<String, Seen>) -> String {
+pub(super) fn render(model: &Model, tables: &Tables, seen: &BTreeMap<String, Coverage>) -> String {
     let mut reasons = Reasons::default();
     let mut rows = String::new();
     for operation in model.operations() {
         let row = match seen.get(operation).filter(|seen| seen.served) {
             Some(_) => {
                 let errors = model.errors(operation).into_iter().map(|error| {
-                    let not = match tables.how(operation, error) {
-                        Some(How::Not(reason)) => Some(*reason),
+                    let not = match tables.error_test(operation, error) {
+                        Some(ErrorTest::Not(reason)) => Some(*reason),
                         _ => None,
                     };
                     (error.to_owned(), not)
                 });
-                let request = top(model.places(model.request(operation)).iter().map(Place::name), |name| {
-                    let ignored = reason(tables.ignored, operation, name);
-                    ignored.or_else(|| reason(tables.not_used, operation, name))
+                let request =
+                    displayed_fields(model.field_paths(model.request(operation)).iter().map(FieldPath::name), |name| {
+                        let ignored = reason(tables.ignored, operation, name);
+                        ignored.or_else(|| reason(tables.not_used, operation, name))
+                    });
+                let answer = displayed_fields(response_field_names(model, operation), |name| {
+                    reason(tables.not_shown, operation, name)
                 });
-                let answer = top(answer_names(model, operation), |name| reason(tables.not_shown, operation, name));
                 let cells = [reasons.cell(request), reasons.cell(answer), reasons.cell(errors)];
                 format!("| `{operation}` | {} |\n", cells.join(" | "))
             }
@@ -82,7 +85,7 @@ impl Reasons {
 }
 
 /// Returns the top-level fields, plus any unexercised nested field whose parent is exercised.
-fn top(
+fn displayed_fields(
     names: impl IntoIterator<Item = String>,
     reason: impl Fn(&str) -> Option<&'static str>,
 ) -> Vec<(String, Option<&'static str>)> {

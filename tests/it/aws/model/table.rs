@@ -1,7 +1,7 @@
 //! Known differences between Conclave's Secrets Manager and the AWS model, each with a reason. The tests fail on stale
 //! entries, so these lists only shrink.
 
-use super::tables::How::{self, Here, Not, Test};
+use super::tables::ErrorTest::{self, Here, Not, Test};
 use super::tables::Tables;
 
 pub(super) const SECRETS_MANAGER: Tables = Tables {
@@ -114,17 +114,17 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
 ];
 const OWN_WORDS: &str = "refused with another code and in words of its own";
 
-const MISSING: How = Here(r#"{"SecretId": "model/missing"}"#);
-const SCHEDULED: How = Here(r#"{"SecretId": "model/scheduled"}"#);
-const ON_A_REPLICA: How = Test("replica_rejects_every_write");
-const NO_PARAMETER: How = Not("nothing in this request is wrong that is not a ValidationException");
-const CANNOT_ENCRYPT: How = Test("secret_access_follows_key_state");
-const NOT_DECRYPTED: How = Not("writes compare digests and decrypt nothing");
-const NO_POLICY: How = Not("no member of the request is a policy");
+const MISSING: ErrorTest = Here(r#"{"SecretId": "model/missing"}"#);
+const SCHEDULED: ErrorTest = Here(r#"{"SecretId": "model/scheduled"}"#);
+const ON_A_REPLICA: ErrorTest = Test("replica_rejects_every_write");
+const NO_PARAMETER: ErrorTest = Not("nothing in this request is wrong that is not a ValidationException");
+const CANNOT_ENCRYPT: ErrorTest = Test("secret_access_follows_key_state");
+const NOT_DECRYPTED: ErrorTest = Not("writes compare digests and decrypt nothing");
+const NO_POLICY: ErrorTest = Not("no member of the request is a policy");
 
 /// Modeled errors: operation or `*`, error, and how it is tested. An entry for a specific operation takes precedence
 /// over `*`.
-const ERRORS: &[(&str, &str, How)] = &[
+const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("*", "InternalServiceError", Test("service_errors_keep_code_and_spelling")),
     ("*", "ResourceNotFoundException", MISSING),
     ("*", "InvalidRequestException", SCHEDULED),

@@ -28,11 +28,11 @@ pub(super) struct Tables {
     pub(super) exceptions: &'static [(&'static str, &'static str, &'static str)],
     /// Modeled errors: operation or `*`, error, and how it is tested. An entry for a specific operation takes
     /// precedence over `*`.
-    pub(super) errors: &'static [(&'static str, &'static str, How)],
+    pub(super) errors: &'static [(&'static str, &'static str, ErrorTest)],
 }
 
 /// The way in which a modeled error is tested.
-pub(super) enum How {
+pub(super) enum ErrorTest {
     /// Triggered by this request, merged over the operation's minimal request. A null removes a field.
     Here(&'static str),
     /// Covered by the named test.
@@ -43,7 +43,7 @@ pub(super) enum How {
 
 impl Tables {
     /// Looks up how an error of an operation is tested.
-    pub(super) fn how(&self, operation: &str, error: &str) -> Option<&'static How> {
+    pub(super) fn error_test(&self, operation: &str, error: &str) -> Option<&'static ErrorTest> {
         let of = |name: &str| self.errors.iter().find(|(listed, known, _)| *listed == name && *known == error);
         of(operation).or_else(|| of("*")).map(|(_, _, how)| how)
     }

@@ -5,10 +5,10 @@ use base64::engine::general_purpose::STANDARD;
 use regex::Regex;
 use serde_json::{Map, Value, json};
 
-use super::botocore::{Model, Place, Step, members};
+use super::botocore::{FieldPath, Model, Step, members};
 
 /// The length to try for an unbounded list or string.
-const ENOUGH: u8 = 8;
+const UNBOUNDED_LENGTH: u8 = 8;
 
 /// A test value.
 #[derive(Debug)]
@@ -17,20 +17,20 @@ pub(super) struct Case {
     /// The bound under test, such as `max 2048`.
     pub(super) bound: String,
     /// The constraints that the value violates, in AWS's wording. Empty for a valid value.
-    pub(super) fails: Vec<Fails>,
+    pub(super) fails: Vec<Violation>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Fails {
+pub(super) enum Violation {
     Text(String),
     /// The value is not in this enum. AWS lists the allowed values in arbitrary order.
-    Words(Vec<String>),
+    EnumValues(Vec<String>),
 }
 
 /// Returns values at every bound of a shape.
 pub(super) fn cases(model: &Model, shape: &Value) -> Vec<Case> {
     match shape["type"].as_str().unwrap_or_default() {
-        "string" if shape["enum"].is_array() => words(shape),
+        "string" if shape["enum"].is_array() => enum_cases(shape),
         "string" => texts(shape),
         "integer" | "long" => numbers(shape),
         "blob" => sizes(shape, &|length| json!(STANDARD.encode(vec![7; length]))),
@@ -68,14 +68,14 @@ fn texts(shape: &Value) -> Vec<Case> {
     cases
 }
 
-fn words(shape: &Value) -> Vec<Case> {
+fn enum_cases(shape: &Value) -> Vec<Case> {
     let words: Vec<String> =
         shape["enum"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
     let inside = words.iter().map(|word| Case { value: json!(word), bound: format!("word {word}"), fails: Vec::new() });
     let outside = Case {
         value: json!("no-such-word"),
         bound: "another word".to_owned(),
-        fails: vec![Fails::Words(words.clone())],
+        fails: vec![Violation::EnumValues(words.clone())],
     };
     inside.chain([outside]).collect()
 }
@@ -83,7 +83,7 @@ fn words(shape: &Value) -> Vec<Case> {
 fn numbers(shape: &Value) -> Vec<Case> {
     let mut cases = Vec::new();
     let mut at = |value: i64, bound: String, fails: Option<String>| {
-        cases.push(Case { value: json!(value), bound, fails: fails.into_iter().map(Fails::Text).collect() });
+        cases.push(Case { value: json!(value), bound, fails: fails.into_iter().map(Violation::Text).collect() });
     };
     if let Some(least) = shape["min"].as_i64() {
         at(least, format!("min {least}"), None);
@@ -101,7 +101,7 @@ fn numbers(shape: &Value) -> Vec<Case> {
 fn sizes(shape: &Value, of: &dyn Fn(usize) -> Value) -> Vec<Case> {
     let mut cases = Vec::new();
     let mut at = |length: usize, bound: String| {
-        let fails = length_failure(shape, length).into_iter().map(Fails::Text).collect();
+        let fails = length_failure(shape, length).into_iter().map(Violation::Text).collect();
         cases.push(Case { value: of(length), bound, fails });
     };
     if let Some(least) = number(shape, "min") {
@@ -118,7 +118,7 @@ fn sizes(shape: &Value, of: &dyn Fn(usize) -> Value) -> Vec<Case> {
 }
 
 /// Returns AWS's message for a list with an invalid element, which names all element constraints.
-pub(super) fn of_entries(shape: &Value) -> String {
+pub(super) fn element_constraints(shape: &Value) -> String {
     let length = |word: &str, key: &str| {
         let bound = number(shape, key).unwrap_or(0);
         format!("Member must have length {word} than or equal to {bound}")
@@ -135,11 +135,11 @@ pub(super) fn typical(model: &Model, shape: &Value) -> Value {
     match shape["type"].as_str().unwrap_or_default() {
         "string" => match shape["enum"].get(0) {
             Some(word) => word.clone(),
-            None => json!(nearest(shape, usize::from(ENOUGH), true)),
+            None => json!(nearest(shape, usize::from(UNBOUNDED_LENGTH), true)),
         },
-        "integer" | "long" => json!(shape["min"].as_i64().unwrap_or(i64::from(ENOUGH))),
+        "integer" | "long" => json!(shape["min"].as_i64().unwrap_or(i64::from(UNBOUNDED_LENGTH))),
         "boolean" => json!(true),
-        "blob" => json!(STANDARD.encode([7; ENOUGH as usize])),
+        "blob" => json!(STANDARD.encode([7; UNBOUNDED_LENGTH as usize])),
         "map" => json!({"key": "value"}),
         "list" => json!([typical(model, model.shape(&shape["member"]))]),
         "structure" => {
@@ -151,7 +151,7 @@ pub(super) fn typical(model: &Model, shape: &Value) -> Value {
 }
 
 /// Returns a value of the wrong type for a shape.
-pub(super) fn of_another_type(shape: &Value) -> Value {
+pub(super) fn wrong_type(shape: &Value) -> Value {
     match shape["type"].as_str().unwrap_or_default() {
         "string" | "blob" | "list" | "map" | "structure" => json!(1),
         _ => json!("a text"),
@@ -159,7 +159,7 @@ pub(super) fn of_another_type(shape: &Value) -> Value {
 }
 
 /// Sets `value` at a path in the request, filling the enclosing structures with typical values.
-pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &Place<'_>, value: Value) {
+pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &FieldPath<'_>, value: Value) {
     let mut built = value;
     let mut structures = place.within.iter().rev();
     for step in place.steps.iter().rev() {
@@ -182,11 +182,11 @@ pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &Place
 }
 
 /// Returns the constraints that a string violates.
-fn failures(shape: &Value, text: &str) -> Vec<Fails> {
+fn failures(shape: &Value, text: &str) -> Vec<Violation> {
     let length = length_failure(shape, text.chars().count());
     let pattern = shape["pattern"].as_str().filter(|_| !is_match(shape, text));
     let pattern = pattern.map(|pattern| format!("Member must satisfy regular expression pattern: {pattern}"));
-    length.into_iter().chain(pattern).map(Fails::Text).collect()
+    length.into_iter().chain(pattern).map(Violation::Text).collect()
 }
 
 fn length_failure(shape: &Value, length: usize) -> Option<String> {
@@ -201,8 +201,11 @@ fn length_failure(shape: &Value, length: usize) -> Option<String> {
 fn nearest(shape: &Value, length: usize, at_least: bool) -> String {
     let allowed = number(shape, "min").unwrap_or(0)..=number(shape, "max").unwrap_or(usize::MAX);
     let length = length.clamp(*allowed.start(), *allowed.end());
-    let lengths: Vec<usize> =
-        if at_least { (length..length + usize::from(ENOUGH)).collect() } else { (0..=length).rev().collect() };
+    let lengths: Vec<usize> = if at_least {
+        (length..length + usize::from(UNBOUNDED_LENGTH)).collect()
+    } else {
+        (0..=length).rev().collect()
+    };
     let legal = |length: &usize| {
         let legal = allowed.contains(length) && is_match(shape, &near(shape, *length));
         legal.then(|| near(shape, *length))

@@ -3,15 +3,15 @@
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use testkit::provision::source_root;
-use testkit::{Cluster, Dialog};
+use testkit::{Cluster, JsonLinesProcess};
 
-use crate::support::frontends::Refused;
+use crate::support::frontends::ErrorResponse;
 
 pub(super) trait Client {
-    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, Refused>;
+    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, ErrorResponse>;
 
     /// Returns the operations that this client is too old to support.
-    fn lacks(&self) -> &'static [&'static str] {
+    fn unsupported_operations(&self) -> &'static [&'static str] {
         &[]
     }
 }
@@ -19,63 +19,68 @@ pub(super) trait Client {
 /// Operations that only boto3 supports so far.
 const NEWEST: &[&str] = &["AssociateCrossAccountReplica", "DisassociateCrossAccountReplica", "ListResourcePolicies"];
 
-pub(super) struct Boto3(Dialog);
+pub(super) struct Boto3(JsonLinesProcess);
 
 impl Boto3 {
     pub(super) fn start(cluster: &Cluster) -> Result<Self> {
-        Ok(Self(Dialog::start(&cluster.python(&[&script("python/answer_lines.py")])?)?))
+        Ok(Self(JsonLinesProcess::start(&cluster.python(&[&script("python/answer_lines.py")])?)?))
     }
 }
 
 impl Client for Boto3 {
-    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, Refused> {
-        ask(&mut self.0, operation, region, body)
+    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, ErrorResponse> {
+        call_over_dialog(&mut self.0, operation, region, body)
     }
 }
 
-pub(super) struct JavaScript(Dialog);
+pub(super) struct JavaScript(JsonLinesProcess);
 
 impl JavaScript {
     pub(super) fn start(cluster: &Cluster) -> Result<Self> {
-        Ok(Self(Dialog::start(&cluster.javascript(&[&script("javascript/answer_lines.cjs")])?)?))
+        Ok(Self(JsonLinesProcess::start(&cluster.javascript(&[&script("javascript/answer_lines.cjs")])?)?))
     }
 }
 
 impl Client for JavaScript {
-    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, Refused> {
-        ask(&mut self.0, operation, region, body)
+    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, ErrorResponse> {
+        call_over_dialog(&mut self.0, operation, region, body)
     }
 
-    fn lacks(&self) -> &'static [&'static str] {
+    fn unsupported_operations(&self) -> &'static [&'static str] {
         NEWEST
     }
 }
 
-pub(super) struct RustSdk(Dialog);
+pub(super) struct RustSdk(JsonLinesProcess);
 
 impl RustSdk {
     pub(super) fn start(cluster: &Cluster) -> Result<Self> {
-        let example = cluster.provision().beside_binary("examples/aws_sdk")?;
-        Ok(Self(Dialog::start(&cluster.program(example))?))
+        let example = cluster.provision().sibling_binary("examples/aws_sdk")?;
+        Ok(Self(JsonLinesProcess::start(&cluster.program(example))?))
     }
 }
 
 impl Client for RustSdk {
-    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, Refused> {
-        ask(&mut self.0, operation, region, body)
+    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, ErrorResponse> {
+        call_over_dialog(&mut self.0, operation, region, body)
     }
 
     /// Newer SDK versions require a newer Rust than this workspace does.
-    fn lacks(&self) -> &'static [&'static str] {
+    fn unsupported_operations(&self) -> &'static [&'static str] {
         NEWEST
     }
 }
 
-fn ask(dialog: &mut Dialog, operation: &str, region: &str, body: &Value) -> Result<Value, Refused> {
-    let answer = dialog.ask(&json!({"operation": operation, "region": region, "input": body})).unwrap();
+fn call_over_dialog(
+    dialog: &mut JsonLinesProcess,
+    operation: &str,
+    region: &str,
+    body: &Value,
+) -> Result<Value, ErrorResponse> {
+    let answer = dialog.call(&json!({"operation": operation, "region": region, "input": body})).unwrap();
     match answer.get("output") {
         Some(output) => Ok(output.clone()),
-        None => Err(Refused { code: text(&answer["code"]), message: text(&answer["message"]) }),
+        None => Err(ErrorResponse { code: text(&answer["code"]), message: text(&answer["message"]) }),
     }
 }
 
@@ -91,7 +96,7 @@ impl AwsCli {
         Ok(Self(testkit::AwsCli::start(cluster)?))
     }
 
-    fn run(&self, operation: &str, region: &str, body: &Value) -> Result<Result<Value, Refused>> {
+    fn run(&self, operation: &str, region: &str, body: &Value) -> Result<Result<Value, ErrorResponse>> {
         let directory = tempfile::tempdir()?;
         let mut arguments: Vec<String> =
             ["secretsmanager", &kebab(operation), "--region", region, "--no-paginate"].map(str::to_owned).into();
@@ -122,26 +127,28 @@ impl AwsCli {
         if finished.code == Some(0) {
             return Ok(Ok(if finished.stdout.trim().is_empty() { json!({}) } else { dates(finished.json()?) }));
         }
-        refusal(&finished.stderr).map(Err).with_context(|| format!("`{}`: {}", finished.command, finished.stderr))
+        parse_cli_error(&finished.stderr)
+            .map(Err)
+            .with_context(|| format!("`{}`: {}", finished.command, finished.stderr))
     }
 }
 
 impl Client for AwsCli {
-    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, Refused> {
+    fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, ErrorResponse> {
         self.run(operation, region, body).unwrap()
     }
 
-    fn lacks(&self) -> &'static [&'static str] {
+    fn unsupported_operations(&self) -> &'static [&'static str] {
         NEWEST
     }
 }
 
 /// Parses `An error occurred (CODE) when calling the OPERATION operation: MESSAGE`.
-fn refusal(said: &str) -> Option<Refused> {
+fn parse_cli_error(said: &str) -> Option<ErrorResponse> {
     let (_, rest) = said.split_once("An error occurred (")?;
     let (code, rest) = rest.split_once(')')?;
     let (_, message) = rest.split_once(" operation: ")?;
-    Some(Refused { code: code.to_owned(), message: message.trim_end().to_owned() })
+    Some(ErrorResponse { code: code.to_owned(), message: message.trim_end().to_owned() })
 }
 
 /// Converts a name to the CLI's spelling: `DescribeSecret` to `describe-secret`, and `KMSKeyARN` to `kms-key-arn`.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::Side;
+use super::Transport;
 
 /// A secret's name, description and tags.
 type Described = (&'static str, Option<&'static str>, &'static [(&'static str, &'static str)]);
@@ -75,7 +75,7 @@ const MATRIX: &[Row] = &[
 ];
 
 /// Runs the matrix with ListSecrets and BatchGetSecretValue, and returns the mismatches.
-pub(super) async fn play(side: &mut Side) -> Vec<String> {
+pub(super) async fn play(side: &mut Transport) -> Vec<String> {
     let prefix = format!("{}-filters.", side.name());
     for (name, description, tags) in SECRETS {
         let tags: Vec<Value> = tags.iter().map(|(key, value)| json!({"Key": key, "Value": value})).collect();
@@ -86,7 +86,7 @@ pub(super) async fn play(side: &mut Side) -> Vec<String> {
         if let Some(description) = description {
             body["Description"] = json!(description);
         }
-        side.ask("CreateSecret", &body.to_string()).await.unwrap().0.unwrap();
+        side.send_raw("CreateSecret", &body.to_string()).await.unwrap().0.unwrap();
     }
     let mut wrong = Vec::new();
     for (filters, expected) in MATRIX {
@@ -98,7 +98,7 @@ pub(super) async fn play(side: &mut Side) -> Vec<String> {
         given.push(json!({"Key": "name", "Values": [prefix]}));
         let body = json!({"Filters": given}).to_string();
         for (operation, entries) in [("ListSecrets", "SecretList"), ("BatchGetSecretValue", "SecretValues")] {
-            let answer = side.ask(operation, &body).await.unwrap().0.unwrap();
+            let answer = side.send_raw(operation, &body).await.unwrap().0.unwrap();
             let names = answer[entries].as_array().unwrap().iter().map(|entry| entry["Name"].as_str().unwrap());
             let names: Vec<&str> = names.map(|name| name.strip_prefix(&prefix).unwrap()).collect();
             if names != *expected {

@@ -16,7 +16,7 @@ use testkit::{Cluster, SignedClient};
 use uuid::Uuid;
 
 use self::trace::{Expected, Step, Trace};
-use crate::support::frontends::{Front, Refused};
+use crate::support::frontends::{ErrorResponse, Frontend};
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,13 +24,13 @@ async fn recorded_traces_replay_on_both_apis() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let mut sides = [
-        Side::Json(cluster.signed(ids[0]).unwrap()),
-        Side::Grpc(Box::new(Front::Grpc(cluster.secrets(ids[1]).unwrap()))),
+        Transport::Json(cluster.signed(ids[0]).unwrap()),
+        Transport::Grpc(Box::new(Frontend::Grpc(cluster.secrets(ids[1]).unwrap()))),
     ];
     let mut wrong = Vec::new();
     for side in &mut sides {
         for trace in table::traces() {
-            wrong.extend(Play::new(trace.name, side).all(trace).await.err());
+            wrong.extend(Replay::new(trace.name, side).all(trace).await.err());
         }
         wrong.extend(filters::play(side).await);
     }
@@ -51,15 +51,15 @@ fn every_checklist_item_is_covered() {
 }
 
 /// A low-level client for either API.
-enum Side {
+enum Transport {
     Json(SignedClient),
-    Grpc(Box<Front>),
+    Grpc(Box<Frontend>),
 }
 
 /// A response as JSON, with its raw body if available.
-type Answered = (Result<Value, Refused>, Option<String>);
+type RawResponse = (Result<Value, ErrorResponse>, Option<String>);
 
-impl Side {
+impl Transport {
     const fn name(&self) -> &'static str {
         match self {
             Self::Json(_) => "json",
@@ -67,9 +67,9 @@ impl Side {
         }
     }
 
-    async fn ask(&mut self, operation: &str, body: &str) -> Result<Answered, String> {
+    async fn send_raw(&mut self, operation: &str, body: &str) -> Result<RawResponse, String> {
         match self {
-            Self::Json(client) => ask_json(client, operation, body).await,
+            Self::Json(client) => send_json(client, operation, body).await,
             // An error only counts as the service's if it has error details, which the gRPC helper checks.
             Self::Grpc(front) => Ok((front.call(operation, serde_json::from_str(body).unwrap()).await, None)),
         }
@@ -77,7 +77,7 @@ impl Side {
 }
 
 /// Sends an AWS JSON request, and checks the properties that every AWS response must have.
-async fn ask_json(client: &SignedClient, operation: &str, body: &str) -> Result<Answered, String> {
+async fn send_json(client: &SignedClient, operation: &str, body: &str) -> Result<RawResponse, String> {
     let request = client.sign(client.request(operation, body), SystemTime::now()).unwrap();
     let answer = client.send(request).await.unwrap();
     let header = |name: &str| answer.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -100,23 +100,23 @@ async fn ask_json(client: &SignedClient, operation: &str, body: &str) -> Result<
     // The body must match exactly: two fields, in this order.
     let exact = format!("{{\"__type\":\"{code}\",\"{spelling}\":{}}}", Value::from(message.as_str()));
     demand(answer.body == exact, &format!("the body is not {exact}"))?;
-    Ok((Err(Refused { code, message }), Some(answer.body)))
+    Ok((Err(ErrorResponse { code, message }), Some(answer.body)))
 }
 
 /// Error codes from AWS's frontend framework, which uses a lowercase `message` key.
 const FRAMEWORK: [&str; 4] =
     ["ValidationException", "AccessDeniedException", "SerializationException", "UnknownOperationException"];
 
-struct Play<'a> {
-    side: &'a mut Side,
+struct Replay<'a> {
+    side: &'a mut Transport,
     trace: &'a str,
     name: String,
     arn: String,
     tokens: Vec<String>,
 }
 
-impl<'a> Play<'a> {
-    fn new(trace: &'a str, side: &'a mut Side) -> Self {
+impl<'a> Replay<'a> {
+    fn new(trace: &'a str, side: &'a mut Transport) -> Self {
         let name = format!("{}/{}", side.name(), trace.replace(' ', "-"));
         let tokens = (1..=9).map(|_| Uuid::new_v4().to_string()).collect();
         Self { side, trace, name, arn: String::new(), tokens }
@@ -134,30 +134,30 @@ impl<'a> Play<'a> {
     }
 
     async fn step(&mut self, step: &Step) -> Result<(), String> {
-        let (answered, raw) = self.side.ask(step.operation, &self.filled(step.request)).await?;
+        let (answered, raw) = self.side.send_raw(step.operation, &self.substitute(step.request)).await?;
         if let (true, "CreateSecret", Ok(created)) = (self.arn.is_empty(), step.operation, &answered) {
             self.arn = created["ARN"].as_str().unwrap_or_default().to_owned();
         }
         match (&step.expected, answered) {
-            (Expected::Answer(expected), Ok(answer)) => {
-                let text = self.filled(expected);
+            (Expected::Exact(expected), Ok(answer)) => {
+                let text = self.substitute(expected);
                 let expected: Value = serde_json::from_str(&text).unwrap();
-                same("", &expected, &answer, true)?;
+                match_response("", &expected, &answer, true)?;
                 match raw {
                     Some(raw) if is_exact(&expected) && raw != text => Err(format!("{raw} is not {text}")),
                     _ => Ok(()),
                 }
             }
-            (Expected::Part(expected), Ok(answer)) => {
-                same("", &serde_json::from_str(&self.filled(expected)).unwrap(), &answer, false)
+            (Expected::Subset(expected), Ok(answer)) => {
+                match_response("", &serde_json::from_str(&self.substitute(expected)).unwrap(), &answer, false)
             }
-            (Expected::Nothing, Ok(answer)) => {
+            (Expected::Empty, Ok(answer)) => {
                 let empty = answer.is_null() || answer.as_object().is_some_and(serde_json::Map::is_empty);
                 if empty { Ok(()) } else { Err(format!("{answer} is not nothing")) }
             }
-            (Expected::Refusal(code, text), Err(refused)) => {
-                let text = self.filled(text);
-                let expected = Refused { code: (*code).to_owned(), message: text };
+            (Expected::Failure(code, text), Err(refused)) => {
+                let text = self.substitute(text);
+                let expected = ErrorResponse { code: (*code).to_owned(), message: text };
                 if refused == expected { Ok(()) } else { Err(format!("{refused:?} is not {expected:?}")) }
             }
             (Expected::Code(code), Err(refused)) if refused.code == *code => Ok(()),
@@ -165,7 +165,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    fn filled(&self, text: &str) -> String {
+    fn substitute(&self, text: &str) -> String {
         let partial = self.arn.rsplit_once('-').map_or("", |(partial, _)| partial);
         let mut text = text.replace("$name", &self.name).replace("$arn", &self.arn).replace("$partial", partial);
         for (number, token) in (1..).zip(&self.tokens) {
@@ -187,7 +187,7 @@ fn is_exact(expected: &Value) -> bool {
 }
 
 /// Compares a response with a pattern. String lists are unordered. With `whole`, extra fields are not allowed.
-fn same(place: &str, expected: &Value, answer: &Value, whole: bool) -> Result<(), String> {
+fn match_response(place: &str, expected: &Value, answer: &Value, whole: bool) -> Result<(), String> {
     let differs = || Err(format!("{place:?} is {answer}, not {expected}"));
     match (expected, answer) {
         (Value::String(sign), answer) if sign == "*" => {
@@ -208,7 +208,7 @@ fn same(place: &str, expected: &Value, answer: &Value, whole: bool) -> Result<()
                 return Err(format!("{place:?} has {other}: {answer}"));
             }
             for (name, member) in expected {
-                same(&format!("{place}.{name}"), member, given.get(name).unwrap_or(&Value::Null), whole)?;
+                match_response(&format!("{place}.{name}"), member, given.get(name).unwrap_or(&Value::Null), whole)?;
             }
             Ok(())
         }
@@ -219,7 +219,7 @@ fn same(place: &str, expected: &Value, answer: &Value, whole: bool) -> Result<()
                 given.sort_by_key(Value::to_string);
             }
             for (number, (expected, given)) in expected.iter().zip(&given).enumerate() {
-                same(&format!("{place}[{number}]"), expected, given, whole)?;
+                match_response(&format!("{place}[{number}]"), expected, given, whole)?;
             }
             Ok(())
         }

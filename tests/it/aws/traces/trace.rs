@@ -16,38 +16,38 @@ pub(super) struct Step {
 #[derive(Debug)]
 pub(super) enum Expected {
     /// Exactly these fields.
-    Answer(&'static str),
+    Exact(&'static str),
     /// At least these fields.
-    Part(&'static str),
+    Subset(&'static str),
     /// A success with an empty response.
-    Nothing,
+    Empty,
     /// An error with this code and message.
-    Refusal(&'static str, &'static str),
+    Failure(&'static str, &'static str),
     /// An error with this code. AWS's message is unknown.
     Code(&'static str),
 }
 
-pub(super) const fn answers(operation: &'static str, request: &'static str, answer: &'static str) -> Step {
-    Step { operation, request, expected: Expected::Answer(answer) }
+pub(super) const fn returns(operation: &'static str, request: &'static str, answer: &'static str) -> Step {
+    Step { operation, request, expected: Expected::Exact(answer) }
 }
 
-pub(super) const fn shows(operation: &'static str, request: &'static str, part: &'static str) -> Step {
-    Step { operation, request, expected: Expected::Part(part) }
+pub(super) const fn returns_subset(operation: &'static str, request: &'static str, part: &'static str) -> Step {
+    Step { operation, request, expected: Expected::Subset(part) }
 }
 
-pub(super) const fn is_silent(operation: &'static str, request: &'static str) -> Step {
-    Step { operation, request, expected: Expected::Nothing }
+pub(super) const fn returns_empty(operation: &'static str, request: &'static str) -> Step {
+    Step { operation, request, expected: Expected::Empty }
 }
 
-pub(super) const fn refuses(
+pub(super) const fn fails(
     operation: &'static str,
     request: &'static str,
     code: &'static str,
     text: &'static str,
 ) -> Step {
-    Step { operation, request, expected: Expected::Refusal(code, text) }
+    Step { operation, request, expected: Expected::Failure(code, text) }
 }
 
-pub(super) const fn refuses_somehow(operation: &'static str, request: &'static str, code: &'static str) -> Step {
+pub(super) const fn fails_with_code(operation: &'static str, request: &'static str, code: &'static str) -> Step {
     Step { operation, request, expected: Expected::Code(code) }
 }

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use net::pki::CertificateAuthority;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use testkit::{PATIENCE, Program, free_ports, until};
+use testkit::{Program, WAIT_TIMEOUT, free_ports, until};
 
 /// The cluster administrator's bearer token.
 const TOKEN: &str = "the-token-of-the-administrator";
@@ -132,7 +132,7 @@ impl Kubectl {
         let kubectl = Self { program: programs.join("kubectl"), home };
         fs::write(kubectl.config(), config.to_string()).unwrap();
         for (name, server) in servers {
-            let ready = until("the API server of Kubernetes", PATIENCE, || {
+            let ready = until("the API server of Kubernetes", WAIT_TIMEOUT, || {
                 let ready = kubectl.program(&["--context", name, "get", "--raw", "/readyz"]).run()?;
                 Ok((ready.code == Some(0)).then_some(()))
             });

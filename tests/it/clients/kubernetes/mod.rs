@@ -12,7 +12,7 @@ use client::{Client, CreateSecret};
 use proto::identity::v1::AssumeRoleWithWebIdentityRequest;
 use proto::identity::v1::sessions_client::SessionsClient;
 use serde_json::Value;
-use testkit::{Cluster, PATIENCE, Program, tool, until_async};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, tool, until_async};
 
 use self::api_server::{ApiServer, Kubectl};
 use crate::docs::{example, follow};
@@ -91,7 +91,7 @@ async fn pods_authenticate_until_service_account_is_deleted() {
     let token = site.token("west");
     assert_eq!(site.assume("billing", &token).await, "");
     site.kubectl.run(&["delete", "serviceaccount", "billing", "--namespace", "shop"]);
-    until_async("the token to be refused", PATIENCE, async || {
+    until_async("the token to be refused", WAIT_TIMEOUT, async || {
         let code = site.assume("billing", &token).await;
         assert!(["", "InvalidIdentityToken"].contains(&code.as_str()), "{code}");
         Ok((!code.is_empty()).then_some(()))

@@ -11,7 +11,7 @@ use proto::secrets::v1::UpdateSecretVersionStageRequest;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use serde_json::{Value, json};
 use testkit::history::{Outcome, Recorder, Request};
-use testkit::{Cluster, Fate, SignedClient, SignedConnection, judge, requests};
+use testkit::{Cluster, SignedClient, SignedConnection, WriteFailure, classify_failure, requests};
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
 
@@ -20,9 +20,9 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The number of attempts per write for clients that retry with the same token.
 const ATTEMPTS: usize = 3;
 /// The delay after a failed attempt.
-const FAILED_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The delay between two operations of a client.
-const THINKS_MS: std::ops::Range<u64> = 2..40;
+const THINK_TIME_MS: std::ops::Range<u64> = 2..40;
 /// The number of new secrets per phase. All clients write to the first, and the last is also deleted.
 const SECRETS: usize = 12;
 /// The maximum number of versions per secret, which is below the quota for recent versions.
@@ -55,7 +55,7 @@ impl Shared {
     }
 
     /// Counts another version of the secret, and returns whether it is within the limit.
-    fn takes_version(&self, key: &str) -> bool {
+    fn reserve_version(&self, key: &str) -> bool {
         let mut versions = self.versions.lock().unwrap();
         let count = versions.entry(key.to_owned()).or_default();
         *count += 1;
@@ -63,7 +63,7 @@ impl Shared {
     }
 }
 
-enum Front {
+enum Transport {
     Grpc(SecretsClient<Channel>),
     Aws { client: SignedClient, connection: Option<SignedConnection> },
 }
@@ -73,7 +73,7 @@ pub(super) struct Client {
     number: usize,
     node: u64,
     address: String,
-    front: Front,
+    front: Transport,
     /// True if the last attempt got no response, so the node may be down.
     is_doubtful: bool,
     asks_again: bool,
@@ -93,8 +93,8 @@ impl Client {
         let node = ids[number % ids.len()];
         let speaks_aws = (number / ids.len()).is_multiple_of(2);
         let front = match speaks_aws {
-            true => Front::Aws { client: cluster.signed(node)?, connection: None },
-            false => Front::Grpc(cluster.secrets(node)?),
+            true => Transport::Aws { client: cluster.signed(node)?, connection: None },
+            false => Transport::Grpc(cluster.secrets(node)?),
         };
         Ok(Self {
             name: format!("client {number:2} at node {node} ({})", if speaks_aws { "AWS" } else { "gRPC" }),
@@ -114,29 +114,29 @@ impl Client {
 
     pub(super) async fn run(mut self) {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            let (key, request) = self.draw();
-            if self.is_there().await {
+            let (key, request) = self.next_operation();
+            if self.is_reachable().await {
                 self.perform(&key, request).await;
             } else {
-                tokio::time::sleep(FAILED_PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
-            tokio::time::sleep(Duration::from_millis(self.random.u64(THINKS_MS))).await;
+            tokio::time::sleep(Duration::from_millis(self.random.u64(THINK_TIME_MS))).await;
         }
     }
 
     /// Reads a secret until it gets a definite response. Used at the end of a run, after all faults are healed.
     pub(super) async fn read(&mut self, key: &str) -> Result<()> {
         for _ in 0..ATTEMPTS {
-            if self.is_there().await && self.perform(key, Request::Get).await {
+            if self.is_reachable().await && self.perform(key, Request::Get).await {
                 return Ok(());
             }
-            tokio::time::sleep(FAILED_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         anyhow::bail!("node {} does not answer a read of {key}", self.node)
     }
 
     /// Generates the next operation.
-    fn draw(&mut self) -> (String, Request) {
+    fn next_operation(&mut self) -> (String, Request) {
         let phase = self.shared.phase.load(Ordering::Relaxed);
         let (is_old, is_hot) = (self.random.u8(..10) == 0, self.random.u8(..4) == 0);
         let phase = if is_old { self.random.usize(..=phase) } else { phase };
@@ -145,14 +145,14 @@ impl Client {
         let (what, token) = (self.random.u8(..100), self.token());
         let request = if !self.known.contains(&key) && what < 70 {
             Request::Create(token)
-        } else if is_mortal(&key) && what < 10 {
+        } else if is_deletable(&key) && what < 10 {
             Request::Delete
-        } else if is_mortal(&key) && what < 25 {
+        } else if is_deletable(&key) && what < 25 {
             Request::Create(token)
-        } else if what < 50 && (is_mortal(&key) || self.shared.takes_version(&key)) {
+        } else if what < 50 && (is_deletable(&key) || self.shared.reserve_version(&key)) {
             Request::Put(token)
         } else if what < 60
-            && !is_mortal(&key)
+            && !is_deletable(&key)
             && let Some([.., to, from]) = self.remembered.get(&key).map(Vec::as_slice)
         {
             Request::Swap { from: from.clone(), to: to.clone() }
@@ -170,12 +170,12 @@ impl Client {
 
     /// Returns whether the node accepts connections. Clients skip a node that is down, which would otherwise produce
     /// thousands of writes with unknown outcomes.
-    async fn is_there(&mut self) -> bool {
+    async fn is_reachable(&mut self) -> bool {
         if !self.is_doubtful {
             return true;
         }
         let connect = async {
-            if let Front::Aws { client, connection } = &mut self.front {
+            if let Transport::Aws { client, connection } = &mut self.front {
                 *connection = None;
                 *connection = Some(client.connect().await?);
             } else {
@@ -191,7 +191,7 @@ impl Client {
     async fn perform(&mut self, key: &str, request: Request) -> bool {
         // Do not retry on a secret that gets deleted: once recreated, it has forgotten the earlier token.
         let attempts = match &request {
-            Request::Create(_) | Request::Put(_) if self.asks_again && !is_mortal(key) => ATTEMPTS,
+            Request::Create(_) | Request::Put(_) if self.asks_again && !is_deletable(key) => ATTEMPTS,
             _ => 1,
         };
         let invocation = self.shared.recorder.invoke(&self.name, key, request.clone());
@@ -200,9 +200,9 @@ impl Client {
             if outcome != Outcome::Unknown {
                 break;
             }
-            tokio::time::sleep(FAILED_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
             // Only an acknowledgement resolves the outcome of the earlier attempt.
-            if self.is_there().await && self.attempt(key, &request).await == Outcome::Done {
+            if self.is_reachable().await && self.attempt(key, &request).await == Outcome::Done {
                 outcome = Outcome::Done;
             }
         }
@@ -238,10 +238,10 @@ impl Client {
 
     async fn attempt(&mut self, key: &str, request: &Request) -> Outcome {
         let answer = match &mut self.front {
-            Front::Grpc(client) => tokio::time::timeout(ATTEMPT_TIMEOUT, over_grpc(client, key, request)).await,
-            Front::Aws { client, connection } => {
+            Transport::Grpc(client) => tokio::time::timeout(ATTEMPT_TIMEOUT, over_grpc(client, key, request)).await,
+            Transport::Aws { client, connection } => {
                 let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, over_aws(client, connection, key, request)).await;
-                if !matches!(answer, Ok(Answer::Done(_) | Answer::Refused { .. })) {
+                if !matches!(answer, Ok(AttemptResult::Done(_) | AttemptResult::Rejected { .. })) {
                     // Drop the connection, because a late response to the abandoned request could still arrive on it.
                     *connection = None;
                 }
@@ -249,15 +249,15 @@ impl Client {
             }
         };
         match answer {
-            Ok(Answer::Done(None)) if *request != Request::Get => Outcome::Done,
-            Ok(Answer::Done(Some((version, value)))) if value == value_of(&version) => Outcome::Found(version),
-            Ok(Answer::Done(found)) => Outcome::Found(format!("{found:?}, which nobody wrote")),
-            Ok(Answer::Refused { code, message }) => self.refusal(request, &code, &message),
-            Ok(Answer::Nothing) | Err(_) => Outcome::Unknown,
+            Ok(AttemptResult::Done(None)) if *request != Request::Get => Outcome::Done,
+            Ok(AttemptResult::Done(Some((version, value)))) if value == value_of(&version) => Outcome::Found(version),
+            Ok(AttemptResult::Done(found)) => Outcome::Found(format!("{found:?}, which nobody wrote")),
+            Ok(AttemptResult::Rejected { code, message }) => self.classify_error(request, &code, &message),
+            Ok(AttemptResult::Indeterminate) | Err(_) => Outcome::Unknown,
         }
     }
 
-    fn refusal(&self, request: &Request, code: &str, message: &str) -> Outcome {
+    fn classify_error(&self, request: &Request, code: &str, message: &str) -> Outcome {
         match (request, code) {
             (_, "ServiceUnavailable" | "ThrottlingException") => Outcome::Refused(code.to_owned()),
             (Request::Put(_) | Request::Swap { .. } | Request::Get, "ResourceNotFoundException") => Outcome::Absent,
@@ -281,7 +281,7 @@ pub(super) fn keys(seed: u64, phases: usize) -> impl Iterator<Item = String> {
     (0..phases).flat_map(move |phase| (0..SECRETS).map(move |number| key(seed, phase, number)))
 }
 
-fn is_mortal(key: &str) -> bool {
+fn is_deletable(key: &str) -> bool {
     key.contains("/mortal-")
 }
 
@@ -289,16 +289,16 @@ fn value_of(version: &str) -> String {
     format!("the value of {version}")
 }
 
-enum Answer {
+enum AttemptResult {
     /// Success, with the version and value for a read.
     Done(Option<(String, String)>),
     /// An explicit error from the node.
-    Refused { code: String, message: String },
+    Rejected { code: String, message: String },
     /// No reliable response.
-    Nothing,
+    Indeterminate,
 }
 
-async fn over_grpc(client: &mut SecretsClient<Channel>, key: &str, request: &Request) -> Answer {
+async fn over_grpc(client: &mut SecretsClient<Channel>, key: &str, request: &Request) -> AttemptResult {
     let result = match request {
         Request::Create(version) => {
             client.create_secret(requests::create_secret(key, version, &value_of(version))).await.map(|_| None)
@@ -321,10 +321,10 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, key: &str, request: &Req
             Some((answer.version_id.clone(), answer.secret_string.clone().unwrap_or_default()))
         }),
     };
-    match result.map_err(|status| judge(&status)) {
-        Ok(found) => Answer::Done(found),
-        Err(Fate::Refused(refusal)) => Answer::Refused { code: refusal.code, message: refusal.message },
-        Err(Fate::Unknown(_)) => Answer::Nothing,
+    match result.map_err(|status| classify_failure(&status)) {
+        Ok(found) => AttemptResult::Done(found),
+        Err(WriteFailure::Refused(refusal)) => AttemptResult::Rejected { code: refusal.code, message: refusal.message },
+        Err(WriteFailure::Unknown(_)) => AttemptResult::Indeterminate,
     }
 }
 
@@ -333,7 +333,7 @@ async fn over_aws(
     connection: &mut Option<SignedConnection>,
     key: &str,
     request: &Request,
-) -> Answer {
+) -> AttemptResult {
     let (operation, body) = match request {
         Request::Create(version) => {
             ("CreateSecret", json!({"Name": key, "ClientRequestToken": version, "SecretString": value_of(version)}))
@@ -349,19 +349,19 @@ async fn over_aws(
         Request::Delete => ("DeleteSecret", json!({"SecretId": key, "ForceDeleteWithoutRecovery": true})),
         Request::Get => ("GetSecretValue", json!({"SecretId": key})),
     };
-    let asked = ask(client, connection, operation, &body).await;
-    let Ok((status, body, code)) = asked else { return Answer::Nothing };
+    let asked = send_signed(client, connection, operation, &body).await;
+    let Ok((status, body, code)) = asked else { return AttemptResult::Indeterminate };
     let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
     match (status, request) {
-        (200, Request::Get) => Answer::Done(Some((text("VersionId"), text("SecretString")))),
-        (200, _) => Answer::Done(None),
-        _ if code.is_empty() || code == "InternalServiceError" => Answer::Nothing,
-        _ => Answer::Refused { code, message: text("Message") + &text("message") },
+        (200, Request::Get) => AttemptResult::Done(Some((text("VersionId"), text("SecretString")))),
+        (200, _) => AttemptResult::Done(None),
+        _ if code.is_empty() || code == "InternalServiceError" => AttemptResult::Indeterminate,
+        _ => AttemptResult::Rejected { code, message: text("Message") + &text("message") },
     }
 }
 
 /// Sends a request and returns the status, body and error code of the response.
-async fn ask(
+async fn send_signed(
     client: &SignedClient,
     connection: &mut Option<SignedConnection>,
     operation: &str,

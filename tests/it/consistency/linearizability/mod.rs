@@ -19,7 +19,7 @@ use testkit::faults::{self, Plan};
 use testkit::history::{History, Tally};
 use testkit::linearizable::{self, Failure};
 use testkit::settings::{self, SEED_VARIABLE};
-use testkit::{Cluster, Links, PATIENCE, scaled, until_async};
+use testkit::{Cluster, Links, WAIT_TIMEOUT, scaled, until_async};
 use tokio::task::JoinSet;
 
 use client::{Client, Shared};
@@ -29,7 +29,7 @@ const RUNS: u64 = 2;
 /// Restricts faults to one kind, such as `kill-all`. All kinds are used by default.
 const FAULT: &str = "CONCLAVE_TEST_FAULT";
 /// The number of runs that share a cluster, which takes seconds to start. Later runs restart nodes from checkpoints.
-const RUNS_OF_A_CLUSTER: u64 = 5;
+const RUNS_PER_CLUSTER: u64 = 5;
 /// The number of clients, spread evenly over the three nodes.
 const CLIENTS: usize = 24;
 const FAULTS: usize = 9;
@@ -45,7 +45,7 @@ async fn secrets_are_linearizable_under_faults() {
     let mut clusters: Option<(Cluster, Option<Links>)> = None;
     for seed in first..first.saturating_add(runs) {
         let plan = planned(seed).unwrap();
-        if (seed - first).is_multiple_of(RUNS_OF_A_CLUSTER) {
+        if (seed - first).is_multiple_of(RUNS_PER_CLUSTER) {
             drop(clusters.take());
             clusters = Some(start(&plan).await.unwrap());
         }
@@ -75,7 +75,7 @@ fn planned(seed: u64) -> Result<Plan> {
     let random = &mut Rng::with_seed(seed);
     match env::var(FAULT) {
         Ok(kind) => Plan::only(random, FAULTS, &kind),
-        Err(_) => Ok(Plan::draw(random, FAULTS)),
+        Err(_) => Ok(Plan::generate(random, FAULTS)),
     }
 }
 
@@ -95,13 +95,13 @@ async fn run(cluster: &Cluster, links: Option<&Links>, seed: u64, plan: &Plan) -
     for number in 0..CLIENTS {
         clients.spawn(Client::new(cluster, &shared, number)?.run());
     }
-    let suffered = suffer(cluster, links, plan, &shared).await;
+    let suffered = inject_faults(cluster, links, plan, &shared).await;
     shared.stop.store(true, Ordering::Relaxed);
     while let Some(ended) = clients.join_next().await {
         ended?;
     }
     let seen = match suffered {
-        Ok(()) => see_all(cluster, &shared, plan.0.len() + 1).await,
+        Ok(()) => check_convergence(cluster, &shared, plan.0.len() + 1).await,
         failed => failed,
     };
 
@@ -110,7 +110,7 @@ async fn run(cluster: &Cluster, links: Option<&Links>, seed: u64, plan: &Plan) -
     let checked = linearizable::check(&history);
     let unexpected = std::mem::take(&mut *shared.unexpected.lock().unwrap());
     if checked.is_err() || seen.is_err() || !unexpected.is_empty() {
-        keep(cluster, seed, &history)?;
+        save_history(cluster, seed, &history)?;
     }
     if let Err(failure @ Failure::Violation(_)) = checked {
         bail!("{failure}\nthe faults: {plan}");
@@ -124,16 +124,16 @@ async fn run(cluster: &Cluster, links: Option<&Links>, seed: u64, plan: &Plan) -
 }
 
 /// Injects all faults, requiring progress on every node before and after each.
-async fn suffer(cluster: &Cluster, links: Option<&Links>, plan: &Plan, shared: &Arc<Shared>) -> Result<()> {
+async fn inject_faults(cluster: &Cluster, links: Option<&Links>, plan: &Plan, shared: &Arc<Shared>) -> Result<()> {
     progress(shared).await.context("before the first fault")?;
     for (position, planned) in plan.0.iter().enumerate() {
         let fault = || format!("fault {position}, {planned}");
-        faults::suffer(cluster, links, planned).await.with_context(fault)?;
+        faults::inject(cluster, links, planned).await.with_context(fault)?;
         progress(shared).await.with_context(|| format!("after {}", fault()))?;
         shared.phase.store(position + 1, Ordering::Relaxed);
         progress(shared).await.with_context(|| format!("after {}", fault()))?;
     }
-    until_async("enough operations", PATIENCE, async || {
+    until_async("enough operations", WAIT_TIMEOUT, async || {
         Ok((shared.recorder.history().operations.len() >= OPERATIONS).then_some(()))
     })
     .await
@@ -143,14 +143,14 @@ async fn suffer(cluster: &Cluster, links: Option<&Links>, plan: &Plan, shared: &
 async fn progress(shared: &Shared) -> Result<()> {
     let answers = |id: &u64| shared.answers[id].load(Ordering::Relaxed);
     let targets: Vec<(u64, u64)> = shared.answers.keys().map(|id| (*id, answers(id) + PROGRESS)).collect();
-    until_async(&format!("{PROGRESS} more answers of every node"), PATIENCE, async || {
+    until_async(&format!("{PROGRESS} more answers of every node"), WAIT_TIMEOUT, async || {
         Ok(targets.iter().all(|(id, target)| answers(id) >= *target).then_some(()))
     })
     .await
 }
 
 /// Checks that all nodes converge and can serve every secret, once faults are healed and writes have stopped.
-async fn see_all(cluster: &Cluster, shared: &Arc<Shared>, phases: usize) -> Result<()> {
+async fn check_convergence(cluster: &Cluster, shared: &Arc<Shared>, phases: usize) -> Result<()> {
     cluster.settled().await?;
     cluster.common_digest().await?;
     let mut readers = JoinSet::new();
@@ -173,7 +173,7 @@ async fn see_all(cluster: &Cluster, shared: &Arc<Shared>, phases: usize) -> Resu
 }
 
 /// Saves the full history next to the logs, for debugging.
-fn keep(cluster: &Cluster, seed: u64, history: &History) -> Result<()> {
+fn save_history(cluster: &Cluster, seed: u64, history: &History) -> Result<()> {
     let lines: Vec<String> =
         history.operations.iter().map(|operation| format!("{} {operation}", operation.key)).collect();
     Ok(fs::write(cluster.dir().join(format!("history-{seed}.txt")), lines.join("\n"))?)

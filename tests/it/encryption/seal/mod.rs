@@ -19,7 +19,7 @@ use proto::cluster::v1::{SealStatusRequest, SealStatusResponse, UnsealRequest};
 use regex::bytes::Regex;
 use serde_json::{Value, json};
 use testkit::process::is_alive;
-use testkit::{Cluster, PATIENCE, until, until_async};
+use testkit::{Cluster, WAIT_TIMEOUT, until, until_async};
 use tonic::body::Body;
 use tonic::client::GrpcService;
 use tonic::transport::Channel;
@@ -49,7 +49,7 @@ pub(crate) fn conclave(cluster: &Cluster, arguments: &[&str]) -> Value {
 }
 
 /// Returns the seal status that each node reports, by node ID. Unreachable nodes are omitted.
-pub(crate) fn seals(cluster: &Cluster) -> BTreeMap<u64, Value> {
+pub(crate) fn seal_statuses(cluster: &Cluster) -> BTreeMap<u64, Value> {
     let finished = cluster.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
     let told: Value = serde_json::from_str(&finished.stdout).unwrap();
     let nodes = told["nodes"].as_array().unwrap().iter();
@@ -57,8 +57,8 @@ pub(crate) fn seals(cluster: &Cluster) -> BTreeMap<u64, Value> {
 }
 
 pub(crate) fn until_sealed(cluster: &Cluster, ids: &[u64]) {
-    until("the seal", PATIENCE, || {
-        let seals = seals(cluster);
+    until("the seal", WAIT_TIMEOUT, || {
+        let seals = seal_statuses(cluster);
         Ok(ids.iter().all(|id| seals.get(id).is_some_and(|seal| seal["sealed"] == true)).then_some(()))
     })
     .unwrap();
@@ -73,7 +73,7 @@ pub(crate) fn hide_keyfile(cluster: &Cluster, id: u64) {
     fs::rename(keyfile(cluster, id), keyfile(cluster, id).with_extension("hidden")).unwrap();
 }
 
-pub(crate) fn show_keyfile(cluster: &Cluster, id: u64) {
+pub(crate) fn restore_keyfile(cluster: &Cluster, id: u64) {
     fs::rename(keyfile(cluster, id).with_extension("hidden"), keyfile(cluster, id)).unwrap();
 }
 
@@ -82,9 +82,9 @@ pub(crate) fn restart(cluster: &Cluster, ids: &[u64]) {
     cluster.restart_all(ids).unwrap();
 }
 
-pub(crate) async fn reads(cluster: &Cluster, id: u64) {
+pub(crate) async fn assert_readable(cluster: &Cluster, id: u64) {
     let signed = cluster.signed(id).unwrap();
-    until_async(&format!("node {id} to serve"), PATIENCE, async || {
+    until_async(&format!("node {id} to serve"), WAIT_TIMEOUT, async || {
         let Ok(answer) = signed.call("GetSecretValue", &json!({ "SecretId": NAME })).await else { return Ok(None) };
         if answer.status != StatusCode::OK {
             return Ok(None);
@@ -97,8 +97,8 @@ pub(crate) async fn reads(cluster: &Cluster, id: u64) {
 }
 
 /// Connects to a node's client port with a valid certificate that is not bound to a principal.
-fn channel_of_nobody(cluster: &Cluster, id: u64) -> Channel {
-    cluster.channel_by(id, "spiffe://corp/billing").unwrap()
+fn unbound_channel(cluster: &Cluster, id: u64) -> Channel {
+    cluster.channel_as(id, "spiffe://corp/billing").unwrap()
 }
 
 /// Returns whether each pattern is in a process's memory, or `None` if the test may not read it.
@@ -123,9 +123,9 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     let pids: Vec<u32> = cluster.nodes().unwrap().iter().map(|node| node.pid).collect();
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
-    until_async("one leader and two standbys", PATIENCE, async || {
+    until_async("one leader and two standbys", WAIT_TIMEOUT, async || {
         let mut parts = Vec::new();
         for id in &ids {
             parts.push(get(&cluster, *id, "/healthz").await.1);
@@ -169,10 +169,10 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     until_sealed(&cluster, &ids);
 
     // Although the keyfile is present, an unprivileged client cannot use it to override an operator's seal.
-    let mut nobody = SealClient::new(channel_of_nobody(&cluster, 1));
+    let mut nobody = SealClient::new(unbound_channel(&cluster, 1));
     let refused = nobody.unseal(UnsealRequest { credential: None }).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::PermissionDenied, "{refused:?}");
-    assert_eq!(seals(&cluster)[&1]["sealed"], true);
+    assert_eq!(seal_statuses(&cluster)[&1]["sealed"], true);
 
     // An unbound client learns no more from a sealed node than the health check reveals, and nothing from an unsealed
     // one.
@@ -188,13 +188,13 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     let unsealed = conclave(&cluster, &["operator", "unseal"]);
     assert!(unsealed["nodes"].as_array().unwrap().iter().all(|node| node["sealed"] == false), "{unsealed}");
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
-    let mut nobody = SealClient::new(channel_of_nobody(&cluster, 1));
+    let mut nobody = SealClient::new(unbound_channel(&cluster, 1));
     let refused = nobody.seal_status(SealStatusRequest {}).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::Unauthenticated, "{refused:?}");
     let told = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
@@ -209,16 +209,16 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     until_sealed(&cluster, &ids);
     conclave(&cluster, &["operator", "seal"]);
     for id in &ids {
-        show_keyfile(&cluster, *id);
+        restore_keyfile(&cluster, *id);
     }
     restart(&cluster, &ids);
     until_sealed(&cluster, &ids);
-    for (id, seal) in seals(&cluster) {
+    for (id, seal) in seal_statuses(&cluster) {
         assert_eq!(seal["why"], "an operator has sealed the node", "node {id}");
     }
     conclave(&cluster, &["operator", "unseal"]);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
 }
 
@@ -234,7 +234,7 @@ async fn core_dumps_are_disabled() {
     assert!(leaves_none(cluster.node(1).unwrap().pid).unwrap());
     // The command blocks while it waits for a policy on stdin.
     let mut command = cluster.conclave(["policy", "lint"]).command().stdin(Stdio::piped()).spawn().unwrap();
-    let hardened = until("a command to forbid cores", PATIENCE, || Ok(leaves_none(command.id())?.then_some(())));
+    let hardened = until("a command to forbid cores", WAIT_TIMEOUT, || Ok(leaves_none(command.id())?.then_some(())));
     command.kill().unwrap();
     command.wait().unwrap();
     hardened.unwrap();
@@ -264,7 +264,7 @@ impl Reader {
         Self { stop, reads, task }
     }
 
-    pub(crate) async fn end(self) -> u64 {
+    pub(crate) async fn finish(self) -> u64 {
         self.stop.store(true, Ordering::Relaxed);
         self.task.await.unwrap();
         self.reads.load(Ordering::Relaxed)
@@ -302,8 +302,8 @@ async fn key_rotation_survives_leader_crashes() {
         (revision, term) = (now, changed["barrier_term"].as_u64().unwrap());
     }
     cluster.settled().await.unwrap();
-    assert!(reader.end().await > 0);
-    until("all nodes to have one keyring", PATIENCE, || {
+    assert!(reader.finish().await > 0);
+    until("all nodes to have one keyring", WAIT_TIMEOUT, || {
         let keyrings = cluster.nodes()?.into_iter().map(|node| Ok(fs::read(node.data_dir.join("keyring"))?));
         let keyrings = keyrings.collect::<anyhow::Result<Vec<_>>>()?;
         Ok(keyrings.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
@@ -320,14 +320,14 @@ async fn key_rotation_survives_leader_crashes() {
     let log = cluster.node(away).unwrap().log;
     cluster.restart(away).unwrap();
     cluster.settled().await.unwrap();
-    until("a snapshot", PATIENCE, || Ok(fs::read_to_string(&log)?.contains("snapshot received").then_some(())))
+    until("a snapshot", WAIT_TIMEOUT, || Ok(fs::read_to_string(&log)?.contains("snapshot received").then_some(())))
         .unwrap();
     // Data encrypted under the new barrier key term is readable after a restart, and all nodes agree.
     cluster.conclave(["secret", "create", "seal/two"]).stdin("two").run().unwrap().success().unwrap();
     conclave(&cluster, &["cluster", "snapshot"]);
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
     cluster.common_digest().await.unwrap();
 }

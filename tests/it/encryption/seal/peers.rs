@@ -6,7 +6,7 @@ use super::*;
 /// membership.
 fn until_peers_are_known(cluster: &Cluster) {
     let ids = cluster.ids().unwrap();
-    until("the peers to be written down", PATIENCE, || {
+    until("the peers to be written down", WAIT_TIMEOUT, || {
         let knows = |id: &u64| {
             let text = fs::read_to_string(cluster.node(*id)?.data_dir.join("peers.json")).unwrap_or_default();
             anyhow::Ok(ids.iter().all(|other| text.contains(&format!("\"{other}\""))))
@@ -34,7 +34,7 @@ async fn peers_unseal_a_node_without_provider() {
     until_peers_are_known(&cluster);
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
-    reads(&cluster, 3).await;
+    assert_readable(&cluster, 3).await;
     assert!(transfers_to(&cluster, 3) > 0);
 
     // After a full restart, no node has the barrier key terms until a provider is available on enough nodes.
@@ -42,10 +42,10 @@ async fn peers_unseal_a_node_without_provider() {
     hide_keyfile(&cluster, 2);
     restart(&cluster, &ids);
     until_sealed(&cluster, &ids);
-    show_keyfile(&cluster, 1);
-    show_keyfile(&cluster, 2);
+    restore_keyfile(&cluster, 1);
+    restore_keyfile(&cluster, 2);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
 }
 
@@ -57,29 +57,29 @@ async fn node_stays_sealed_without_peer_unseal() {
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
     until_sealed(&cluster, &[3]);
-    let seal = seals(&cluster).remove(&3).unwrap();
+    let seal = seal_statuses(&cluster).remove(&3).unwrap();
     assert!(seal["why"].as_str().unwrap().contains("keyfile") && seal["peer_unseal"] == false, "{seal}");
-    until("the others to see it", PATIENCE, || {
+    until("the others to see it", WAIT_TIMEOUT, || {
         let status = conclave(&cluster, &["cluster", "status"]);
         let third = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == 3).unwrap();
         Ok((third["sealed"] == true && third["reachable"] == true).then_some(()))
     })
     .unwrap();
-    reads(&cluster, 1).await;
-    show_keyfile(&cluster, 3);
-    reads(&cluster, 3).await;
+    assert_readable(&cluster, 1).await;
+    restore_keyfile(&cluster, 3);
+    assert_readable(&cluster, 3).await;
 
     // An operator's seal also applies to a node that was already sealed, whichever providers become available later.
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
     until_sealed(&cluster, &[3]);
     conclave(&cluster, &["operator", "seal"]);
-    show_keyfile(&cluster, 3);
+    restore_keyfile(&cluster, 3);
     assert!(cluster.node(3).unwrap().data_dir.join("sealed").exists());
     restart(&cluster, &[3]);
     until_sealed(&cluster, &[1, 2, 3]);
     conclave(&cluster, &["operator", "unseal"]);
-    reads(&cluster, 3).await;
+    assert_readable(&cluster, 3).await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -91,22 +91,22 @@ async fn removed_node_receives_no_keys() {
     until_peers_are_known(&cluster);
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
-    reads(&cluster, 3).await;
+    assert_readable(&cluster, 3).await;
     let given = transfers_to(&cluster, 3);
     assert!(given > 0);
 
     cluster.kill_9(&[3]).unwrap();
     conclave(&cluster, &["cluster", "remove-node", "3"]);
     cluster.restart(3).unwrap();
-    until("the peers to refuse it", PATIENCE, || {
-        let seal = seals(&cluster).remove(&3).unwrap_or_default();
+    until("the peers to refuse it", WAIT_TIMEOUT, || {
+        let seal = seal_statuses(&cluster).remove(&3).unwrap_or_default();
         let why = seal["why"].as_str().unwrap_or_default();
         Ok((why.contains("node 1: ") && why.contains("node 2: ") && why.matches("removed").count() >= 2).then_some(()))
     })
     .unwrap();
-    assert_eq!(seals(&cluster)[&3]["sealed"], true);
+    assert_eq!(seal_statuses(&cluster)[&3]["sealed"], true);
     assert_eq!(transfers_to(&cluster, 3), given);
     let text = get(&cluster, 3, "/healthz").await.1;
     assert_eq!(text, "ok\nsealed\n");
-    reads(&cluster, 1).await;
+    assert_readable(&cluster, 1).await;
 }

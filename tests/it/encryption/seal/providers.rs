@@ -7,10 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use testkit::process::Finished;
+use testkit::process::ProcessOutput;
 
 use super::*;
-use crate::support::manual_cluster::ByHand;
+use crate::support::manual_cluster::ManualCluster;
 
 /// The minimum Argon2id memory cost, because these tests try passphrases a dozen times.
 const MEMORY: [&str; 2] = ["--passphrase-memory-mib", "64"];
@@ -18,8 +18,8 @@ const PASSPHRASE: &str = "correct horse battery staple";
 const OTHER_PASSPHRASE: &str = "tr0ub4dor and three more";
 
 /// Creates a three-node cluster with one secret, which an operator has to unseal.
-fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ByHand, &Value)) -> (ByHand, Value) {
-    let (mut cluster, made) = ByHand::init(arguments, lines);
+fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ManualCluster, &Value)) -> (ManualCluster, Value) {
+    let (mut cluster, made) = ManualCluster::init(arguments, lines);
     cluster.issue(&[]);
     // Needing operator input at each start is not a configuration error.
     cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
@@ -34,13 +34,13 @@ fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ByHand, &Value)) -
     (cluster, made)
 }
 
-fn serves(cluster: &ByHand) {
+fn assert_serves(cluster: &ManualCluster) {
     for id in cluster.ids() {
-        cluster.reads(id, NAME, VALUE);
+        cluster.assert_readable(id, NAME, VALUE);
     }
 }
 
-fn refused(finished: &Finished, why: &str) {
+fn assert_fails_with(finished: &ProcessOutput, why: &str) {
     assert_eq!(finished.code, Some(1), "{finished:?}");
     let said = format!("{}{}", finished.stdout, finished.stderr);
     assert!(said.contains(why), "{why}: {finished:?}");
@@ -58,40 +58,40 @@ fn texts(list: &Value) -> Vec<String> {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn keyfile_auto_unseals_only_while_private() {
-    let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
+    let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let ids = cluster.ids();
     cluster.start(&ids);
     cluster.join();
     cluster.create(NAME, VALUE);
     cluster.restart(&ids);
-    serves(&cluster);
+    assert_serves(&cluster);
 
     let keyfile = cluster.node_dir(3).join("root.keyfile");
     let mode = |mode| fs::set_permissions(&keyfile, fs::Permissions::from_mode(mode)).unwrap();
     cluster.kill(3);
     mode(0o644);
     for more in [&["--check"][..], &[]] {
-        refused(&cluster.server(3, more).run().unwrap(), "has mode 0644");
+        assert_fails_with(&cluster.server(3, more).run().unwrap(), "has mode 0644");
     }
     mode(0o600);
     cluster.restart(&[3]);
-    serves(&cluster);
+    assert_serves(&cluster);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn passphrase_unseals_and_can_be_replaced() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
-    let unseal = |cluster: &ByHand, _: &Value| {
+    let unseal = |cluster: &ManualCluster, _: &Value| {
         cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
     };
     let (mut cluster, _) = attended(&arguments, PASSPHRASE, unseal);
     let ids = cluster.ids();
-    refused(&cluster.unseal("--with-passphrase", OTHER_PASSPHRASE), "wrong passphrase");
+    assert_fails_with(&cluster.unseal("--with-passphrase", OTHER_PASSPHRASE), "wrong passphrase");
     cluster.until_sealed(&ids);
     unseal(&cluster, &Value::Null);
-    serves(&cluster);
+    assert_serves(&cluster);
 
     let operator = |arguments: &[&str], lines: &[&str]| {
         let arguments = [&["operator"], arguments, &["--output", "json"]].concat();
@@ -100,8 +100,8 @@ fn passphrase_unseals_and_can_be_replaced() {
     let add = [&["provider", "add", "passphrase", "--with-passphrase"][..], &MEMORY].concat();
     let list = operator(&["provider", "list"], &[]).json().unwrap();
     let old = provider_ids(&list, "passphrase").remove(0);
-    refused(&operator(&add, &[OTHER_PASSPHRASE, OTHER_PASSPHRASE]), "wrong passphrase");
-    refused(&operator(&add, &[PASSPHRASE, "too short"]), "12 bytes or more");
+    assert_fails_with(&operator(&add, &[OTHER_PASSPHRASE, OTHER_PASSPHRASE]), "wrong passphrase");
+    assert_fails_with(&operator(&add, &[PASSPHRASE, "too short"]), "12 bytes or more");
     let added = operator(&add, &[PASSPHRASE, OTHER_PASSPHRASE]).json().unwrap();
     assert_eq!(provider_ids(&added, "passphrase").len(), 2, "{added}");
 
@@ -114,23 +114,26 @@ fn passphrase_unseals_and_can_be_replaced() {
     }
     // Both passphrases are required, in any order.
     let rotate = ["rotate-root", "--with-passphrase", "--with-passphrase"];
-    refused(&operator(&rotate[..2], &[PASSPHRASE]), "wrong passphrase");
+    assert_fails_with(&operator(&rotate[..2], &[PASSPHRASE]), "wrong passphrase");
     operator(&rotate, &[OTHER_PASSPHRASE, PASSPHRASE]).success().unwrap();
 
     // The old provider can only be removed once a remaining one has been verified.
     let remove = ["provider", "remove", &old, "--with-passphrase"];
-    refused(&operator(&remove, &[PASSPHRASE]), "no provider that would be left was shown to open the root key");
+    assert_fails_with(
+        &operator(&remove, &[PASSPHRASE]),
+        "no provider that would be left was shown to open the root key",
+    );
     operator(&remove, &[OTHER_PASSPHRASE]).success().unwrap();
     let left = operator(&["provider", "list"], &[]).json().unwrap();
     let last = provider_ids(&left, "passphrase").remove(0);
     let remove = ["provider", "remove", &last, "--with-passphrase"];
-    refused(&operator(&remove, &[OTHER_PASSPHRASE]), "is the last provider");
+    assert_fails_with(&operator(&remove, &[OTHER_PASSPHRASE]), "is the last provider");
 
     cluster.restart(&ids);
     cluster.until_sealed(&ids);
-    refused(&cluster.unseal("--with-passphrase", PASSPHRASE), "wrong passphrase");
+    assert_fails_with(&cluster.unseal("--with-passphrase", PASSPHRASE), "wrong passphrase");
     cluster.unseal("--with-passphrase", OTHER_PASSPHRASE).success().unwrap();
-    serves(&cluster);
+    assert_serves(&cluster);
 }
 
 /// Forges a share with a valid set ID, numbers and checksum, but wrong share data.
@@ -163,7 +166,7 @@ fn mistyped(share: &str) -> String {
 #[test]
 fn shares_unseal_and_bad_ones_are_identified() {
     let arguments = ["--provider", "shamir", "--shares", "5", "--threshold", "3"];
-    let unseal = |cluster: &ByHand, made: &Value| {
+    let unseal = |cluster: &ManualCluster, made: &Value| {
         let shares = texts(&made["shares"]);
         cluster.unseal("--with-shares", &(shares[1..4].join("\n") + "\n")).success().unwrap();
     };
@@ -172,33 +175,38 @@ fn shares_unseal_and_bad_ones_are_identified() {
     assert_eq!(shares.len(), 5);
     let give = |shares: &[&str]| cluster.unseal("--with-shares", &(shares.join("\n") + "\n"));
 
-    refused(&give(&[&mistyped(&shares[0])]), "the share is mistyped");
-    refused(&give(&[&forged(&shares[2])]), "share 3 is not the one that was dealt");
-    let (_, stranger) = ByHand::init(&arguments, "");
-    refused(&give(&[&texts(&stranger["shares"])[3]]), "and the keyring has no such set");
+    assert_fails_with(&give(&[&mistyped(&shares[0])]), "the share is mistyped");
+    assert_fails_with(&give(&[&forged(&shares[2])]), "share 3 is not the one that was dealt");
+    let (_, stranger) = ManualCluster::init(&arguments, "");
+    assert_fails_with(&give(&[&texts(&stranger["shares"])[3]]), "and the keyring has no such set");
     // None of the bad shares displaced or consumed a valid one.
     let two = give(&[&shares[2], &shares[0]]);
-    refused(&two, "2 of 3 shares given");
+    assert_fails_with(&two, "2 of 3 shares given");
     cluster.until_sealed(&ids);
-    refused(&give(&[&forged(&shares[4])]), "share 5 is not the one that was dealt");
-    refused(&give(&[&shares[0]]), "share 1 was given already");
+    assert_fails_with(&give(&[&forged(&shares[4])]), "share 5 is not the one that was dealt");
+    assert_fails_with(&give(&[&shares[0]]), "share 1 was given already");
     give(&[&shares[4]]).success().unwrap();
-    serves(&cluster);
+    assert_serves(&cluster);
 
     // An unsealed node identifies bad shares too.
     let verify = |shares: &[&str]| {
         let line = ["operator", "provider", "verify", "--with-shares"];
         cluster.conclave(line).stdin(shares.join("\n") + "\n").run().unwrap()
     };
-    refused(&verify(&[&shares[0], &shares[1]]), "2 shares are given, and 3 are needed");
-    refused(&verify(&[&shares[0], &mistyped(&shares[1]), &shares[2]]), "share 2: it is mistyped");
+    assert_fails_with(&verify(&[&shares[0], &shares[1]]), "2 shares are given, and 3 are needed");
+    assert_fails_with(&verify(&[&shares[0], &mistyped(&shares[1]), &shares[2]]), "share 2: it is mistyped");
     let forged = forged(&shares[1]);
-    refused(&verify(&[&shares[0], &forged, &shares[2], &shares[3]]), "share 2 is not the one that was dealt");
+    assert_fails_with(&verify(&[&shares[0], &forged, &shares[2], &shares[3]]), "share 2 is not the one that was dealt");
     verify(&[&shares[4], &shares[1], &shares[2]]).success().unwrap();
 }
 
 /// Runs `operator rekey`, and confirms the new shares in the range `typed` by entering them again.
-fn rekey(cluster: &ByHand, with: &str, first_line: &str, typed: std::ops::Range<usize>) -> (Finished, Vec<String>) {
+fn rekey(
+    cluster: &ManualCluster,
+    with: &str,
+    first_line: &str,
+    typed: std::ops::Range<usize>,
+) -> (ProcessOutput, Vec<String>) {
     let program = cluster.conclave(["operator", "rekey", "--shares", "5", "--threshold", "3", with, "--replaces"]);
     let list = cluster.conclave(["operator", "provider", "list", "--output", "json"]).run().unwrap().json().unwrap();
     let old = list["providers"][0]["id"].as_str().unwrap().to_owned();
@@ -221,24 +229,24 @@ fn rekey(cluster: &ByHand, with: &str, first_line: &str, typed: std::ops::Range<
     let stdout = lines.collect::<Vec<String>>().join("\n");
     let ended = rekey.wait_with_output().unwrap();
     let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
-    (Finished { command: "rekey".to_owned(), code: ended.status.code(), stdout, stderr }, shares)
+    (ProcessOutput { command: "rekey".to_owned(), code: ended.status.code(), stdout, stderr }, shares)
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn confirmed_shares_replace_a_passphrase() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
-    let unseal = |cluster: &ByHand, _: &Value| {
+    let unseal = |cluster: &ManualCluster, _: &Value| {
         cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
     };
     let (mut cluster, made) = attended(&arguments, PASSPHRASE, unseal);
     unseal(&cluster, &made);
-    serves(&cluster);
+    assert_serves(&cluster);
     let ids = cluster.ids();
 
     // After an interrupted rekey, both the passphrase and the new shares are valid.
     let (given_up, first) = rekey(&cluster, "--with-passphrase", PASSPHRASE, 0..2);
-    refused(&given_up, "the new shares were not typed in");
+    assert_fails_with(&given_up, "the new shares were not typed in");
     let verify = |with: &str, lines: &str| {
         let line = ["operator", "provider", "verify", with, "--output", "json"];
         cluster.conclave(line).stdin(lines).run().unwrap().json().unwrap()
@@ -251,9 +259,12 @@ fn confirmed_shares_replace_a_passphrase() {
     assert_ne!(first, shares);
     cluster.restart(&ids);
     cluster.until_sealed(&ids);
-    refused(&cluster.unseal("--with-passphrase", PASSPHRASE), "the keyring has no provider for this passphrase");
+    assert_fails_with(
+        &cluster.unseal("--with-passphrase", PASSPHRASE),
+        "the keyring has no provider for this passphrase",
+    );
     cluster.unseal("--with-shares", &(shares[2..].join("\n") + "\n")).success().unwrap();
-    serves(&cluster);
+    assert_serves(&cluster);
 }
 
 /// A migration adds the new provider and removes the old one, without downtime.
@@ -276,23 +287,23 @@ async fn live_cluster_migrates_between_providers() {
     // keyfile -> passphrase
     let add = [&["provider", "add", "passphrase"][..], &MEMORY].concat();
     operator(&add, &[PASSPHRASE]).success().unwrap();
-    refused(&operator(&["provider", "remove", &keyfile], &[]), "Give `--with-passphrase`");
+    assert_fails_with(&operator(&["provider", "remove", &keyfile], &[]), "Give `--with-passphrase`");
     let mistyped = operator(&["provider", "remove", &keyfile, "--with-passphrase"], &[OTHER_PASSPHRASE]);
-    refused(&mistyped, "wrong passphrase");
+    assert_fails_with(&mistyped, "wrong passphrase");
     operator(&["provider", "remove", &keyfile, "--with-passphrase"], &[PASSPHRASE]).success().unwrap();
     restart(&cluster, &ids);
     until_sealed(&cluster, &ids);
-    let seal = seals(&cluster).remove(&2).unwrap();
+    let seal = seal_statuses(&cluster).remove(&2).unwrap();
     assert!(
         seal["why"].as_str().unwrap().contains("waits for a passphrase: `conclave operator unseal --with-passphrase`"),
         "{seal}"
     );
     operator(&["unseal", "--with-passphrase"], &[PASSPHRASE]).success().unwrap();
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
 
-    refused(&operator(&["rotate-barrier"], &[]), "Give `--with-passphrase`");
+    assert_fails_with(&operator(&["rotate-barrier"], &[]), "Give `--with-passphrase`");
 
     // passphrase -> shares
     let add = ["provider", "add", "shamir", "--shares", "3", "--threshold", "2", "--with-passphrase"];
@@ -305,7 +316,7 @@ async fn live_cluster_migrates_between_providers() {
     until_sealed(&cluster, &ids);
     operator(&["unseal", "--with-shares"], &two).success().unwrap();
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
 
     // shares -> keyfile, which is still next to the configuration
@@ -318,6 +329,6 @@ async fn live_cluster_migrates_between_providers() {
     assert!(list["providers"][0]["added"].is_string(), "{list}");
     restart(&cluster, &ids);
     for id in &ids {
-        reads(&cluster, *id).await;
+        assert_readable(&cluster, *id).await;
     }
 }

@@ -13,7 +13,7 @@ const SECOND: &str = "spiffe://corp/second-root";
 fn stop(cluster: &Cluster, id: u64) {
     let pid = cluster.node(id).unwrap().pid;
     signal(pid, Signal::TERM);
-    until(&format!("the end of node {id}"), PATIENCE, || Ok((!is_alive(pid)).then_some(()))).unwrap();
+    until(&format!("the end of node {id}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(()))).unwrap();
 }
 
 /// Starts a node without its keyfile.
@@ -38,7 +38,7 @@ async fn sealed_node_tracks_root_certificate_changes() {
     let others: Vec<u64> = cluster.ids().unwrap().into_iter().filter(|id| *id != leader).collect();
     let [sealed, away] = others[..] else { panic!("{others:?}") };
     let old = async |id| is_root(cluster.channel(id).unwrap()).await;
-    let new = async |id| is_root(cluster.channel_by(id, SECOND).unwrap()).await;
+    let new = async |id| is_root(cluster.channel_as(id, SECOND).unwrap()).await;
 
     // With data from a version that did not persist the root certificates, the original one is accepted.
     stop(&cluster, away);
@@ -48,21 +48,21 @@ async fn sealed_node_tracks_root_certificate_changes() {
     start_sealed(&cluster, away);
     assert!(old(away).await && !new(away).await);
     stop(&cluster, away);
-    show_keyfile(&cluster, away);
+    restore_keyfile(&cluster, away);
 
     // One node is down while the certificates change.
     let bindings = cluster.conclave(["iam", "list-certificate-bindings"]).run().unwrap().json().unwrap();
     let first = bindings["Bindings"][0]["CertificateUri"].as_str().unwrap().to_owned();
     conclave(&cluster, &["iam", "bind-certificate", "--certificate-uri", SECOND]);
     cluster.conclave(["iam", "unbind-certificate", "--certificate-uri", &first]).run().unwrap().success().unwrap();
-    reads(&cluster, sealed).await;
+    assert_readable(&cluster, sealed).await;
     stop(&cluster, sealed);
     start_sealed(&cluster, sealed);
     assert!(!old(sealed).await && new(sealed).await);
 
     // The node learns the new certificates when it catches up.
     cluster.restart(away).unwrap();
-    reads(&cluster, away).await;
+    assert_readable(&cluster, away).await;
     stop(&cluster, away);
     start_sealed(&cluster, away);
     assert!(!old(away).await && new(away).await);
@@ -72,14 +72,14 @@ async fn sealed_node_tracks_root_certificate_changes() {
     let seal = |channel| async move { SealClient::new(channel).seal(SealRequest {}).await.map(drop) };
     let refused = seal(cluster.channel(sealed).unwrap()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused:?}");
-    seal(cluster.channel_by(sealed, SECOND).unwrap()).await.unwrap();
+    seal(cluster.channel_as(sealed, SECOND).unwrap()).await.unwrap();
     stop(&cluster, sealed);
-    show_keyfile(&cluster, sealed);
+    restore_keyfile(&cluster, sealed);
     cluster.restart(sealed).unwrap();
     assert!(!old(sealed).await && new(sealed).await);
     let unseal = |channel| async move { SealClient::new(channel).unseal(UnsealRequest { credential: None }).await };
     let refused = unseal(cluster.channel(sealed).unwrap()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused:?}");
-    unseal(cluster.channel_by(sealed, SECOND).unwrap()).await.unwrap();
-    reads(&cluster, sealed).await;
+    unseal(cluster.channel_as(sealed, SECOND).unwrap()).await.unwrap();
+    assert_readable(&cluster, sealed).await;
 }

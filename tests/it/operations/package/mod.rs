@@ -7,11 +7,11 @@ use std::path::Path;
 use testkit::{Program, Provision, free_ports, tool};
 
 /// The script that runs in the chroot.
-const LIFE: &str = include_str!("lifecycle.sh");
+const LIFECYCLE_SCRIPT: &str = include_str!("lifecycle.sh");
 
 /// Packages a binary into a new directory. `date` is the source timestamp, in seconds since the Unix epoch.
 fn pack(program: &Path, date: &str, out: &Path) {
-    let xtask = Provision::from_environment().unwrap().beside_binary("xtask").unwrap();
+    let xtask = Provision::from_environment().unwrap().sibling_binary("xtask").unwrap();
     let dist =
         Program::new(xtask, Path::new("/")).args(["dist", "--binary"]).args([program]).args(["--out"]).args([out]);
     // Skip compression, which takes a minute, since these packages are never shipped.
@@ -52,7 +52,7 @@ fn package_installs_and_removal_keeps_data() {
     let folder = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
     let root = folder.path().join("root");
     Program::new("/bin/cp", folder.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
-    fs::write(root.join("life.sh"), LIFE).unwrap();
+    fs::write(root.join("life.sh"), LIFECYCLE_SCRIPT).unwrap();
     let provision = Provision::from_environment().unwrap();
     for (name, date) in [("first", "1700000000"), ("second", "1700000001")] {
         pack(provision.binary(), date, &root.join(name));

@@ -14,7 +14,7 @@ const RESOURCE_POLICY: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"
     "Principal":{"AWS":"arn:aws:iam::123456789012:root"},"Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
 
 /// Makes every kind of change through each node in turn, then checks that all nodes have the same digest.
-pub(super) async fn leave_equal_states(cluster: &Cluster, prefix: &str) -> Result<()> {
+pub(super) async fn check_state_converges(cluster: &Cluster, prefix: &str) -> Result<()> {
     let mut callers = Vec::new();
     for id in cluster.ids()? {
         callers.push(Caller::new(&cluster.signed(id)?).await?);
@@ -22,16 +22,16 @@ pub(super) async fn leave_equal_states(cluster: &Cluster, prefix: &str) -> Resul
     let nodes = callers.len();
     for round in 0..scaled(ROUNDS) {
         let (name, caller) = (format!("{prefix}-{round}"), &mut callers[round % nodes]);
-        let made = caller.ask(&Call::kms("CreateKey", &json!({}))).await?.json()?;
+        let made = caller.send(&Call::kms("CreateKey", &json!({}))).await?.json()?;
         let key = made["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();
-        for call in of_secret(&name, key).into_iter().chain(of_key(&name, key)).chain(of_user(&name)) {
-            caller.ask(&call).await?;
+        for call in secret_calls(&name, key).into_iter().chain(key_calls(&name, key)).chain(user_calls(&name)) {
+            caller.send(&call).await?;
         }
     }
     cluster.common_digest().await.map(drop)
 }
 
-fn of_secret(name: &str, key: &str) -> Vec<Call> {
+fn secret_calls(name: &str, key: &str) -> Vec<Call> {
     let [first, second, third] = [(); 3].map(|()| Uuid::new_v4().to_string());
     let calls = [
         ("PutSecretValue", json!({"ClientRequestToken": second, "SecretString": "two"})),
@@ -56,7 +56,7 @@ fn of_secret(name: &str, key: &str) -> Vec<Call> {
     [create].into_iter().chain(calls).collect()
 }
 
-fn of_key(name: &str, key: &str) -> Vec<Call> {
+fn key_calls(name: &str, key: &str) -> Vec<Call> {
     let (alias, of_key) = (format!("alias/{name}"), json!({"KeyId": key}));
     let mut calls = vec![
         Call::kms("CreateAlias", &json!({"AliasName": alias, "TargetKeyId": key})),
@@ -67,7 +67,7 @@ fn of_key(name: &str, key: &str) -> Vec<Call> {
     calls
 }
 
-fn of_user(name: &str) -> [Call; 4] {
+fn user_calls(name: &str) -> [Call; 4] {
     let (user, policy) = (("UserName", name), ("PolicyName", "own"));
     [
         Call::iam("CreateUser", &[user]),

@@ -12,7 +12,7 @@ use client::{CreateSecret, SecretValue};
 use rustix::process::Signal;
 use state::Level;
 use testkit::process::{is_alive, signal};
-use testkit::{Cluster, Finished, PATIENCE, Provision, scaled, until, until_async};
+use testkit::{Cluster, ProcessOutput, Provision, WAIT_TIMEOUT, scaled, until, until_async};
 use tokio::task::JoinSet;
 
 use crate::operations::startup_checks::files;
@@ -25,9 +25,9 @@ const READERS: usize = 2;
 /// The number of acknowledged writes required after each step.
 const PROGRESS: u64 = 50;
 /// Leaders that are killed while the level rises.
-const RISES: u32 = 2;
+const FINALIZE_KILLS: u32 = 2;
 /// The amount by which the kill is delayed further in each round.
-const LATER: Duration = Duration::from_millis(15);
+const KILL_DELAY_STEP: Duration = Duration::from_millis(15);
 const READ_PAUSE: Duration = Duration::from_millis(10);
 const NAME: &str = "upgrade/read";
 const VALUE: &str = "always the same";
@@ -53,7 +53,7 @@ impl Release<'_> {
         dev.run().unwrap().success().unwrap();
     }
 
-    fn upgrade(self, cluster: &Cluster, command: &str) -> Finished {
+    fn upgrade(self, cluster: &Cluster, command: &str) -> ProcessOutput {
         cluster.program(self.binary).args(["cluster", "upgrade", command]).run().unwrap()
     }
 
@@ -75,7 +75,7 @@ impl Release<'_> {
 fn stop(cluster: &Cluster, id: u64) {
     let pid = cluster.node(id).unwrap().pid;
     signal(pid, Signal::TERM);
-    until(&format!("the end of node {id}"), PATIENCE, || Ok((!is_alive(pid)).then_some(()))).unwrap();
+    until(&format!("the end of node {id}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(()))).unwrap();
 }
 
 /// Clients that write and read until stopped.
@@ -106,12 +106,12 @@ impl Clients {
         Self { load: Load::start(cluster, WRITERS).await.unwrap(), readers, stop }
     }
 
-    async fn go_on(&self) {
+    async fn wait_for_progress(&self) {
         self.load.progress(PROGRESS).await.unwrap();
     }
 
     /// Stops the clients, and asserts that no read failed, no acknowledged write was lost, and the nodes agree.
-    async fn end(mut self, cluster: &Cluster) {
+    async fn finish(mut self, cluster: &Cluster) {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(reads) = self.readers.join_next().await {
             assert!(reads.unwrap() > 0);
@@ -125,7 +125,7 @@ impl Clients {
 }
 
 /// Asserts that every node is at cluster version `level`, both in its state and in its files.
-async fn all_have(cluster: &Cluster, level: u32) {
+async fn assert_level(cluster: &Cluster, level: u32) {
     for id in cluster.ids().unwrap() {
         let status = cluster.client_at(id).unwrap().upgrade_status().await.unwrap();
         assert_eq!(status.level, level, "{status:?}");
@@ -135,24 +135,24 @@ async fn all_have(cluster: &Cluster, level: u32) {
 
 /// Kills the leader while the cluster version is being raised. Whatever the outcome, raising it must then succeed on
 /// all nodes.
-async fn rise_without_a_leader(cluster: &Cluster, new: Release<'_>, round: u32) {
+async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round: u32) {
     let (leader, client) = (cluster.leader(None).await.unwrap(), cluster.client().unwrap());
     let asking = client.clone();
     let asked = tokio::spawn(async move { asking.finalize_upgrade().await });
-    tokio::time::sleep(LATER * round).await;
+    tokio::time::sleep(KILL_DELAY_STEP * round).await;
     cluster.kill_9(&[leader]).unwrap();
     println!("the leader died during a rise: {:?}", asked.await.unwrap().map(|status| status.level));
     new.start(cluster, leader);
     cluster.settled().await.unwrap();
-    until_async("the level to rise", PATIENCE, async || Ok(client.finalize_upgrade().await.ok())).await.unwrap();
-    all_have(cluster, Level::NEWEST.0).await;
+    until_async("the level to rise", WAIT_TIMEOUT, async || Ok(client.finalize_upgrade().await.ok())).await.unwrap();
+    assert_level(cluster, Level::NEWEST.0).await;
 }
 
 /// Downgrades the cluster from the newest version to `level`, one version at a time.
 async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
     for lower in (level..Level::NEWEST.0).rev() {
         new.upgrade(cluster, "revert").success().unwrap();
-        all_have(cluster, lower).await;
+        assert_level(cluster, lower).await;
     }
 }
 
@@ -173,20 +173,20 @@ async fn upgrade_and_rollback_from_previous_level() {
 async fn upgrade_and_roll_back(level: u32) {
     let max_level = level.to_string();
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
-    let rises = scaled(RISES);
+    let rises = scaled(FINALIZE_KILLS);
     let cluster = Cluster::start_with(3, &limited).unwrap();
     let binary = cluster.provision().binary().to_owned();
     let (old, new) = (Release { binary: &binary, settings: &limited }, Release { binary: &binary, settings: &[] });
     let ids = cluster.ids().unwrap();
     let last = ids[2];
     new.replace(&cluster, ids[0]).await;
-    mixed_versions::leave_equal_states(&cluster, "mixed").await.unwrap();
+    mixed_versions::check_state_converges(&cluster, "mixed").await.unwrap();
 
     // Upgrade, downgrade and upgrade again.
     let clients = Clients::start(&cluster).await;
     for (release, id) in [(new, ids[1]), (old, ids[0]), (new, ids[0])] {
         release.replace(&cluster, id).await;
-        clients.go_on().await;
+        clients.wait_for_progress().await;
     }
     let status = new.upgrade(&cluster, "status").success().unwrap();
     assert!(
@@ -204,8 +204,8 @@ async fn upgrade_and_roll_back(level: u32) {
     cluster.settled().await.unwrap();
 
     for round in 0..rises {
-        rise_without_a_leader(&cluster, new, round).await;
-        clients.go_on().await;
+        kill_leader_during_finalize(&cluster, new, round).await;
+        clients.wait_for_progress().await;
         if round + 1 < rises {
             revert_to(&cluster, new, level).await;
         }
@@ -218,8 +218,8 @@ async fn upgrade_and_roll_back(level: u32) {
     for id in ids {
         old.replace(&cluster, id).await;
     }
-    clients.go_on().await;
-    clients.end(&cluster).await;
+    clients.wait_for_progress().await;
+    clients.finish(&cluster).await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -232,18 +232,18 @@ async fn the_previous_release_upgrades_and_rolls_back() {
     let cluster = Cluster::start_build(&previous, 3, &[]).unwrap();
     let ids = cluster.ids().unwrap();
     new.replace(&cluster, ids[0]).await;
-    mixed_versions::leave_equal_states(&cluster, "mixed").await.unwrap();
+    mixed_versions::check_state_converges(&cluster, "mixed").await.unwrap();
     let clients = Clients::start(&cluster).await;
     for release in [new, old, new] {
         for id in &ids {
             release.replace(&cluster, *id).await;
-            clients.go_on().await;
+            clients.wait_for_progress().await;
         }
     }
 
     new.upgrade(&cluster, "finalize").success().unwrap();
-    clients.go_on().await;
-    mixed_versions::leave_equal_states(&cluster, "finalized").await.unwrap();
+    clients.wait_for_progress().await;
+    mixed_versions::check_state_converges(&cluster, "finalized").await.unwrap();
     old.must_not_start(&cluster, ids[0], &format!("this data has level {}: conclave ", Level::NEWEST));
     new.start(&cluster, ids[0]);
     cluster.settled().await.unwrap();
@@ -251,8 +251,8 @@ async fn the_previous_release_upgrades_and_rolls_back() {
     for id in &ids {
         old.replace(&cluster, *id).await;
     }
-    clients.go_on().await;
-    clients.end(&cluster).await;
+    clients.wait_for_progress().await;
+    clients.finish(&cluster).await;
     // The old release can read and verify the audit records that the new one wrote.
     cluster.program(&previous).args(["audit", "verify"]).run().unwrap().success().unwrap();
 }

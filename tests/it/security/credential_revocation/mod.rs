@@ -13,7 +13,7 @@ use std::time::SystemTime;
 use net::pki::{CertificateAuthority, PrivateKeyPem};
 use state::{CredentialKind, Level, Revocation};
 use tempfile::TempDir;
-use testkit::{Cluster, PATIENCE, free_port, until};
+use testkit::{Cluster, WAIT_TIMEOUT, free_port, until};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -185,7 +185,7 @@ async fn dropped_server_ca_is_not_trusted() {
         let old = old.unwrap();
         run(&cluster, "cluster authority rotate server");
         assert!(trusts(&read("client-ca.pem"), &old).await);
-        let output = until("the node to use the new CA", PATIENCE, || {
+        let output = until("the node to use the new CA", WAIT_TIMEOUT, || {
             Ok(cluster.conclave(["cluster", "authority", "rotate", "server", "--drop"]).run()?.success().ok())
         });
         assert!(output.unwrap().contains("distribute"));

@@ -9,8 +9,8 @@ use aws_lc_rs::hmac;
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
 use serde_json::Value;
-use testkit::signed_client::Answer;
-use testkit::{Cluster, PATIENCE, SignedClient};
+use testkit::signed_client::AwsResponse;
+use testkit::{Cluster, SignedClient, WAIT_TIMEOUT};
 use types::ErrorCode;
 
 /// A long-term or temporary access key.
@@ -118,14 +118,14 @@ impl Node {
 
     pub(super) fn signed_by(&self, key: &Key) -> SignedClient {
         match &key.token {
-            Some(token) => self.signed.in_session(&key.id, &key.secret, token),
+            Some(token) => self.signed.with_session(&key.id, &key.secret, token),
             None => self.signed.with_key(&key.id, &key.secret),
         }
     }
 
     /// Builds a gRPC client that authenticates with an access key or a certificate.
     pub(super) fn client(&self, credential: &Credential) -> Client {
-        let builder = Client::builder().endpoints([&*self.address]).ca_pem(&self.ca).deadline(PATIENCE);
+        let builder = Client::builder().endpoints([&*self.address]).ca_pem(&self.ca).deadline(WAIT_TIMEOUT);
         let builder = match credential {
             Credential::Key(key) | Credential::Code(key, _) => {
                 builder.access_key(&key.id, &key.secret, key.token.as_ref())
@@ -136,7 +136,7 @@ impl Node {
         builder.connect().unwrap()
     }
 
-    pub(super) async fn assume_with_web_identity(&self, role: &str, token: &str) -> Answer {
+    pub(super) async fn assume_with_web_identity(&self, role: &str, token: &str) -> AwsResponse {
         let action = "AssumeRoleWithWebIdentity";
         let fields = [("RoleArn", role), ("RoleSessionName", "web"), ("WebIdentityToken", token)];
         let form = format!("Version=2011-06-15&Action={action}&{}", encode(&fields));
@@ -172,7 +172,7 @@ impl Node {
             body.len()
         );
         let (mut stream, mut response) = (TcpStream::connect(host).unwrap(), String::new());
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_to_string(&mut response).unwrap();
         let cookie = response.lines().find_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());

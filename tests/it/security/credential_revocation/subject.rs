@@ -18,7 +18,7 @@ use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::json;
 use state::{CredentialKind as Kind, Revocation};
 use testkit::Cluster;
-use testkit::signed_client::Answer;
+use testkit::signed_client::AwsResponse;
 
 use super::node::{Credential, Device, Key, Node};
 
@@ -272,13 +272,13 @@ impl Subject {
         self.as_operator(node).accounts().close_account(request).await.unwrap();
     }
 
-    async fn iam(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> Answer {
+    async fn iam(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> AwsResponse {
         let response = node.signed_by(&self.root).iam(action, parameters).await.unwrap();
         assert!(response.status.is_success(), "{action}: {}", response.body);
         response
     }
 
-    async fn on_user(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> Answer {
+    async fn on_user(&self, node: &Node, action: &str, parameters: &[(&str, &str)]) -> AwsResponse {
         self.iam(node, action, &[&[("UserName", &*self.name)], parameters].concat()).await
     }
 
@@ -307,7 +307,7 @@ impl Subject {
     }
 }
 
-fn key_in(response: &Answer) -> Key {
+fn key_in(response: &AwsResponse) -> Key {
     let [id, secret] = ["AccessKeyId", "SecretAccessKey"].map(|name| response.element(name).unwrap().to_owned());
     Key { id, secret, token: response.element("SessionToken").ok().map(str::to_owned) }
 }

@@ -9,10 +9,10 @@ use crate::grpc_signatures;
 
 const PATH: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
 
-fn call() -> Draft {
+fn call() -> UnsignedRequest {
     let headers = [("host", "localhost:7400"), ("content-type", "application/grpc"), ("conclave-region", "eu-west-1")];
     let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    Draft { method: "POST", target: PATH.to_owned(), headers, body: b"\0\0\0\0\x02\x0a\0".to_vec() }
+    UnsignedRequest { method: "POST", target: PATH.to_owned(), headers, body: b"\0\0\0\0\x02\x0a\0".to_vec() }
 }
 
 /// Returns the signature and body that the inner handler receives.
@@ -54,7 +54,7 @@ async fn signature_covers_call_and_is_grpc_scoped() {
     for service in ["secretsmanager", "kms"] {
         assert_eq!(refusal(call.signed("us-east-1", service), body).await, ErrorCode::InvalidSignature);
     }
-    let without_region = Draft { headers: call.headers[..2].to_vec(), ..call.clone() };
+    let without_region = UnsignedRequest { headers: call.headers[..2].to_vec(), ..call.clone() };
     let mut added = without_region.signed("us-east-1", "conclave");
     added.headers.insert("conclave-region", HeaderValue::from_static("eu-west-1"));
     assert_eq!(refusal(added, body).await, ErrorCode::InvalidSignature);

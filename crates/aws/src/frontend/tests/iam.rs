@@ -66,8 +66,8 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     input.is::<UpdateRoleInput>().then(|| Box::new(UpdateRoleOutput) as Box<dyn Output>)
 }
 
-fn draft(form: &str) -> Draft {
-    let mut draft = Draft::usual();
+fn draft(form: &str) -> UnsignedRequest {
+    let mut draft = UnsignedRequest::typical();
     draft.headers = [("host", "localhost:7400"), ("content-type", FORM)]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .into();
@@ -75,16 +75,16 @@ fn draft(form: &str) -> Draft {
     draft
 }
 
-fn signed(draft: &Draft) -> Request {
+fn signed(draft: &UnsignedRequest) -> Request {
     signed_for(draft, "us-east-1", "iam")
 }
 
-fn signed_for(draft: &Draft, region: &str, service: &str) -> Request {
+fn signed_for(draft: &UnsignedRequest, region: &str, service: &str) -> Request {
     Request::from_parts(draft.signed(region, service), Body::from(draft.body.clone()))
 }
 
 /// Returns the response with its request ID checked and masked.
-async fn answer(script: Script, request: Request) -> (StatusCode, String) {
+async fn response_to(script: Script, request: Request) -> (StatusCode, String) {
     let (head, body) = handler_of(script).oneshot(request).await.unwrap().into_parts();
     assert_eq!(head.headers[CONTENT_TYPE], "text/xml");
     let id = head.headers["x-amzn-requestid"].to_str().unwrap();
@@ -95,8 +95,8 @@ async fn answer(script: Script, request: Request) -> (StatusCode, String) {
 }
 
 /// Returns the scripted response to this form, correctly signed.
-async fn body(script: Script, draft: Draft) -> (StatusCode, String) {
-    answer(script, signed(&draft)).await
+async fn body(script: Script, draft: UnsignedRequest) -> (StatusCode, String) {
+    response_to(script, signed(&draft)).await
 }
 
 fn action(action: &str, more: &str) -> String {
@@ -211,7 +211,7 @@ async fn authentication_errors_use_query_codes() {
 
     let mut unsigned = signed(&draft(&form));
     unsigned.headers_mut().remove("authorization");
-    let (status, text) = answer(Script::new(), unsigned).await;
+    let (status, text) = response_to(Script::new(), unsigned).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
     expect(&text, "MissingAuthenticationToken");
 
@@ -223,11 +223,11 @@ async fn authentication_errors_use_query_codes() {
 
     let mut tampered = signed(&draft(&form));
     *tampered.body_mut() = Body::from(action("DeleteUser", "&UserName=bert"));
-    let (status, text) = answer(Script::new(), tampered).await;
+    let (status, text) = response_to(Script::new(), tampered).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
     expect(&text, "SignatureDoesNotMatch");
 
-    let (status, text) = answer(Script::new(), signed_for(&draft(&form), "us-east-1", "secretsmanager")).await;
+    let (status, text) = response_to(Script::new(), signed_for(&draft(&form), "us-east-1", "secretsmanager")).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
     expect(&text, "SignatureDoesNotMatch");
     assert!(text.contains("Credential should be scoped to correct service: &#39;iam&#39;."), "{text}");
@@ -240,8 +240,8 @@ async fn global_service_accepts_us_east_1_signature() {
     let abroad = Script { asked_in: "eu-central-1", ..served("eu-central-1") };
     assert_eq!(body(abroad.clone(), draft(&form)).await.0, StatusCode::OK);
     let local = signed_for(&draft(&form), "eu-central-1", "iam");
-    assert_eq!(answer(abroad.clone(), local).await.0, StatusCode::OK);
-    let (status, text) = answer(abroad, signed_for(&draft(&form), "ap-south-1", "iam")).await;
+    assert_eq!(response_to(abroad.clone(), local).await.0, StatusCode::OK);
+    let (status, text) = response_to(abroad, signed_for(&draft(&form), "ap-south-1", "iam")).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
     assert!(text.contains("Credential should be scoped to a valid region."), "{text}");
 }
@@ -298,13 +298,13 @@ async fn exceeded_limits_are_reported_in_xml() {
     for _ in 0..49 {
         many.headers_mut().append("authorization", authorization.clone());
     }
-    let (status, text) = answer(Script::new(), many).await;
+    let (status, text) = response_to(Script::new(), many).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(text.contains("<Code>IncompleteSignature</Code>"), "{text}");
 
     let mut long = signed(&draft(&action("DeleteUser", "&UserName=anna")));
     long.headers_mut().insert("authorization", "A".repeat(1 << 20).parse().unwrap());
-    let (status, text) = answer(Script::new(), long).await;
+    let (status, text) = response_to(Script::new(), long).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(text.contains("<Code>IncompleteSignature</Code>"), "{text}");
 }

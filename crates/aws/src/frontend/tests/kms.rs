@@ -29,7 +29,7 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     })
 }
 
-fn draft(name: &str, body: &str) -> Draft {
+fn draft(name: &str, body: &str) -> UnsignedRequest {
     let mut draft = operation(name, body);
     for (header, value) in &mut draft.headers {
         if header == "x-amz-target" {
@@ -39,7 +39,7 @@ fn draft(name: &str, body: &str) -> Draft {
     draft
 }
 
-fn signed_for(draft: &Draft, service: &str) -> Request {
+fn signed_for(draft: &UnsignedRequest, service: &str) -> Request {
     Request::from_parts(draft.signed("us-east-1", service), Body::from(draft.body.clone()))
 }
 
@@ -64,7 +64,7 @@ async fn kms_requests_and_responses_match_aws() {
 async fn signature_for_other_service_is_rejected() {
     for (draft, signed, wanted) in [
         (draft("GenerateRandom", r#"{"NumberOfBytes":2}"#), "secretsmanager", "kms"),
-        (Draft::usual(), "kms", "secretsmanager"),
+        (UnsignedRequest::typical(), "kms", "secretsmanager"),
     ] {
         let got = send(Script::new(), signed_for(&draft, signed)).await;
         let json: serde_json::Value = serde_json::from_str(&got.body).unwrap();

@@ -24,7 +24,7 @@ use service::api::{
     UpdateSecretInput, UpdateSecretOutput, UpdateSecretVersionStageInput, ValidateResourcePolicyInput,
     VersionDescription,
 };
-use service::{Action, Answer, Intake};
+use service::{Action, Intake, ServiceResponse};
 use std::task::Poll;
 use tower::ServiceExt;
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER};
@@ -41,13 +41,13 @@ mod replication;
 mod resource_policies;
 mod rotation;
 
-use crate::sigv4::aws_signer::{ACCESS_KEY, Draft, NOW, SECRET};
+use crate::sigv4::aws_signer::{ACCESS_KEY, NOW, SECRET, UnsignedRequest};
 
 const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-a1B2c3";
 const VERSION: &str = "6c155336-210f-43ee-9d2d-57a29a32e31c";
 
 /// The operation and error of a request that was rejected before reaching a use case.
-type TurnedAwayCall = (Option<&'static str>, ErrorCode);
+type RejectedCall = (Option<&'static str>, ErrorCode);
 
 #[derive(Clone)]
 struct Script {
@@ -64,7 +64,7 @@ struct Script {
     /// Number of requests for which decoding was attempted.
     decoded: Arc<AtomicUsize>,
     /// Requests that were rejected before decoding.
-    turned_away: Arc<Mutex<Vec<TurnedAwayCall>>>,
+    turned_away: Arc<Mutex<Vec<RejectedCall>>>,
 }
 
 impl Script {
@@ -138,16 +138,20 @@ impl UseCases for Script {
         &self.intake
     }
 
-    fn nameless(&self, _: Option<IpAddr>, error: ApiError) -> ApiError {
+    fn reject_anonymous(&self, _: Option<IpAddr>, error: ApiError) -> ApiError {
         if self.nameless_is_throttled { ErrorCode::Throttling.into() } else { error }
     }
 
-    fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError) {
+    fn record_rejected(&self, request: &Rejected<'_>, error: &ApiError) {
         let operation = request.operation.map(|operation| operation.name);
         self.turned_away.lock().unwrap().push((operation, error.code));
     }
 
-    async fn prove(&self, operation: Option<&'static api::Operation>, caller: &Caller) -> Result<(), ApiError> {
+    async fn preauthenticate(
+        &self,
+        operation: Option<&'static api::Operation>,
+        caller: &Caller,
+    ) -> Result<(), ApiError> {
         assert!(operation.is_some());
         self.authenticated(caller)
     }
@@ -164,16 +168,20 @@ impl UseCases for Script {
         Err(error)
     }
 
-    async fn call(&self, caller: &Caller, mut asked: service::Request) -> Result<Answer<Box<dyn Output>>, ApiError> {
+    async fn call(
+        &self,
+        caller: &Caller,
+        mut asked: service::Request,
+    ) -> Result<ServiceResponse<Box<dyn Output>>, ApiError> {
         self.decoded.fetch_add(1, Ordering::Relaxed);
         self.authenticated(caller)?;
         let output = scripted(&*asked.input());
-        self.fails.clone().map_or(Ok(Answer { output, applied_index: 7, age: asked_age(caller) }), Err)
+        self.fails.clone().map_or(Ok(ServiceResponse { output, applied_index: 7, age: requested_max_age(caller) }), Err)
     }
 }
 
 /// Returns the requested maximum age, which the script reports as the age of its data.
-fn asked_age(caller: &Caller) -> Option<Duration> {
+fn requested_max_age(caller: &Caller) -> Option<Duration> {
     match caller.consistency.as_deref()?.parse() {
         Ok(Consistency::Stale { max_age }) => max_age,
         _ => None,
@@ -254,13 +262,13 @@ fn scripted(input: &dyn Any) -> Box<dyn Output> {
 
 /// A fully read response.
 #[derive(Debug)]
-struct Got {
+struct TestResponse {
     status: StatusCode,
     headers: HeaderMap,
     body: String,
 }
 
-impl Got {
+impl TestResponse {
     /// Returns an error's code and message, after checking the parts that every error must have.
     fn error(&self) -> (&str, String) {
         let json: serde_json::Value = serde_json::from_str(&self.body).unwrap();
@@ -274,24 +282,24 @@ impl Got {
     }
 }
 
-async fn send(script: Script, request: Request) -> Got {
+async fn send(script: Script, request: Request) -> TestResponse {
     let (head, body) = handler_of(script).oneshot(request).await.unwrap().into_parts();
     assert_eq!(head.headers[CONTENT_TYPE], "application/x-amz-json-1.1");
     let request_id = head.headers["x-amzn-requestid"].to_str().unwrap();
     assert!(Uuid::try_parse(request_id).is_ok(), "{request_id}");
     let body = body.collect().await.unwrap().to_bytes();
-    Got { status: head.status, headers: head.headers, body: String::from_utf8(body.to_vec()).unwrap() }
+    TestResponse { status: head.status, headers: head.headers, body: String::from_utf8(body.to_vec()).unwrap() }
 }
 
-fn operation(name: &str, body: &str) -> Draft {
-    let mut draft = Draft::usual();
+fn operation(name: &str, body: &str) -> UnsignedRequest {
+    let mut draft = UnsignedRequest::typical();
     draft.headers.retain(|(name, _)| name != "x-amz-target");
     draft.headers.push(("x-amz-target".to_owned(), format!("secretsmanager.{name}")));
     draft.body = body.as_bytes().to_vec();
     draft
 }
 
-fn signed(draft: &Draft) -> Request {
+fn signed(draft: &UnsignedRequest) -> Request {
     Request::from_parts(draft.signed("us-east-1", "secretsmanager"), Body::from(draft.body.clone()))
 }
 
@@ -395,11 +403,11 @@ async fn every_operation_gets_a_response() {
 
 #[tokio::test]
 async fn response_has_applied_index_and_age() {
-    let fresh = send(Script::new(), signed(&Draft::usual())).await;
+    let fresh = send(Script::new(), signed(&UnsignedRequest::typical())).await;
     assert_eq!(fresh.headers[APPLIED_INDEX_HEADER], "7");
     assert!(!fresh.headers.contains_key(AGE_HEADER));
 
-    let mut draft = Draft::usual();
+    let mut draft = UnsignedRequest::typical();
     draft.headers.push((CONSISTENCY_HEADER.to_owned(), "stale; max-age=5".to_owned()));
     let stale = send(Script::new(), signed(&draft)).await;
     assert_eq!((stale.status, &stale.headers[AGE_HEADER]), (StatusCode::OK, &"5000".parse().unwrap()));
@@ -410,13 +418,13 @@ async fn response_has_applied_index_and_age() {
 
 #[tokio::test]
 async fn unsigned_consistency_header_is_rejected() {
-    let mut added = signed(&Draft::usual());
+    let mut added = signed(&UnsignedRequest::typical());
     added.headers_mut().insert(CONSISTENCY_HEADER, "stale".parse().unwrap());
     let got = send(Script::new(), added).await;
     let text = "'x-conclave-consistency' must be a 'SignedHeader' in the AWS Authorization.";
     assert_eq!(got.error(), ("InvalidSignatureException", text.to_owned()));
 
-    let mut draft = Draft::usual();
+    let mut draft = UnsignedRequest::typical();
     draft.headers.push((CONSISTENCY_HEADER.to_owned(), "linearizable".to_owned()));
     let mut changed = signed(&draft);
     changed.headers_mut().insert(CONSISTENCY_HEADER, "stale".parse().unwrap());
@@ -432,18 +440,20 @@ async fn unsigned_consistency_header_is_rejected() {
 #[tokio::test]
 async fn service_errors_keep_code_and_spelling() {
     for code in ErrorCode::ALL {
-        let got = send(Script::failing(ApiError::new(*code, "what was wrong")), signed(&Draft::usual())).await;
+        let got =
+            send(Script::failing(ApiError::new(*code, "what was wrong")), signed(&UnsignedRequest::typical())).await;
         assert_eq!(got.error(), (code.aws_name(), "what was wrong".to_owned()));
         let outcome = got.headers.get("x-conclave-outcome").map(|value| value.to_str().unwrap());
         assert_eq!(outcome, (*code == ErrorCode::OutcomeUnknown).then_some("unknown"));
     }
-    let got = send(Script::failing(ApiError::new(ErrorCode::Serialization, "")), signed(&Draft::usual())).await;
+    let got =
+        send(Script::failing(ApiError::new(ErrorCode::Serialization, "")), signed(&UnsignedRequest::typical())).await;
     assert_eq!(got.body, r#"{"__type":"SerializationException"}"#);
 }
 
 #[tokio::test]
 async fn bad_requests_have_clear_errors() {
-    let usual = || signed(&Draft::usual());
+    let usual = || signed(&UnsignedRequest::typical());
     let body = |body: &str| signed(&operation("GetSecretValue", body));
     let with = |mut request: Request, name: &'static str, value: &str| {
         request.headers_mut().insert(name, value.parse().unwrap());
@@ -523,29 +533,29 @@ async fn memory_exhaustion_is_reported_before_reading_body() {
     while let Ok(held) = intake.begin(None, 0) {
         all.push(held);
     }
-    let (head, _) = signed(&Draft::usual()).into_parts();
+    let (head, _) = signed(&UnsignedRequest::typical()).into_parts();
     let unread = Body::from_stream(stream::poll_fn(|_| -> Poll<Option<io::Result<Bytes>>> { panic!("it was read") }));
     let got = send(script.clone(), Request::from_parts(head, unread)).await;
     assert_eq!(got.error().0, "ServiceUnavailable");
     assert_eq!(got.status, StatusCode::SERVICE_UNAVAILABLE);
     drop(all);
-    assert_eq!(send(script, signed(&Draft::usual())).await.status, StatusCode::OK);
+    assert_eq!(send(script, signed(&UnsignedRequest::typical())).await.status, StatusCode::OK);
     assert_eq!(intake.held(), 0);
 }
 
 #[tokio::test]
 async fn repeated_anonymous_requests_are_throttled() {
     let script = Script { nameless_is_throttled: true, ..Script::new() };
-    let mut request = signed(&Draft::usual());
+    let mut request = signed(&UnsignedRequest::typical());
     request.headers_mut().remove("authorization");
     let got = send(script.clone(), request).await;
     assert_eq!(got.error(), ("ThrottlingException", "Rate exceeded".to_owned()));
-    assert_eq!(send(script, signed(&Draft::usual())).await.status, StatusCode::OK);
+    assert_eq!(send(script, signed(&UnsignedRequest::typical())).await.status, StatusCode::OK);
 }
 
 #[tokio::test]
 async fn wrong_region_or_service_is_rejected() {
-    let draft = Draft::usual();
+    let draft = UnsignedRequest::typical();
     for (region, service, text) in
         [("us-west-9", "secretsmanager", "valid region"), ("us-east-1", "sts", "correct service")]
     {
@@ -559,7 +569,7 @@ async fn wrong_region_or_service_is_rejected() {
 
 #[tokio::test]
 async fn http2_request_needs_no_host_header() {
-    let (mut head, body) = signed(&Draft::usual()).into_parts();
+    let (mut head, body) = signed(&UnsignedRequest::typical()).into_parts();
     head.headers.remove(HOST);
     head.uri = "https://localhost:7400/".parse().unwrap();
     let got = send(Script::new(), Request::from_parts(head, body)).await;
@@ -568,7 +578,7 @@ async fn http2_request_needs_no_host_header() {
 
 #[tokio::test(start_paused = true)]
 async fn stalled_body_times_out() {
-    let (head, _) = signed(&Draft::usual()).into_parts();
+    let (head, _) = signed(&UnsignedRequest::typical()).into_parts();
     let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
     let body = Body::from_stream(begun.chain(stream::pending()));
     let got = send(Script::new(), Request::from_parts(head, body)).await;

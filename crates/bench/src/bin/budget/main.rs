@@ -29,12 +29,12 @@ use crate::workloads::Workload;
 const NODES: usize = 3;
 const USER: &str = "costly";
 /// Interval between health checks.
-const PULSE: Duration = Duration::from_millis(5);
+const HEALTH_INTERVAL: Duration = Duration::from_millis(5);
 /// Interval between samples of a node's memory.
-const GLANCE: Duration = Duration::from_millis(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 /// Upper limits for health check latency and for a node's memory growth in bytes.
-const HEALTH_BAR: Duration = Duration::from_millis(200);
-const MEMORY_BAR: usize = 200_000_000;
+const HEALTH_TARGET: Duration = Duration::from_millis(200);
+const MEMORY_TARGET: usize = 200_000_000;
 
 /// Measure the impact of expensive requests and the memory held for unauthenticated clients.
 #[derive(Clone, Debug, Parser)]
@@ -42,7 +42,7 @@ const MEMORY_BAR: usize = 200_000_000;
 struct Args {
     /// The benchmark to run (default: all).
     #[arg(value_enum)]
-    what: Option<What>,
+    what: Option<Benchmark>,
     /// Number of concurrent expensive requests.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     costly: u16,
@@ -67,7 +67,7 @@ struct Args {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum What {
+enum Benchmark {
     /// CPU time.
     Work,
     /// Memory use.
@@ -87,19 +87,19 @@ async fn main() -> Result<()> {
 
 async fn run(args: &Args) -> Result<()> {
     let is_selected = |what| args.what.is_none_or(|selected| selected == what);
-    if is_selected(What::Work) {
+    if is_selected(Benchmark::Work) {
         work(args).await?;
     }
-    if is_selected(What::Memory) {
+    if is_selected(Benchmark::Memory) {
         memory(args).await?;
     }
-    if is_selected(What::Tenants) {
+    if is_selected(Benchmark::Tenants) {
         tenants::run(args).await?;
     }
     Ok(())
 }
 
-fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
@@ -149,7 +149,7 @@ async fn work(args: &Args) -> Result<()> {
         ),
         kind("BatchGetSecretValue, policy", &user, "BatchGetSecretValue", json!({"SecretIdList": ids}), &agent),
     ];
-    say(format_args!(
+    print_line(format_args!(
         "{} concurrent expensive requests to the leader, {NODES} single-threaded nodes, {} secrets",
         args.costly, args.secrets
     ))?;
@@ -161,7 +161,7 @@ async fn work(args: &Args) -> Result<()> {
 
 /// Creates a user whose policy is expensive to evaluate.
 async fn user(root: &SignedClient) -> Result<SignedClient> {
-    let done = |answer: testkit::signed_client::Answer| {
+    let done = |answer: testkit::signed_client::AwsResponse| {
         ensure!(answer.status.is_success(), "{}", answer.body);
         Ok(answer)
     };
@@ -175,7 +175,7 @@ async fn user(root: &SignedClient) -> Result<SignedClient> {
 
 async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -> Result<()> {
     let before = leadership(cluster, leader).await?;
-    let pulse = Pulse::start(cluster.signed(leader)?);
+    let pulse = HealthPoller::start(cluster.signed(leader)?);
     let rounds = if args.quick { 1 } else { args.requests.div_ceil(args.costly) };
     let begun = Instant::now();
     let mut clients = JoinSet::new();
@@ -204,8 +204,8 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
     let took = begun.elapsed();
     let health = pulse.stop().await?;
     let after = leadership(cluster, leader).await?;
-    let is_good = before == after && health.slowest <= HEALTH_BAR;
-    say(format_args!(
+    let is_good = before == after && health.slowest <= HEALTH_TARGET;
+    print_line(format_args!(
         "{:<32} {took:>8.1?}, slowest response {slowest:.1?} ({}); /healthz {} times, median {:.1?}, slowest \
          {:.1?}; leader {} in term {}, previously {} in term {}{}",
         kind.what,
@@ -230,7 +230,7 @@ async fn leadership(cluster: &Cluster, leader: u64) -> Result<(u64, u64)> {
 }
 
 /// A background task that polls a node's health check.
-struct Pulse {
+struct HealthPoller {
     stop: Arc<AtomicBool>,
     task: JoinHandle<Result<Vec<Duration>>>,
 }
@@ -241,7 +241,7 @@ struct Health {
     slowest: Duration,
 }
 
-impl Pulse {
+impl HealthPoller {
     fn start(node: SignedClient) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
@@ -254,7 +254,7 @@ impl Pulse {
                 let answer = connection.send(request).await?;
                 times.push(asked.elapsed());
                 ensure!(answer.status.is_success(), "/healthz: {}", answer.status);
-                tokio::time::sleep(PULSE).await;
+                tokio::time::sleep(HEALTH_INTERVAL).await;
             }
             Ok(times)
         });
@@ -285,7 +285,7 @@ enum Format {
 }
 
 async fn memory(args: &Args) -> Result<()> {
-    say(format_args!(
+    print_line(format_args!(
         "{} concurrent requests of {} bytes with invalid credentials",
         args.strangers,
         limits::REQUEST_BODY_BYTES
@@ -293,10 +293,10 @@ async fn memory(args: &Args) -> Result<()> {
     for has_quorum in [true, false] {
         for format in [Format::SecretsManager, Format::Kms, Format::Iam, Format::Sts, Format::Grpc] {
             // Use a fresh cluster for each API, because a process may retain freed memory.
-            let grown = grown(format, has_quorum, args).await?;
+            let grown = peak_growth(format, has_quorum, args).await?;
             let quorum = if has_quorum { "with a quorum" } else { "without a quorum" };
-            let verdict = if grown <= MEMORY_BAR { "" } else { "  MISSED TARGET" };
-            say(format_args!(
+            let verdict = if grown <= MEMORY_TARGET { "" } else { "  MISSED TARGET" };
+            print_line(format_args!(
                 "{:<16} {quorum:<18} the node grew by {:>4} MB{verdict}",
                 format!("{format:?}"),
                 grown / 1_000_000
@@ -307,11 +307,12 @@ async fn memory(args: &Args) -> Result<()> {
 }
 
 /// Returns a node's peak memory growth, in bytes, under unauthenticated requests.
-async fn grown(format: Format, has_quorum: bool, args: &Args) -> Result<usize> {
+async fn peak_growth(format: Format, has_quorum: bool, args: &Args) -> Result<usize> {
     let cluster = Cluster::start(NODES)?;
     cluster.settled().await?;
     let asked = cluster.leader(None).await?;
-    let strangers = (0..args.strangers).map(|_| Stranger::new(&cluster, asked, format)).collect::<Result<Vec<_>>>()?;
+    let strangers =
+        (0..args.strangers).map(|_| UnauthenticatedClient::new(&cluster, asked, format)).collect::<Result<Vec<_>>>()?;
     if !has_quorum {
         for other in cluster.ids()?.into_iter().filter(|id| *id != asked) {
             cluster.pause(other)?;
@@ -321,25 +322,25 @@ async fn grown(format: Format, has_quorum: bool, args: &Args) -> Result<usize> {
     let before = resident(pid)?;
     let mut sent = JoinSet::new();
     for stranger in strangers {
-        sent.spawn(stranger.ask());
+        sent.spawn(stranger.send());
     }
     let mut most = before;
     while !sent.is_empty() {
         most = most.max(resident(pid)?);
         // The responses do not matter. Some requests are rejected for lack of capacity.
         while sent.try_join_next().is_some() {}
-        tokio::time::sleep(GLANCE).await;
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
     Ok(most - before)
 }
 
 /// A client with a large request and invalid credentials.
-enum Stranger {
+enum UnauthenticatedClient {
     Signed(Box<(SignedClient, Request<Bytes>)>),
     Certified(Box<SecretsClient<tonic::transport::Channel>>, Box<CreateSecretRequest>),
 }
 
-impl Stranger {
+impl UnauthenticatedClient {
     fn new(cluster: &Cluster, node: u64, format: Format) -> Result<Self> {
         let invented = cluster.signed(node)?.with_key("AKIAINVENTEDINVENTED", "invented");
         let room = limits::REQUEST_BODY_BYTES;
@@ -357,10 +358,10 @@ impl Stranger {
                 let request = kms.request("CreateKey", &json(r#"{"Tags":["#, "]}"));
                 (kms, request)
             }
-            Format::Iam => form(&invented.of_iam(), "CreateUser", "2010-05-08"),
-            Format::Sts => form(&invented.of_sts(), "AssumeRole", "2011-06-15"),
+            Format::Iam => form(&invented.for_iam(), "CreateUser", "2010-05-08"),
+            Format::Sts => form(&invented.for_sts(), "AssumeRole", "2011-06-15"),
             Format::Grpc => {
-                let channel = cluster.channel_by(node, "spiffe://nobody/at-all")?;
+                let channel = cluster.channel_as(node, "spiffe://nobody/at-all")?;
                 // Each empty tag takes two bytes on the wire.
                 let mut request = requests::create_secret("s", "token", "value");
                 request.tags = vec![proto::secrets::v1::Tag::default(); room / 2 - 100];
@@ -371,7 +372,7 @@ impl Stranger {
         Ok(Self::Signed(Box::new((client, request))))
     }
 
-    async fn ask(self) -> Result<()> {
+    async fn send(self) -> Result<()> {
         match self {
             Self::Signed(signed) => {
                 let (client, request) = *signed;

@@ -1,7 +1,7 @@
 //! Benchmarks tenant isolation: one account sends its most expensive requests while the alarms of another are timed.
 //!
-//! Each workload runs on a new cluster. The leader must not change, its `/healthz` must respond within [`HEALTH_BAR`],
-//! and alarms must arrive within [`ALARM_BAR`].
+//! Each workload runs on a new cluster. The leader must not change, its `/healthz` must respond within [`HEALTH_TARGET`],
+//! and alarms must arrive within [`ALARM_TARGET`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::workloads::{Tenant, Workload};
-use crate::{Args, HEALTH_BAR, NODES, Pulse, leadership, say};
+use crate::{Args, HEALTH_TARGET, HealthPoller, NODES, leadership, print_line};
 
 /// Maximum acceptable delay from changing an alarm's rule to receiving its notification.
-const ALARM_BAR: Duration = Duration::from_secs(5);
+const ALARM_TARGET: Duration = Duration::from_secs(5);
 /// The time after which an alarm counts as lost.
 const ALARM_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a client waits after a rejected request.
@@ -24,15 +24,15 @@ const BACKOFF: Duration = Duration::from_millis(50);
 const ALARM_PATH: &str = "/alarm";
 
 pub(crate) async fn run(args: &Args) -> Result<()> {
-    say(format_args!(
+    print_line(format_args!(
         "one tenant, {} requests in flight for {} s, {NODES} single-threaded nodes; targets: /healthz \
-         {HEALTH_BAR:?}, alarms {ALARM_BAR:?}",
+         {HEALTH_TARGET:?}, alarms {ALARM_TARGET:?}",
         args.costly, args.seconds
     ))?;
     let workloads = if args.only.is_empty() { Workload::value_variants() } else { &args.only };
     for workload in workloads {
         if let Err(error) = Box::pin(measure(*workload, args)).await {
-            say(format_args!("{:<18} failed: {error:#}  MISSED TARGET", format!("{workload:?}")))?;
+            print_line(format_args!("{:<18} failed: {error:#}  MISSED TARGET", format!("{workload:?}")))?;
         }
     }
     Ok(())
@@ -49,7 +49,7 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
 
     let before = leadership(&cluster, leader).await?;
     // Use a separate client, so that alarms do not wait for a connection that the tenant is using.
-    let (pulse, victim) = (Pulse::start(first), cluster.signed(leader)?);
+    let (pulse, victim) = (HealthPoller::start(first), cluster.signed(leader)?);
     let end = Instant::now() + Duration::from_secs(args.seconds.into());
     let mut clients = JoinSet::new();
     for _ in 0..args.costly {
@@ -76,10 +76,10 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
     let health = pulse.stop().await?;
     let after = leadership(&cluster, leader).await?;
 
-    let on_time = delays.iter().flatten().filter(|delay| **delay <= ALARM_BAR).count();
+    let on_time = delays.iter().flatten().filter(|delay| **delay <= ALARM_TARGET).count();
     let slowest = delays.iter().map(|delay| delay.unwrap_or(ALARM_TIMEOUT)).max().unwrap_or_default();
-    let is_good = before == after && health.slowest <= HEALTH_BAR && on_time == delays.len();
-    say(format_args!(
+    let is_good = before == after && health.slowest <= HEALTH_TARGET && on_time == delays.len();
+    print_line(format_args!(
         "{:<18} {accepted:>5} accepted, {rejected:>5} rejected; {} elections; /healthz median {:.1?}, slowest {:.1?}; \
          {on_time} of {} alarms on time, slowest {slowest:.1?}{}",
         format!("{workload:?}"),

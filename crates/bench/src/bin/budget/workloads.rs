@@ -151,7 +151,7 @@ async fn watches(tenant: &Tenant<'_>) -> Result<Prepared> {
     tenant.client.iam("CreateUser", &[("UserName", "watcher")]).await?.success()?;
     let bind = ["iam", "bind-certificate", "--certificate-uri", CERTIFICATE_URI, "--user-name", "watcher"];
     tenant.conclave(&bind)?;
-    let channel = tenant.cluster.channel_by(tenant.node, CERTIFICATE_URI)?;
+    let channel = tenant.cluster.channel_as(tenant.node, CERTIFICATE_URI)?;
     Ok(Prepared::Watch { channel, open: Mutex::default(), sent: AtomicU64::new(0) })
 }
 
@@ -165,8 +165,8 @@ async fn filter_policies(client: &SignedClient, webhook: &Webhook) -> Result<Pre
     }
     let message = json!({ "a": vec![2; 131_000] }).to_string();
     Prepared::signed(
-        client.of_sns(),
-        [client.of_sns().query_request("Publish", &[("TopicArn", &topic), ("Message", &message)])],
+        client.for_sns(),
+        [client.for_sns().query_request("Publish", &[("TopicArn", &topic), ("Message", &message)])],
     )
 }
 
@@ -175,11 +175,11 @@ fn gzip(client: &SignedClient) -> Result<Prepared> {
     let body = [header, &four_empty_blocks.repeat(200_000)[..], b"\x03\x00", &[0; 8]].concat();
     let mut request = client.form("PutMetricData", "").map(|_| Bytes::from(body));
     request.headers_mut().insert("content-encoding", HeaderValue::from_static("gzip"));
-    Prepared::signed(client.of_cloudwatch(), [request])
+    Prepared::signed(client.for_cloudwatch(), [request])
 }
 
 fn filter_pattern(client: &SignedClient) -> Result<Prepared> {
-    let (logs, pattern) = (client.of_logs(), format!("{{{}}}", ["$.*=a"; 146].join("||")));
+    let (logs, pattern) = (client.for_logs(), format!("{{{}}}", ["$.*=a"; 146].join("||")));
     let body = json!({ "filterPattern": pattern, "logEventMessages": [json!(vec![1; 500_000]).to_string()] });
     let request = logs.request("TestMetricFilter", &body.to_string());
     Prepared::signed(logs, [request])
@@ -199,10 +199,10 @@ async fn composite_alarms(client: &SignedClient, count: usize) -> Result<Prepare
     }
     let set = |state| {
         client
-            .of_cloudwatch()
+            .for_cloudwatch()
             .query_request("SetAlarmState", &[("AlarmName", "b"), ("StateValue", state), ("StateReason", "-")])
     };
-    Prepared::signed(client.of_cloudwatch(), ["ALARM", "OK"].map(set))
+    Prepared::signed(client.for_cloudwatch(), ["ALARM", "OK"].map(set))
 }
 
 async fn dead_receivers(client: &SignedClient, webhook: &Webhook) -> Result<Prepared> {
@@ -213,8 +213,8 @@ async fn dead_receivers(client: &SignedClient, webhook: &Webhook) -> Result<Prep
     }
     topics.dedup();
     let publish =
-        |topic: &String| client.of_sns().query_request("Publish", &[("TopicArn", topic), ("Message", "news")]);
-    Prepared::signed(client.of_sns(), topics.iter().map(publish))
+        |topic: &String| client.for_sns().query_request("Publish", &[("TopicArn", topic), ("Message", "news")]);
+    Prepared::signed(client.for_sns(), topics.iter().map(publish))
 }
 
 async fn console_editor(tenant: &Tenant<'_>) -> Result<Prepared> {

@@ -40,8 +40,8 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 16)]
     connections: usize,
     /// Operations to measure.
-    #[arg(long, value_delimiter = ',', default_values_t = [Measured::Put, Measured::Get])]
-    operations: Vec<Measured>,
+    #[arg(long, value_delimiter = ',', default_values_t = [OperationArg::Put, OperationArg::Get])]
+    operations: Vec<OperationArg>,
     /// Client counts at which to also measure HTTP/1.1 with SigV4 [default: 16,64].
     #[arg(long, value_delimiter = ',')]
     http_clients: Option<Vec<usize>>,
@@ -88,22 +88,22 @@ pub(crate) enum Output {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Measured {
+enum OperationArg {
     Put,
     Get,
 }
 
-impl std::fmt::Display for Measured {
+impl std::fmt::Display for OperationArg {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(Operation::from(*self).name())
     }
 }
 
-impl From<Measured> for Operation {
-    fn from(measured: Measured) -> Self {
+impl From<OperationArg> for Operation {
+    fn from(measured: OperationArg) -> Self {
         match measured {
-            Measured::Put => Self::Put,
-            Measured::Get => Self::Get,
+            OperationArg::Put => Self::Put,
+            OperationArg::Get => Self::Get,
         }
     }
 }

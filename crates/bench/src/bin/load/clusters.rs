@@ -25,7 +25,7 @@ pub(crate) struct Memory {
 }
 
 /// The production log segment size. `conclave dev` uses short segments by default.
-const INSTALLED: [(&str, &str); 1] = [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "67108864")];
+const PRODUCTION_SETTINGS: [(&str, &str); 1] = [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "67108864")];
 const TWO_MACHINES: [(&str, &str); 1] = [("CONCLAVE_AUDIT_DURABLE", "two-machines")];
 /// The secrets-per-region quota for benchmarks.
 const SECRETS_PER_REGION: u64 = 10_000_000;
@@ -33,12 +33,12 @@ const SECRETS_PER_REGION: u64 = 10_000_000;
 impl Clusters {
     /// Starts both clusters, empty.
     pub(crate) async fn start(plan: &Plan) -> Result<Self> {
-        Self::of_three(plan.etcd.as_deref(), if plan.two_machines { &TWO_MACHINES } else { &[] }).await
+        Self::start_with(plan.etcd.as_deref(), if plan.two_machines { &TWO_MACHINES } else { &[] }).await
     }
 
     /// Starts Conclave with additional `settings`, and etcd if its binary is given.
-    pub(crate) async fn of_three(etcd: Option<&Path>, settings: &[(&str, &str)]) -> Result<Self> {
-        let conclave = Self::with(settings)?.conclave;
+    pub(crate) async fn start_with(etcd: Option<&Path>, settings: &[(&str, &str)]) -> Result<Self> {
+        let conclave = Self::start_conclave(settings)?.conclave;
         // The largest data sets exceed the default quota.
         conclave.client()?.set_quota("secrets-per-region", SECRETS_PER_REGION).await?;
         let etcd = match etcd {
@@ -49,13 +49,13 @@ impl Clusters {
     }
 
     /// Starts only Conclave, with additional `settings`.
-    pub(crate) fn with(settings: &[(&str, &str)]) -> Result<Self> {
-        Ok(Self { conclave: Cluster::start_with(NODES, &[&INSTALLED, settings].concat())?, etcd: None })
+    pub(crate) fn start_conclave(settings: &[(&str, &str)]) -> Result<Self> {
+        Ok(Self { conclave: Cluster::start_with(NODES, &[&PRODUCTION_SETTINGS, settings].concat())?, etcd: None })
     }
 
     /// Starts a cluster from another Conclave binary.
-    pub(crate) fn of_build(binary: &Path) -> Result<Self> {
-        Ok(Self { conclave: Cluster::start_build(binary, NODES, &INSTALLED)?, etcd: None })
+    pub(crate) fn start_build(binary: &Path) -> Result<Self> {
+        Ok(Self { conclave: Cluster::start_build(binary, NODES, &PRODUCTION_SETTINGS)?, etcd: None })
     }
 
     pub(crate) fn conclave_pids(&self) -> Result<Vec<u32>> {

@@ -42,19 +42,19 @@ impl Operation {
 
 /// A sequence of secrets that avoids neighbours and visits all equally often, because versions per secret are limited.
 #[derive(Debug)]
-pub(crate) struct Order {
+pub(crate) struct SecretSequence {
     secrets: usize,
     taken: AtomicUsize,
     drawn: Option<u32>,
 }
 
-impl Order {
+impl SecretSequence {
     pub(crate) const fn new(secrets: usize) -> Self {
         Self { secrets, taken: AtomicUsize::new(0), drawn: None }
     }
 
     /// Creates a sequence that picks secrets uniformly at random, independently of their creation order.
-    pub(crate) const fn drawn(secrets: usize, seed: u32) -> Self {
+    pub(crate) const fn random(secrets: usize, seed: u32) -> Self {
         Self { drawn: Some(seed), ..Self::new(secrets) }
     }
 
@@ -87,7 +87,7 @@ fn modulo(number: u64, count: usize) -> usize {
 
 /// When a run stops.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Extent {
+pub(crate) enum StopCondition {
     /// After each secret has been visited once. The sequence must be unused.
     Once,
     /// After a fixed time.
@@ -118,22 +118,22 @@ pub(crate) struct Run {
 pub(crate) async fn drive(
     contestant: &mut Contestant,
     operation: Operation,
-    order: &Arc<Order>,
+    order: &Arc<SecretSequence>,
     value: &Arc<str>,
-    extent: Extent,
+    extent: StopCondition,
 ) -> Result<Run> {
     let before = Usage::now(&contestant.pids)?;
     let began = Instant::now();
     let (turns, end, attempts) = match extent {
-        Extent::Once => (order.secrets, None, FILL_ATTEMPTS),
-        Extent::During(time) => (usize::MAX, Some(began + time), 1),
+        StopCondition::Once => (order.secrets, None, FILL_ATTEMPTS),
+        StopCondition::During(time) => (usize::MAX, Some(began + time), 1),
     };
     let mut clients = JoinSet::new();
     for mut way in contestant.ways.drain(..) {
         let (order, value) = (order.clone(), value.clone());
         let next = move || end.is_none_or(|end| Instant::now() < end).then(|| order.take(turns)).flatten();
         clients.spawn(async move {
-            let mut seen = Seen::default();
+            let mut seen = ClientStats::default();
             while let Some(secret) = next() {
                 for attempt in 1..=attempts {
                     let sent = Instant::now();
@@ -152,7 +152,7 @@ pub(crate) async fn drive(
             (seen, way)
         });
     }
-    let (seen, ways): (Vec<Seen>, Vec<_>) = clients.join_all().await.into_iter().unzip();
+    let (seen, ways): (Vec<ClientStats>, Vec<_>) = clients.join_all().await.into_iter().unzip();
     let elapsed = began.elapsed();
     let used = Usage::now(&contestant.pids)?.since(before);
     contestant.ways = ways;
@@ -161,20 +161,20 @@ pub(crate) async fn drive(
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct ClientStats {
     latencies: Vec<Duration>,
     errors: usize,
     first_error: Option<String>,
 }
 
-impl Seen {
+impl ClientStats {
     fn fail(&mut self, error: String) {
         self.errors += 1;
         self.first_error.get_or_insert(error);
     }
 }
 
-fn summary(seen: Vec<Seen>, elapsed: Duration, used: Usage, resident: u64) -> Result<Run> {
+fn summary(seen: Vec<ClientStats>, elapsed: Duration, used: Usage, resident: u64) -> Result<Run> {
     let errors = seen.iter().map(|client| client.errors).sum();
     let first_error = seen.iter().find_map(|client| client.first_error.clone());
     let mut latencies: Vec<Duration> = seen.into_iter().flat_map(|client| client.latencies).collect();
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn stride_visits_every_secret_equally() {
         for secrets in [1, 7, 1_000, 10_000] {
-            let order = Order::new(secrets);
+            let order = SecretSequence::new(secrets);
             for round in 1..=2 {
                 let mut seen: Vec<usize> = (0..secrets).map(|_| order.take(usize::MAX).unwrap()).collect();
                 seen.sort_unstable();
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn random_order_is_roughly_uniform() {
-        let order = Order::drawn(10, 3);
+        let order = SecretSequence::random(10, 3);
         let mut counts = [0; 10];
         (0..10_000).for_each(|_| counts[order.take(usize::MAX).unwrap()] += 1);
         assert!(counts.iter().all(|count| (800..1_200).contains(count)), "{counts:?}");
@@ -226,13 +226,14 @@ mod tests {
 
     #[test]
     fn errors_do_not_count_as_requests() {
-        let mut seen = Seen { latencies: (1..=200).map(Duration::from_millis).collect(), ..Seen::default() };
+        let mut seen =
+            ClientStats { latencies: (1..=200).map(Duration::from_millis).collect(), ..ClientStats::default() };
         (0..300).for_each(|number| seen.fail(format!("error {number}")));
         let used = Usage { servers: 0.5, generator: 0.25, machine: 2.0, written: Some(20_000) };
         let run = summary(vec![seen], Duration::from_secs(2), used, 1).unwrap();
         assert_eq!((run.requests, run.errors, run.first_error.as_deref()), (200, 300, Some("error 0")));
         assert_eq!((run.per_second, run.p50_ms, run.p99_ms), (100.0, 101.0, 199.0));
         assert_eq!((run.server_cpu_us, run.client_cpu_us, run.written_bytes), (2_500.0, 1_250.0, Some(100.0)));
-        assert!(summary(vec![Seen::default()], Duration::from_secs(1), used, 1).is_err());
+        assert!(summary(vec![ClientStats::default()], Duration::from_secs(1), used, 1).is_err());
     }
 }

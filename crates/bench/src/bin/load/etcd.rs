@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use net::pki::CertificateAuthority;
 use rustix::process::Signal;
 use tempfile::TempDir;
-use testkit::{PATIENCE, Program, process, until, until_async};
+use testkit::{Program, WAIT_TIMEOUT, process, until, until_async};
 use tokio_rustls::rustls::ClientConfig;
 use types::{ClusterId, NodeId};
 
@@ -51,7 +51,7 @@ impl EtcdCluster {
             peer.iter().enumerate().map(|(number, port)| format!("m{number}=https://127.0.0.1:{port}")).collect();
         let mut members = Vec::new();
         for number in 0..NODES {
-            let program = program_of(program, dir.path(), number, client[number], peer[number], &peers.join(","));
+            let program = member_command(program, dir.path(), number, client[number], peer[number], &peers.join(","));
             let server = spawn(&program, dir.path(), number)?;
             members.push(Member { program, server, client_addr: format!("127.0.0.1:{}", client[number]) });
         }
@@ -86,7 +86,7 @@ impl EtcdCluster {
         Ok(())
     }
 
-    pub(crate) fn start_again(&mut self, numbers: &[usize]) -> Result<()> {
+    pub(crate) fn restart(&mut self, numbers: &[usize]) -> Result<()> {
         for number in numbers {
             let member = &mut self.members[*number];
             member.server = spawn(&member.program, self.dir.path(), *number)?;
@@ -98,7 +98,7 @@ impl EtcdCluster {
     pub(crate) async fn ready(&self) -> Result<()> {
         for number in 0..self.members.len() {
             let client = self.client(number)?;
-            until_async("etcd to accept a write", PATIENCE, async || {
+            until_async("etcd to accept a write", WAIT_TIMEOUT, async || {
                 let mut client = client.clone();
                 let put = client.put("ready".to_owned(), Arc::from("1"));
                 let asked = tokio::time::timeout(Duration::from_secs(1), put).await;
@@ -149,7 +149,7 @@ fn data(dir: &Path, number: usize) -> PathBuf {
     dir.join(format!("m{number}"))
 }
 
-fn program_of(program: &Path, dir: &Path, number: usize, client: u16, peer: u16, peers: &str) -> Program {
+fn member_command(program: &Path, dir: &Path, number: usize, client: u16, peer: u16, peers: &str) -> Program {
     let file = |name: &str| dir.join(name).display().to_string();
     let (client, peer) = (format!("https://127.0.0.1:{client}"), format!("https://127.0.0.1:{peer}"));
     Program::new(program, dir)

@@ -14,7 +14,7 @@ use proto::monitoring::v1::{DescribeAlarmsRequest, Dimension, PutMetricAlarmRequ
 use testkit::Cluster;
 
 use crate::clusters::Clusters;
-use crate::driver::{self, Extent, Operation, Order};
+use crate::driver::{self, Operation, SecretSequence, StopCondition};
 use crate::target::Contestant;
 use crate::{progress, report, scale_report};
 
@@ -41,15 +41,15 @@ pub(crate) struct MonitoringArgs {
 
 pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
     progress("starting the clusters")?;
-    let clusters = [Clusters::with(&[WITHOUT_COUNTING])?, Clusters::with(&[])?];
+    let clusters = [Clusters::start_conclave(&[WITHOUT_COUNTING])?, Clusters::start_conclave(&[])?];
     let monitored = &clusters[1].conclave;
     put_alarms(monitored, args.alarms).await?;
     let value: Arc<str> = "v".repeat(VALUE_BYTES).into();
-    let order = || Arc::new(Order::new(SECRETS));
+    let order = || Arc::new(SecretSequence::new(SECRETS));
     let mut contestants = Vec::new();
     for clusters in &clusters {
         let mut contestant = Contestant::grpc(clusters, args.clients.into(), CONNECTIONS)?;
-        driver::drive(&mut contestant, Operation::Create, &order(), &value, Extent::Once).await?;
+        driver::drive(&mut contestant, Operation::Create, &order(), &value, StopCondition::Once).await?;
         contestants.push(contestant);
     }
 
@@ -59,7 +59,7 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
         // Alternate which cluster goes first.
         for which in [pair % 2, 1 - pair % 2] {
             for _lead_then_measured in 0..2 {
-                let time = Extent::During(COUNT_EVERY);
+                let time = StopCondition::During(COUNT_EVERY);
                 let run = driver::drive(&mut contestants[which], Operation::Get, &order(), &value, time).await?;
                 ensure!(run.errors == 0, "a get failed: {:?}", run.first_error);
                 figures[which] = (run.per_second, run.server_cpu_us);

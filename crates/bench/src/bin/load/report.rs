@@ -8,13 +8,13 @@ use crate::args::Plan;
 use crate::driver::{Operation, Run};
 use crate::etcd;
 use crate::resource_usage;
-use crate::scenario::{Cell, Measured, Pair};
-use crate::target::Front;
+use crate::scenario::{Cell, OperationResults, Pair};
+use crate::target::Frontend;
 
 /// A named metric of a run, for which medians and ratios are reported.
-type Figure = (&'static str, fn(&Run) -> Option<f64>);
+type Metric = (&'static str, fn(&Run) -> Option<f64>);
 
-const FIGURES: [Figure; 8] = [
+const METRICS: [Metric; 8] = [
     ("per_second", |run| Some(run.per_second)),
     ("p50_ms", |run| Some(run.p50_ms)),
     ("p99_ms", |run| Some(run.p99_ms)),
@@ -79,8 +79,8 @@ fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
     for measured in &cell.operations {
         for (number, front) in cell.fronts.iter().enumerate() {
             let median =
-                |figure: usize| median(measured.pairs.iter().filter_map(|pair| FIGURES[figure].1(&pair.runs[number])));
-            let show = |figure: usize, digits: usize| shown(median(figure), digits);
+                |figure: usize| median(measured.pairs.iter().filter_map(|pair| METRICS[figure].1(&pair.runs[number])));
+            let show = |figure: usize, digits: usize| format_value(median(figure), digits);
             let errors: usize = measured.pairs.iter().map(|pair| pair.runs[number].errors).sum();
             writeln!(
                 text,
@@ -92,16 +92,16 @@ fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
                 show(3, 1),
                 show(4, 1),
                 show(5, 0),
-                shown(median(6).filter(|_| measured.operation == Operation::Put), 0),
-                shown(measured.syncs.get(number).copied(), 3),
+                format_value(median(6).filter(|_| measured.operation == Operation::Put), 0),
+                format_value(measured.syncs.get(number).copied(), 3),
                 errors
             )?;
         }
     }
     for measured in &cell.operations {
-        let rival = if cell.fronts.contains(&Front::Etcd) { "etcd" } else { "other" };
+        let rival = if cell.fronts.contains(&Frontend::Etcd) { "etcd" } else { "other" };
         for (front, ratios) in ratios(cell, measured) {
-            let show = |figure: usize| shown(ratios[figure], 2);
+            let show = |figure: usize| format_value(ratios[figure], 2);
             writeln!(
                 text,
                 "{:<26} {:>7} {:>7} {:>7} {:>14} {:>14} {:>7} {:>10}",
@@ -112,7 +112,7 @@ fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
                 show(3),
                 show(4),
                 show(5),
-                shown(ratios[6].filter(|_| measured.operation == Operation::Put), 2)
+                format_value(ratios[6].filter(|_| measured.operation == Operation::Put), 2)
             )?;
         }
     }
@@ -157,10 +157,10 @@ fn cell_json(cell: &Cell) -> Value {
     })
 }
 
-fn operation_json(cell: &Cell, measured: &Measured) -> Value {
+fn operation_json(cell: &Cell, measured: &OperationResults) -> Value {
     let fronts = cell.fronts.iter().enumerate().map(|(number, front)| {
         let runs = || measured.pairs.iter().map(move |pair| &pair.runs[number]);
-        let medians = FIGURES.iter().map(|(name, of)| ((*name).to_owned(), json!(median(runs().filter_map(of)))));
+        let medians = METRICS.iter().map(|(name, of)| ((*name).to_owned(), json!(median(runs().filter_map(of)))));
         json!({
             "front": front.name(),
             "medians": medians.collect::<serde_json::Map<_, _>>(),
@@ -169,13 +169,13 @@ fn operation_json(cell: &Cell, measured: &Measured) -> Value {
         })
     });
     let ratios = ratios(cell, measured).into_iter().map(|(front, ratios)| {
-        let named = FIGURES.iter().zip(ratios).map(|((name, _), ratio)| ((*name).to_owned(), json!(ratio)));
+        let named = METRICS.iter().zip(ratios).map(|((name, _), ratio)| ((*name).to_owned(), json!(ratio)));
         (front.name().to_owned(), Value::Object(named.filter(|(name, _)| name != "others").collect()))
     });
     json!({
         "operation": measured.operation.name(),
         "fronts": fronts.collect::<Vec<_>>(),
-        (if cell.fronts.contains(&Front::Etcd) { "ratios_to_etcd" } else { "ratios_to_other_build" }): ratios.collect::<serde_json::Map<_, _>>(),
+        (if cell.fronts.contains(&Frontend::Etcd) { "ratios_to_etcd" } else { "ratios_to_other_build" }): ratios.collect::<serde_json::Map<_, _>>(),
         "fdatasync_p50_ms": measured.pairs.iter().map(sync_ms).collect::<Vec<_>>(),
         "discarded_pairs": measured.discarded,
     })
@@ -183,7 +183,7 @@ fn operation_json(cell: &Cell, measured: &Measured) -> Value {
 
 fn run_json(run: &Run) -> Value {
     let mut figures: serde_json::Map<String, Value> =
-        FIGURES.iter().map(|(name, of)| ((*name).to_owned(), json!(of(run)))).collect();
+        METRICS.iter().map(|(name, of)| ((*name).to_owned(), json!(of(run)))).collect();
     figures.insert("requests".to_owned(), json!(run.requests));
     figures.insert("errors".to_owned(), json!(run.errors));
     figures.insert("first_error".to_owned(), json!(run.first_error));
@@ -191,19 +191,19 @@ fn run_json(run: &Run) -> Value {
 }
 
 /// Returns the index of the baseline for `front`: etcd, or the same frontend of the other build.
-fn rival(cell: &Cell, front: Front) -> Option<usize> {
+fn baseline_index(cell: &Cell, front: Frontend) -> Option<usize> {
     let other = match front {
-        Front::Grpc => Front::OtherGrpc,
-        Front::Http => Front::OtherHttp,
-        Front::Session | Front::Etcd | Front::OtherGrpc | Front::OtherHttp => return None,
+        Frontend::Grpc => Frontend::OtherGrpc,
+        Frontend::Http => Frontend::OtherHttp,
+        Frontend::Session | Frontend::Etcd | Frontend::OtherGrpc | Frontend::OtherHttp => return None,
     };
-    cell.fronts.iter().position(|front| *front == Front::Etcd || *front == other)
+    cell.fronts.iter().position(|front| *front == Frontend::Etcd || *front == other)
 }
 
 /// Returns, for each Conclave frontend and metric, the median of the per-pair ratios to its baseline.
-fn ratios(cell: &Cell, measured: &Measured) -> Vec<(Front, [Option<f64>; FIGURES.len()])> {
+fn ratios(cell: &Cell, measured: &OperationResults) -> Vec<(Frontend, [Option<f64>; METRICS.len()])> {
     let ours = cell.fronts.iter().enumerate();
-    let ours = ours.filter_map(|(number, front)| Some((number, front, rival(cell, *front)?)));
+    let ours = ours.filter_map(|(number, front)| Some((number, front, baseline_index(cell, *front)?)));
     ours.map(|(number, front, rival)| {
         let of = |figure: fn(&Run) -> Option<f64>| {
             median(measured.pairs.iter().filter_map(|pair| {
@@ -211,7 +211,7 @@ fn ratios(cell: &Cell, measured: &Measured) -> Vec<(Front, [Option<f64>; FIGURES
                 (theirs > 0.0).then_some(ours / theirs)
             }))
         };
-        (*front, FIGURES.map(|(_, figure)| of(figure)))
+        (*front, METRICS.map(|(_, figure)| of(figure)))
     })
     .collect()
 }
@@ -227,7 +227,7 @@ pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     Some((values[lower] + values[upper]) / 2.0)
 }
 
-fn shown(value: Option<f64>, digits: usize) -> String {
+fn format_value(value: Option<f64>, digits: usize) -> String {
     value.map_or_else(|| "-".to_owned(), |value| format!("{value:.digits$}"))
 }
 

@@ -122,7 +122,7 @@ mod tests {
         // The kernel updates the two counters independently, at different times.
         let grown = |used: &Usage| used.machine > 0.0 && used.servers > 0.0;
         while !grown(&Usage::now(&own).unwrap().since(before)) {
-            assert!(began.elapsed() < testkit::PATIENCE);
+            assert!(began.elapsed() < testkit::WAIT_TIMEOUT);
         }
         assert!(resident(&own).unwrap() > 1 << 20);
     }

@@ -21,11 +21,11 @@ use types::limits;
 
 use crate::args::{Etcd, Output};
 use crate::clusters::{Clusters, NODES};
-use crate::driver::{self, Extent, Operation, Order, Run};
+use crate::driver::{self, Operation, Run, SecretSequence, StopCondition};
 use crate::progress;
 use crate::resource_usage;
 use crate::scale_report;
-use crate::target::{self, Contestant, Front, Way};
+use crate::target::{self, Contestant, Frontend, LoadClient};
 
 /// Number of clients that fill the clusters.
 const FILLERS: usize = 256;
@@ -44,7 +44,7 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(10);
 /// The operations that show how the cost of a lookup grows with the number of secrets.
 pub(crate) const LOOKUPS: [Operation; 3] = [Operation::Get, Operation::GetByArn, Operation::ListByPrefix];
 /// More secrets than this would require a larger stride in the access order.
-const MOST_SECRETS: usize = 5_000_000;
+const MAX_SECRETS: usize = 5_000_000;
 
 /// Measure performance and startup time as the number of secrets grows.
 #[derive(Debug, Parser)]
@@ -80,18 +80,18 @@ impl ScaleArgs {
 pub(crate) struct Size {
     pub(crate) secrets: usize,
     pub(crate) value_bytes: usize,
-    pub(crate) conclave: Figures,
-    pub(crate) etcd: Option<Figures>,
+    pub(crate) conclave: SystemResults,
+    pub(crate) etcd: Option<SystemResults>,
 }
 
 /// The results of one system.
 #[derive(Debug)]
-pub(crate) struct Figures {
+pub(crate) struct SystemResults {
     pub(crate) fill: Run,
     /// The first read of each secret. `None` for etcd, which does not record access dates.
     pub(crate) first_reads: Option<Run>,
     /// The runs of each frontend.
-    pub(crate) gets: Vec<(Front, Vec<Run>)>,
+    pub(crate) gets: Vec<(Frontend, Vec<Run>)>,
     pub(crate) puts: Vec<Run>,
     /// The gRPC runs of each lookup operation. Empty for etcd.
     pub(crate) lookups: Vec<(Operation, Vec<Run>)>,
@@ -121,7 +121,7 @@ pub(crate) async fn run(args: &ScaleArgs) -> Result<Vec<Size>> {
 
 async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
     progress(format_args!("{secrets} secrets: starting the clusters"))?;
-    let mut clusters = Clusters::of_three(args.etcd(), &[]).await?;
+    let mut clusters = Clusters::start_with(args.etcd(), &[]).await?;
     let empty = clusters.memory()?;
     let value: Arc<str> = "v".repeat(args.value_bytes).into();
     let load = Load { secrets, value, run: Duration::from_secs(args.seconds) };
@@ -147,15 +147,15 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
         contestants.push(Contestant::etcd(etcd, CLIENTS, CONNECTIONS)?);
     }
     let mut gets = load.pairs(&mut contestants, Operation::Get, args.pairs).await?;
-    contestants.retain(|contestant| contestant.front != Front::Http);
+    contestants.retain(|contestant| contestant.front != Frontend::Http);
     let arns = target::arns(&clusters.conclave, secrets).await?;
-    let knowing = Contestant::grpc(&clusters, CLIENTS, CONNECTIONS)?.knowing(&arns);
+    let knowing = Contestant::grpc(&clusters, CLIENTS, CONNECTIONS)?.with_arns(&arns);
     let lookups = load.lookups(knowing, args.pairs).await?;
     let mut puts = load.pairs(&mut contestants, Operation::Put, args.pairs).await?;
     drop(contestants);
     let end = clusters.memory()?;
 
-    let disk = disk_of_nodes(&clusters.conclave)?;
+    let disk = mean_disk_usage(&clusters.conclave)?;
     let (start, start_one) = restart(&clusters.conclave, &load).await?;
     let again = clusters.memory()?;
     let checkpoints = [checkpoint(&clusters.conclave).await?, {
@@ -165,7 +165,7 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
     let node = |bytes: u64| bytes / NODES as u64;
     let etcd_gets = gets.split_off(2.min(gets.len()));
     let etcd_puts = puts.split_off(1);
-    let conclave = Figures {
+    let conclave = SystemResults {
         fill: fills.swap_remove(0),
         first_reads: Some(first_reads),
         gets,
@@ -179,12 +179,12 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
     };
     let etcd = match (&mut clusters.etcd, etcd_puts.into_iter().next(), fills.pop()) {
         (Some(etcd), Some((_, puts)), Some(fill)) => {
-            let disk = node((0..NODES).map(|member| bytes_under(&etcd.data(member))).sum::<Result<u64>>()?);
+            let disk = node((0..NODES).map(|member| disk_usage(&etcd.data(member))).sum::<Result<u64>>()?);
             let (start, start_one) = etcd_restart(etcd, &load).await?;
             let again = node(resource_usage::resident(&etcd.pids())?);
             let [empty, filled, end] = [empty, filled, end].map(|memory| node(memory.etcd.unwrap_or(0)));
             let resident = [empty, filled, end, again];
-            Some(Figures {
+            Some(SystemResults {
                 fill,
                 first_reads: None,
                 gets: etcd_gets,
@@ -211,10 +211,10 @@ struct Load {
 impl Load {
     /// Runs `operation` once on each secret.
     async fn once(&self, contestant: &mut Contestant, operation: Operation) -> Result<Run> {
-        let order = Arc::new(Order::new(self.secrets));
-        let run = driver::drive(contestant, operation, &order, &self.value, Extent::Once).await?;
+        let order = Arc::new(SecretSequence::new(self.secrets));
+        let run = driver::drive(contestant, operation, &order, &self.value, StopCondition::Once).await?;
         ensure!(run.errors == 0, "{}: {:?}", contestant.front.name(), run.first_error);
-        shown(contestant.front, operation, &run)?;
+        print_run(contestant.front, operation, &run)?;
         Ok(run)
     }
 
@@ -224,24 +224,26 @@ impl Load {
         contestants: &mut [Contestant],
         operation: Operation,
         pairs: u32,
-    ) -> Result<Vec<(Front, Vec<Run>)>> {
-        let mut runs: Vec<(Front, Vec<Run>)> = contestants.iter().map(|c| (c.front, Vec::new())).collect();
+    ) -> Result<Vec<(Frontend, Vec<Run>)>> {
+        let mut runs: Vec<(Frontend, Vec<Run>)> = contestants.iter().map(|c| (c.front, Vec::new())).collect();
         // Spread puts evenly over the secrets, because versions per secret are limited.
-        let orders: Vec<Arc<Order>> = contestants.iter().map(|_| Order::new(self.secrets).into()).collect();
+        let orders: Vec<Arc<SecretSequence>> =
+            contestants.iter().map(|_| SecretSequence::new(self.secrets).into()).collect();
         for pair in 0..=pairs {
             for (number, contestant) in contestants.iter_mut().enumerate() {
                 let order = match operation {
                     Operation::Put => orders[number].clone(),
-                    _ => Order::drawn(self.secrets, pair).into(),
+                    _ => SecretSequence::random(self.secrets, pair).into(),
                 };
                 let time = if pair == 0 { WARM_UP } else { self.run };
-                let run = driver::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
+                let run =
+                    driver::drive(contestant, operation, &order, &self.value, StopCondition::During(time)).await?;
                 ensure!(
                     operation != Operation::Put || order.turns() / self.secrets + 3 < limits::VERSIONS_PER_SECRET,
                     "the secrets have reached their version limit: use fewer or shorter runs"
                 );
                 if pair > 0 {
-                    shown(contestant.front, operation, &run)?;
+                    print_run(contestant.front, operation, &run)?;
                     runs[number].1.push(run);
                 }
             }
@@ -254,11 +256,12 @@ impl Load {
         let mut runs = LOOKUPS.map(|operation| (operation, Vec::new())).to_vec();
         for round in 0..=rounds {
             for (operation, runs) in &mut runs {
-                let order = Order::drawn(self.secrets, round).into();
+                let order = SecretSequence::random(self.secrets, round).into();
                 let time = if round == 0 { WARM_UP } else { self.run };
-                let run = driver::drive(&mut contestant, *operation, &order, &self.value, Extent::During(time)).await?;
+                let run = driver::drive(&mut contestant, *operation, &order, &self.value, StopCondition::During(time))
+                    .await?;
                 if round > 0 {
-                    shown(contestant.front, *operation, &run)?;
+                    print_run(contestant.front, *operation, &run)?;
                     runs.push(run);
                 }
             }
@@ -268,8 +271,8 @@ impl Load {
 
     /// Writes a new version of [`CHANGED`] secrets.
     async fn change(&self, contestant: &mut Contestant) -> Result<()> {
-        let order = Arc::new(Order::new(self.secrets.min(CHANGED)));
-        driver::drive(contestant, Operation::Put, &order, &self.value, Extent::Once).await.map(drop)
+        let order = Arc::new(SecretSequence::new(self.secrets.min(CHANGED)));
+        driver::drive(contestant, Operation::Put, &order, &self.value, StopCondition::Once).await.map(drop)
     }
 }
 
@@ -278,27 +281,27 @@ async fn restart(cluster: &Cluster, load: &Load) -> Result<(Duration, Duration)>
     let ids = cluster.ids()?;
     cluster.kill_9(&ids)?;
     let began = Instant::now();
-    let start = starting(cluster, &ids)?;
-    let ways = || ids.iter().map(|id| Ok(Way::grpc(cluster.secrets(*id)?))).collect::<Result<Vec<_>>>();
+    let start = spawn_restarts(cluster, &ids)?;
+    let ways = || ids.iter().map(|id| Ok(LoadClient::grpc(cluster.secrets(*id)?))).collect::<Result<Vec<_>>>();
     first_get(ways()?, load).await?;
     let all = began.elapsed();
-    finished(start).await?;
+    join_restarts(start).await?;
     cluster.settled().await?;
 
     let one = ids[0];
     cluster.kill_9(&[one])?;
     let began = Instant::now();
-    let start = starting(cluster, &[one])?;
-    first_get(vec![Way::grpc(cluster.secrets(one)?)], load).await?;
+    let start = spawn_restarts(cluster, &[one])?;
+    first_get(vec![LoadClient::grpc(cluster.secrets(one)?)], load).await?;
     let alone = began.elapsed();
-    finished(start).await?;
+    join_restarts(start).await?;
     cluster.settled().await?;
     progress(format_args!("  restart of all nodes: {all:.2?}, of one node: {alone:.2?}"))?;
     Ok((all, alone))
 }
 
 /// Starts nodes concurrently. Each command exits once its node is listening.
-fn starting(cluster: &Cluster, ids: &[u64]) -> Result<JoinSet<Result<()>>> {
+fn spawn_restarts(cluster: &Cluster, ids: &[u64]) -> Result<JoinSet<Result<()>>> {
     let mut commands = JoinSet::new();
     for id in ids {
         let command = cluster.restart_command(*id);
@@ -307,7 +310,7 @@ fn starting(cluster: &Cluster, ids: &[u64]) -> Result<JoinSet<Result<()>>> {
     Ok(commands)
 }
 
-async fn finished(commands: JoinSet<Result<()>>) -> Result<()> {
+async fn join_restarts(commands: JoinSet<Result<()>>) -> Result<()> {
     commands.join_all().await.into_iter().collect()
 }
 
@@ -315,23 +318,23 @@ async fn etcd_restart(etcd: &mut crate::etcd::EtcdCluster, load: &Load) -> Resul
     let members: Vec<usize> = (0..NODES).collect();
     etcd.kill_9(&members)?;
     let began = Instant::now();
-    etcd.start_again(&members)?;
-    let ways = members.iter().map(|member| Ok(Way::etcd(etcd.client(*member)?))).collect::<Result<Vec<_>>>()?;
+    etcd.restart(&members)?;
+    let ways = members.iter().map(|member| Ok(LoadClient::etcd(etcd.client(*member)?))).collect::<Result<Vec<_>>>()?;
     first_get(ways, load).await?;
     let all = began.elapsed();
     etcd.ready().await?;
 
     etcd.kill_9(&[0])?;
     let began = Instant::now();
-    etcd.start_again(&[0])?;
-    first_get(vec![Way::etcd(etcd.client(0)?)], load).await?;
+    etcd.restart(&[0])?;
+    first_get(vec![LoadClient::etcd(etcd.client(0)?)], load).await?;
     let alone = began.elapsed();
     progress(format_args!("  restart of all etcd members: {all:.2?}, of one member: {alone:.2?}"))?;
     Ok((all, alone))
 }
 
 /// Retries a get on all clients until one succeeds.
-async fn first_get(ways: Vec<Way>, load: &Load) -> Result<()> {
+async fn first_get(ways: Vec<LoadClient>, load: &Load) -> Result<()> {
     let mut attempts = JoinSet::new();
     for (number, mut way) in ways.into_iter().enumerate() {
         let (secret, value) = (number * 7_919 % load.secrets, load.value.clone());
@@ -358,24 +361,24 @@ async fn checkpoint(cluster: &Cluster) -> Result<Duration> {
     Ok(began.elapsed())
 }
 
-fn disk_of_nodes(cluster: &Cluster) -> Result<u64> {
+fn mean_disk_usage(cluster: &Cluster) -> Result<u64> {
     let directories: Vec<PathBuf> = cluster.nodes()?.into_iter().map(|node| node.data_dir).collect();
-    Ok(directories.iter().map(|path| bytes_under(path)).sum::<Result<u64>>()? / NODES as u64)
+    Ok(directories.iter().map(|path| disk_usage(path)).sum::<Result<u64>>()? / NODES as u64)
 }
 
 /// Returns the disk usage of a directory tree, in bytes. Files that disappear during the scan are skipped.
-fn bytes_under(directory: &Path) -> Result<u64> {
+fn disk_usage(directory: &Path) -> Result<u64> {
     const BLOCK_BYTES: u64 = 512;
     let mut bytes = 0;
     for entry in fs::read_dir(directory).with_context(|| format!("cannot list {}", directory.display()))? {
         let entry = entry?;
         let Ok(metadata) = entry.metadata() else { continue };
-        bytes += if metadata.is_dir() { bytes_under(&entry.path())? } else { metadata.blocks() * BLOCK_BYTES };
+        bytes += if metadata.is_dir() { disk_usage(&entry.path())? } else { metadata.blocks() * BLOCK_BYTES };
     }
     Ok(bytes)
 }
 
-fn shown(front: Front, operation: Operation, run: &Run) -> Result<()> {
+fn print_run(front: Frontend, operation: Operation, run: &Run) -> Result<()> {
     let (name, rate, p99) = (front.name(), run.per_second, run.p99_ms);
     progress(format_args!("  {} {name}: {rate:.0}/s, p99 {p99:.1} ms, {} errors", operation.name(), run.errors))
 }
@@ -387,8 +390,8 @@ fn size(text: &str) -> Result<usize, String> {
         None => text.strip_suffix('M').map_or((text, 1), |digits| (digits, 1_000_000)),
     };
     let count = digits.parse::<usize>().ok().and_then(|count| count.checked_mul(unit));
-    let count = count.filter(|count| (1..=MOST_SECRETS).contains(count));
-    count.ok_or_else(|| format!("expected a number from 1 to {MOST_SECRETS}, such as 500, 1k or 1M"))
+    let count = count.filter(|count| (1..=MAX_SECRETS).contains(count));
+    count.ok_or_else(|| format!("expected a number from 1 to {MAX_SECRETS}, such as 500, 1k or 1M"))
 }
 
 #[cfg(test)]
@@ -407,10 +410,10 @@ mod tests {
     fn disk_usage_includes_nested_files() {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("deeper")).unwrap();
-        let before = bytes_under(directory.path()).unwrap();
+        let before = disk_usage(directory.path()).unwrap();
         let mut file = fs::File::create(directory.path().join("deeper/file")).unwrap();
         std::io::Write::write_all(&mut file, &[1; 100_000]).unwrap();
         file.sync_all().unwrap();
-        assert!(bytes_under(directory.path()).unwrap() >= before + 100_000);
+        assert!(disk_usage(directory.path()).unwrap() >= before + 100_000);
     }
 }

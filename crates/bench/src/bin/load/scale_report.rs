@@ -9,30 +9,30 @@ use crate::driver::{Operation, Run};
 use crate::etcd;
 use crate::report::median;
 use crate::resource_usage;
-use crate::scale::{Figures, LOOKUPS, ScaleArgs, Size};
-use crate::target::Front;
+use crate::scale::{LOOKUPS, ScaleArgs, Size, SystemResults};
+use crate::target::Frontend;
 
 /// Minimum ratio of get throughput with the most secrets to that with the fewest.
-const GETS_BAR: f64 = 0.7;
+const GETS_TARGET: f64 = 0.7;
 /// Maximum ratio of Conclave's startup time to etcd's, with the most secrets.
-const START_BAR: f64 = 1.0;
+const START_TARGET: f64 = 1.0;
 
 /// Maximum ratio of lookup time with many secrets to that with the fewest.
-const LOOKUPS_BAR: f64 = 1.3;
-/// The largest number of secrets to which [`LOOKUPS_BAR`] applies.
-const LOOKUPS_BAR_SECRETS: usize = 100_000;
+const LOOKUPS_TARGET: f64 = 1.3;
+/// The largest number of secrets to which [`LOOKUPS_TARGET`] applies.
+const LOOKUPS_TARGET_SECRETS: usize = 100_000;
 
 /// A table row: its label, its number of decimal places, and a function that extracts the value.
-type Line = (&'static str, usize, fn(&Figures) -> Option<f64>);
+type Line = (&'static str, usize, fn(&SystemResults) -> Option<f64>);
 
 const LINES: [Line; 23] = [
     ("fill, secrets/s", 0, |f| Some(f.fill.per_second)),
     ("first reads of the day, req/s", 0, |f| f.first_reads.as_ref().map(|run| run.per_second)),
-    ("gets gRPC, req/s", 0, |f| rate(f, &[Front::Grpc, Front::Etcd])),
-    ("gets gRPC, p99 ms", 2, |f| figure(f, &[Front::Grpc, Front::Etcd], |run| run.p99_ms)),
-    ("gets gRPC, server ms/1000", 1, |f| figure(f, &[Front::Grpc, Front::Etcd], |run| run.server_cpu_us)),
-    ("gets HTTP+SigV4, req/s", 0, |f| rate(f, &[Front::Http])),
-    ("gets HTTP+SigV4, p99 ms", 2, |f| figure(f, &[Front::Http], |run| run.p99_ms)),
+    ("gets gRPC, req/s", 0, |f| rate(f, &[Frontend::Grpc, Frontend::Etcd])),
+    ("gets gRPC, p99 ms", 2, |f| median_of_gets(f, &[Frontend::Grpc, Frontend::Etcd], |run| run.p99_ms)),
+    ("gets gRPC, server ms/1000", 1, |f| median_of_gets(f, &[Frontend::Grpc, Frontend::Etcd], |run| run.server_cpu_us)),
+    ("gets HTTP+SigV4, req/s", 0, |f| rate(f, &[Frontend::Http])),
+    ("gets HTTP+SigV4, p99 ms", 2, |f| median_of_gets(f, &[Frontend::Http], |run| run.p99_ms)),
     ("puts, req/s", 0, |f| median(f.puts.iter().map(|run| run.per_second))),
     ("puts, p99 ms", 2, |f| median(f.puts.iter().map(|run| run.p99_ms))),
     ("gets by name in turn, req/s", 0, |f| lookup(f, Operation::Get, |run| run.per_second)),
@@ -78,22 +78,34 @@ pub(crate) fn table(size: &Size) -> String {
 pub(crate) fn verdict(sizes: &[Size]) -> String {
     let mut text = "\n".to_owned();
     for (name, ratio) in gets_ratios(sizes) {
-        text += &judged(&format!("gets {name}, most secrets / fewest"), ratio, ratio >= GETS_BAR, "at least", GETS_BAR);
+        text += &verdict_line(
+            &format!("gets {name}, most secrets / fewest"),
+            ratio,
+            ratio >= GETS_TARGET,
+            "at least",
+            GETS_TARGET,
+        );
     }
     for (secrets, fewest, operation, [time, cpu]) in lookup_costs(sizes) {
         let what = format!("{} of {secrets} / of {fewest}: server CPU {cpu:.2}, time", operation.name());
-        text += &match secrets <= LOOKUPS_BAR_SECRETS {
-            true => judged(&what, time, time <= LOOKUPS_BAR, "at most", LOOKUPS_BAR),
+        text += &match secrets <= LOOKUPS_TARGET_SECRETS {
+            true => verdict_line(&what, time, time <= LOOKUPS_TARGET, "at most", LOOKUPS_TARGET),
             false => format!("{what}: {time:.2}\n"),
         };
     }
     if let Some(ratio) = start_ratio(sizes) {
-        text += &judged("startup with the most secrets / etcd's", ratio, ratio <= START_BAR, "at most", START_BAR);
+        text += &verdict_line(
+            "startup with the most secrets / etcd's",
+            ratio,
+            ratio <= START_TARGET,
+            "at most",
+            START_TARGET,
+        );
     }
     text
 }
 
-fn judged(what: &str, ratio: f64, met: bool, side: &str, bar: f64) -> String {
+fn verdict_line(what: &str, ratio: f64, met: bool, side: &str, bar: f64) -> String {
     format!("{what}: {ratio:.2} ({side} {bar:.1}: {})\n", if met { "met" } else { "NOT met" })
 }
 
@@ -109,7 +121,7 @@ pub(crate) fn json(args: &ScaleArgs, sizes: &[Size]) -> Value {
         })).collect::<Vec<_>>(),
         "gets_most_to_fewest": gets.collect::<serde_json::Map<_, _>>(),
         "start_to_etcd": start_ratio(sizes),
-        "bars": {"gets_most_to_fewest": GETS_BAR, "start_to_etcd": START_BAR, "lookups_to_fewest": LOOKUPS_BAR},
+        "bars": {"gets_most_to_fewest": GETS_TARGET, "start_to_etcd": START_TARGET, "lookups_to_fewest": LOOKUPS_TARGET},
     })
 }
 
@@ -118,12 +130,12 @@ fn size_json(size: &Size) -> Value {
         "secrets": size.secrets,
         "value_bytes": size.value_bytes,
         "resident_bytes_a_secret": per_secret(size),
-        "conclave": figures_json(&size.conclave),
-        "etcd": size.etcd.as_ref().map(figures_json),
+        "conclave": results_json(&size.conclave),
+        "etcd": size.etcd.as_ref().map(results_json),
     })
 }
 
-fn figures_json(figures: &Figures) -> Value {
+fn results_json(figures: &SystemResults) -> Value {
     let medians: serde_json::Map<String, Value> =
         LINES.iter().map(|(name, _, of)| ((*name).to_owned(), json!(of(figures)))).collect();
     let rates = |runs: &[Run]| runs.iter().map(|run| run.per_second).collect::<Vec<_>>();
@@ -147,11 +159,11 @@ fn gets_ratios(sizes: &[Size]) -> Vec<(&'static str, f64)> {
     let fewest = sizes.iter().min_by_key(|size| size.secrets);
     let most = sizes.iter().max_by_key(|size| size.secrets);
     let (Some(fewest), Some(most)) = (fewest, most) else { return Vec::new() };
-    let ratio = |front: Front| {
+    let ratio = |front: Frontend| {
         let of = |size: &Size| rate(&size.conclave, &[front]);
         Some((front.name(), of(most)? / of(fewest)?))
     };
-    [Front::Grpc, Front::Http].into_iter().filter_map(ratio).collect()
+    [Frontend::Grpc, Frontend::Http].into_iter().filter_map(ratio).collect()
 }
 
 /// Returns the cost of each lookup at each size, relative to the smallest size: the time per request at saturation, and
@@ -169,7 +181,7 @@ fn lookup_costs(sizes: &[Size]) -> impl Iterator<Item = (usize, usize, Operation
 }
 
 /// Returns the median of a metric for a lookup operation.
-fn lookup(figures: &Figures, operation: Operation, of: fn(&Run) -> f64) -> Option<f64> {
+fn lookup(figures: &SystemResults, operation: Operation, of: fn(&Run) -> f64) -> Option<f64> {
     let (_, runs) = figures.lookups.iter().find(|(known, _)| *known == operation)?;
     median(runs.iter().map(of))
 }
@@ -179,12 +191,12 @@ fn start_ratio(sizes: &[Size]) -> Option<f64> {
     Some(most.conclave.start.as_secs_f64() / most.etcd.as_ref()?.start.as_secs_f64())
 }
 
-fn rate(figures: &Figures, fronts: &[Front]) -> Option<f64> {
-    figure(figures, fronts, |run| run.per_second)
+fn rate(figures: &SystemResults, fronts: &[Frontend]) -> Option<f64> {
+    median_of_gets(figures, fronts, |run| run.per_second)
 }
 
 /// Returns the median of a metric for gets, using the first measured frontend that is in `fronts`.
-fn figure(figures: &Figures, fronts: &[Front], of: fn(&Run) -> f64) -> Option<f64> {
+fn median_of_gets(figures: &SystemResults, fronts: &[Frontend], of: fn(&Run) -> f64) -> Option<f64> {
     let (_, runs) = figures.gets.iter().find(|(front, _)| fronts.contains(front))?;
     median(runs.iter().map(of))
 }
@@ -194,8 +206,8 @@ fn per_secret(size: &Size) -> f64 {
     again.saturating_sub(empty) as f64 / size.secrets as f64
 }
 
-fn errors<'a>(figures: Option<&'a Figures>) -> usize {
-    let lookups = |f: &'a Figures| f.lookups.iter().flat_map(|(_, runs)| runs);
+fn errors<'a>(figures: Option<&'a SystemResults>) -> usize {
+    let lookups = |f: &'a SystemResults| f.lookups.iter().flat_map(|(_, runs)| runs);
     let runs =
         figures.into_iter().flat_map(|f| f.gets.iter().flat_map(|(_, runs)| runs).chain(&f.puts).chain(lookups(f)));
     runs.map(|run| run.errors).sum()
@@ -228,7 +240,7 @@ mod tests {
     }
 
     fn size(secrets: usize, gets: f64, start: u64) -> Size {
-        let figures = |front, start| Figures {
+        let figures = |front, start| SystemResults {
             fill: run(1.0),
             first_reads: None,
             gets: vec![(front, vec![run(gets)])],
@@ -240,13 +252,13 @@ mod tests {
             start_one: Duration::from_secs(1),
             checkpoints: None,
         };
-        let (conclave, etcd) = (figures(Front::Grpc, start), Some(figures(Front::Etcd, 2)));
+        let (conclave, etcd) = (figures(Frontend::Grpc, start), Some(figures(Frontend::Etcd, 2)));
         Size { secrets, value_bytes: 256, conclave, etcd }
     }
 
     #[test]
     fn lookup_target_applies_up_to_size_limit() {
-        let sizes = [size(LOOKUPS_BAR_SECRETS, 50.0, 1), size(1_000, 100.0, 1), size(1_000_000, 25.0, 1)];
+        let sizes = [size(LOOKUPS_TARGET_SECRETS, 50.0, 1), size(1_000, 100.0, 1), size(1_000_000, 25.0, 1)];
         let costs: Vec<_> = lookup_costs(&sizes).collect();
         let arn = Operation::GetByArn;
         assert_eq!(costs, [(100_000, 1_000, arn, [2.0, 1.0]), (1_000_000, 1_000, arn, [4.0, 1.0])]);
@@ -258,7 +270,7 @@ mod tests {
     #[test]
     fn targets_compare_largest_and_smallest_size() {
         let sizes = [size(3_000, 60.0, 3), size(1_000, 100.0, 9), size(2_000, 1.0, 9)];
-        assert_eq!(gets_ratios(&sizes), vec![(Front::Grpc.name(), 0.6)]);
+        assert_eq!(gets_ratios(&sizes), vec![(Frontend::Grpc.name(), 0.6)]);
         assert_eq!(start_ratio(&sizes), Some(1.5));
         assert_eq!(verdict(&sizes).matches("NOT met").count(), 4);
         let good = [size(1_000, 100.0, 9), size(2_000, 90.0, 2)];

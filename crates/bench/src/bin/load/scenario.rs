@@ -8,14 +8,14 @@ use types::limits;
 
 use crate::args::Plan;
 use crate::clusters::{Clusters, Memory};
-use crate::driver::{self, Extent, Operation, Order, Run};
+use crate::driver::{self, Operation, Run, SecretSequence, StopCondition};
 use crate::progress;
 use crate::resource_usage;
 use crate::sync_calls::SyncCount;
-use crate::target::{Contestant, Front};
+use crate::target::{Contestant, Frontend};
 
 /// A pair is discarded if the disk's sync latency exceeds this before or after it.
-const SLOW_DISK: Duration = Duration::from_millis(1);
+const MAX_SYNC_LATENCY: Duration = Duration::from_millis(1);
 /// Warm-up time before an operation's first pair.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Number of clients that fill the clusters.
@@ -28,8 +28,8 @@ pub(crate) struct Cell {
     pub(crate) clients: usize,
     pub(crate) secrets: usize,
     pub(crate) run: Duration,
-    pub(crate) fronts: Vec<Front>,
-    pub(crate) operations: Vec<Measured>,
+    pub(crate) fronts: Vec<Frontend>,
+    pub(crate) operations: Vec<OperationResults>,
     /// Memory use when empty, after filling, and at the end.
     pub(crate) memory: [Memory; 3],
     pub(crate) puts: Puts,
@@ -39,15 +39,15 @@ pub(crate) struct Cell {
 #[derive(Clone, Debug)]
 pub(crate) struct Puts {
     /// Over both gRPC and HTTP.
-    pub(crate) conclave: Arc<Order>,
-    pub(crate) etcd: Arc<Order>,
+    pub(crate) conclave: Arc<SecretSequence>,
+    pub(crate) etcd: Arc<SecretSequence>,
     /// To the other build, over both gRPC and HTTP.
-    pub(crate) other: Arc<Order>,
+    pub(crate) other: Arc<SecretSequence>,
 }
 
 /// The results for one operation.
 #[derive(Debug)]
-pub(crate) struct Measured {
+pub(crate) struct OperationResults {
     pub(crate) operation: Operation,
     pub(crate) pairs: Vec<Pair>,
     /// Number of pairs discarded because the disk was slow.
@@ -77,9 +77,9 @@ pub(crate) async fn measure(plan: &Plan, value_bytes: usize, clients: usize) -> 
         fill(Contestant::etcd(etcd, FILLERS, connections)?, plan.secrets, &value).await?;
     }
     let filled = clusters.memory()?;
-    let other = plan.against.as_deref().map(Clusters::of_build).transpose()?;
+    let other = plan.against.as_deref().map(Clusters::start_build).transpose()?;
     if let Some(other) = &other {
-        fill(Contestant::grpc(other, FILLERS, connections)?.of_other_build(), plan.secrets, &value).await?;
+        fill(Contestant::grpc(other, FILLERS, connections)?.into_other_build(), plan.secrets, &value).await?;
     }
 
     let mut contestants = vec![Contestant::grpc(&clusters, clients, connections)?];
@@ -87,16 +87,16 @@ pub(crate) async fn measure(plan: &Plan, value_bytes: usize, clients: usize) -> 
         contestants.push(Contestant::etcd(etcd, clients, connections)?);
     }
     if let Some(other) = &other {
-        contestants.push(Contestant::grpc(other, clients, connections)?.of_other_build());
+        contestants.push(Contestant::grpc(other, clients, connections)?.into_other_build());
     }
     if plan.http_clients.contains(&clients) {
         contestants.push(http(&clusters, clients).await?);
         if let Some(other) = &other {
-            contestants.push(http(other, clients).await?.of_other_build());
+            contestants.push(http(other, clients).await?.into_other_build());
         }
     }
     let fronts = contestants.iter().map(|contestant| contestant.front).collect();
-    let order = || Arc::new(Order::new(plan.secrets));
+    let order = || Arc::new(SecretSequence::new(plan.secrets));
     let puts = Puts { conclave: order(), etcd: order(), other: order() };
     let mut bench = Bench { plan, value, contestants, puts: puts.clone() };
     let mut operations = Vec::new();
@@ -113,10 +113,10 @@ async fn http(clusters: &Clusters, clients: usize) -> Result<Contestant> {
 
 /// Creates all secrets.
 async fn fill(mut contestant: Contestant, secrets: usize, value: &Arc<str>) -> Result<()> {
-    let order = Arc::new(Order::new(secrets));
-    let run = driver::drive(&mut contestant, Operation::Create, &order, value, Extent::Once).await?;
+    let order = Arc::new(SecretSequence::new(secrets));
+    let run = driver::drive(&mut contestant, Operation::Create, &order, value, StopCondition::Once).await?;
     ensure!(run.errors == 0, "failed to fill {}: {:?}", contestant.front.name(), run.first_error);
-    shown(contestant.front, Operation::Create, &run)
+    print_run(contestant.front, Operation::Create, &run)
 }
 
 struct Bench<'a> {
@@ -127,7 +127,7 @@ struct Bench<'a> {
 }
 
 impl Bench<'_> {
-    async fn operation(&mut self, operation: Operation) -> Result<Measured> {
+    async fn operation(&mut self, operation: Operation) -> Result<OperationResults> {
         for number in 0..self.contestants.len() {
             self.run(number, operation, WARM_UP).await?;
         }
@@ -135,7 +135,7 @@ impl Bench<'_> {
         // If the disk stays slow, give up with fewer pairs, or with none and no results.
         while pairs.len() < self.plan.pairs && discarded <= self.plan.pairs {
             let pair = self.pair(operation, (pairs.len() + discarded) % 2 == 1).await?;
-            if pair.sync_p50 <= SLOW_DISK {
+            if pair.sync_p50 <= MAX_SYNC_LATENCY {
                 pairs.push(pair);
                 continue;
             }
@@ -150,7 +150,7 @@ impl Bench<'_> {
                 syncs.push(count.finish()? as f64 / run.requests as f64);
             }
         }
-        Ok(Measured { operation, pairs, discarded, syncs })
+        Ok(OperationResults { operation, pairs, discarded, syncs })
     }
 
     /// Runs each frontend once, in reverse order if `backwards`. Alternating the order keeps a run's leftover work,
@@ -162,7 +162,7 @@ impl Bench<'_> {
         for turn in 0..count {
             let number = if backwards { count - 1 - turn } else { turn };
             let run = self.run(number, operation, self.plan.run).await?;
-            shown(self.contestants[number].front, operation, &run)?;
+            print_run(self.contestants[number].front, operation, &run)?;
             runs.push(run);
         }
         if backwards {
@@ -174,12 +174,12 @@ impl Bench<'_> {
     async fn run(&mut self, number: usize, operation: Operation, time: Duration) -> Result<Run> {
         let contestant = self.contestants.get_mut(number).context("no such contestant")?;
         let order = match (contestant.front, operation) {
-            (Front::Grpc | Front::Http, Operation::Put) => self.puts.conclave.clone(),
-            (Front::Etcd, Operation::Put) => self.puts.etcd.clone(),
-            (Front::OtherGrpc | Front::OtherHttp, Operation::Put) => self.puts.other.clone(),
-            _ => Order::new(self.plan.secrets).into(),
+            (Frontend::Grpc | Frontend::Http, Operation::Put) => self.puts.conclave.clone(),
+            (Frontend::Etcd, Operation::Put) => self.puts.etcd.clone(),
+            (Frontend::OtherGrpc | Frontend::OtherHttp, Operation::Put) => self.puts.other.clone(),
+            _ => SecretSequence::new(self.plan.secrets).into(),
         };
-        let run = driver::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
+        let run = driver::drive(contestant, operation, &order, &self.value, StopCondition::During(time)).await?;
         // Allow for the initial version and for one more request in flight.
         ensure!(
             self.puts.conclave.turns() / self.plan.secrets + 2 < limits::VERSIONS_PER_SECRET,
@@ -189,7 +189,7 @@ impl Bench<'_> {
     }
 }
 
-fn shown(front: Front, operation: Operation, run: &Run) -> Result<()> {
+fn print_run(front: Frontend, operation: Operation, run: &Run) -> Result<()> {
     let (name, rate, p99) = (front.name(), run.per_second, run.p99_ms);
     let failed = run.first_error.as_ref().map_or_else(String::new, |e| format!(", {} errors, first: {e}", run.errors));
     progress(format_args!("  {} {name}: {rate:.0}/s, p99 {p99:.1} ms{failed}", operation.name()))

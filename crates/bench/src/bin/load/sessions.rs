@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use clap::Parser;
 
 use crate::clusters::Clusters;
-use crate::driver::{self, Extent, Operation, Order};
+use crate::driver::{self, Operation, SecretSequence, StopCondition};
 use crate::target::Contestant;
 use crate::{progress, report, scale_report};
 
@@ -36,7 +36,7 @@ pub(crate) struct SessionArgs {
 
 pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     progress("starting the cluster")?;
-    let clusters = Clusters::of_three(None, &[]).await?;
+    let clusters = Clusters::start_with(None, &[]).await?;
     let (clients, secrets) = (usize::from(args.clients), args.secrets as usize);
     let value: Arc<str> = "v".repeat(VALUE_BYTES).into();
     let pids = || clusters.conclave_pids();
@@ -44,10 +44,10 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
         Contestant::http(&clusters.conclave, pids()?, clients).await?,
         Contestant::session(&clusters.conclave, pids()?, clients).await?,
     ];
-    let order = || Arc::new(Order::new(secrets));
+    let order = || Arc::new(SecretSequence::new(secrets));
     // The first read of each secret writes its last-accessed date.
     for operation in [Operation::Create, Operation::Get] {
-        driver::drive(&mut contestants[0], operation, &order(), &value, Extent::Once).await?;
+        driver::drive(&mut contestants[0], operation, &order(), &value, StopCondition::Once).await?;
     }
 
     let (mut ratios, mut cpu) = (Vec::new(), [Vec::new(), Vec::new()]);
@@ -58,7 +58,8 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
         for turn in 0..2 {
             let which = (turn + pair as usize) % 2;
             let run =
-                driver::drive(&mut contestants[which], Operation::Get, &order(), &value, Extent::During(time)).await?;
+                driver::drive(&mut contestants[which], Operation::Get, &order(), &value, StopCondition::During(time))
+                    .await?;
             rates[which] = run.per_second;
             if pair > 0 {
                 cpu[which].push(run.server_cpu_us);

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tempfile::NamedTempFile;
 use testkit::process::signal;
-use testkit::{PATIENCE, until};
+use testkit::{WAIT_TIMEOUT, until};
 
 /// The system calls that make writes durable or start writeback.
 const CALLS: [&str; 5] = ["fsync", "fdatasync", "sync_file_range", "msync", "syncfs"];
@@ -31,7 +31,7 @@ impl SyncCount {
         }
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let mut count = Self { strace: command.spawn().context("cannot start strace")?, summary };
-        until("strace to attach", PATIENCE, || {
+        until("strace to attach", WAIT_TIMEOUT, || {
             ensure!(count.strace.try_wait()?.is_none(), "strace could not attach to the servers");
             Ok(pids.iter().all(|pid| is_traced(*pid)).then_some(()))
         })?;
@@ -41,7 +41,7 @@ impl SyncCount {
     /// Detaches and returns the number of calls.
     pub(crate) fn finish(mut self) -> Result<u64> {
         signal(self.strace.id(), Signal::INT);
-        until("strace to exit", PATIENCE, || Ok(self.strace.try_wait()?))?;
+        until("strace to exit", WAIT_TIMEOUT, || Ok(self.strace.try_wait()?))?;
         Ok(calls(&fs::read_to_string(self.summary.path())?))
     }
 }

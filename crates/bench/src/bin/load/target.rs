@@ -19,12 +19,12 @@ use crate::etcd::EtcdCluster;
 use crate::etcd_client::EtcdClient;
 
 /// Number of secrets that share a name prefix.
-const FAMILY: usize = 10;
+const FAMILY_SIZE: usize = 10;
 const NO_LOOKUP: &str = "lookups are measured over Conclave's gRPC only";
 
 /// One API of one cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Front {
+pub(crate) enum Frontend {
     Grpc,
     Http,
     /// HTTP with temporary session credentials.
@@ -36,7 +36,7 @@ pub(crate) enum Front {
     OtherHttp,
 }
 
-impl Front {
+impl Frontend {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Grpc => "conclave gRPC",
@@ -52,9 +52,9 @@ impl Front {
 /// A frontend, its server processes and one client per concurrent request. Connections stay open between runs.
 #[derive(Debug)]
 pub(crate) struct Contestant {
-    pub(crate) front: Front,
+    pub(crate) front: Frontend,
     pub(crate) pids: Vec<u32>,
-    pub(crate) ways: Vec<Way>,
+    pub(crate) ways: Vec<LoadClient>,
 }
 
 impl Contestant {
@@ -62,10 +62,12 @@ impl Contestant {
     pub(crate) fn grpc(clusters: &Clusters, clients: usize, connections: usize) -> Result<Self> {
         let ids = clusters.conclave.ids()?;
         let channel = |number: usize| clusters.conclave.secrets(ids[number % ids.len()]);
-        let channels = (0..round(clients, connections)).map(channel).collect::<Result<Vec<_>>>()?;
-        let way = |client| Way::Grpc(GrpcWay { round: Round::new(&channels, client), arns: Arc::default() });
+        let channels = (0..connection_count(clients, connections)).map(channel).collect::<Result<Vec<_>>>()?;
+        let way = |client| {
+            LoadClient::Grpc(GrpcLoadClient { round: RoundRobin::new(&channels, client), arns: Arc::default() })
+        };
         let ways = (0..clients).map(way).collect();
-        Ok(Self { front: Front::Grpc, pids: clusters.conclave_pids()?, ways })
+        Ok(Self { front: Frontend::Grpc, pids: clusters.conclave_pids()?, ways })
     }
 
     /// Creates HTTP/1.1 clients with SigV4 for Conclave. A connection carries one request at a time, so each client has
@@ -76,9 +78,9 @@ impl Contestant {
         for client in 0..clients {
             let signer = cluster.signed(ids[client % ids.len()])?;
             let connection = signer.connect().await?;
-            ways.push(Way::Http(HttpWay { signer, connection: Some(connection) }));
+            ways.push(LoadClient::Http(HttpLoadClient { signer, connection: Some(connection) }));
         }
-        Ok(Self { front: Front::Http, pids, ways })
+        Ok(Self { front: Frontend::Http, pids, ways })
     }
 
     /// Creates HTTP clients with session credentials obtained with the root access key.
@@ -88,24 +90,24 @@ impl Contestant {
         let token = begun.element("SessionToken")?;
         let mut contestant = Self::http(cluster, pids, clients).await?;
         for way in &mut contestant.ways {
-            if let Way::Http(way) = way {
-                way.signer = way.signer.in_session(id, secret, token);
+            if let LoadClient::Http(way) = way {
+                way.signer = way.signer.with_session(id, secret, token);
             }
         }
-        contestant.front = Front::Session;
+        contestant.front = Frontend::Session;
         Ok(contestant)
     }
 
     /// Marks this contestant as belonging to the other build.
-    pub(crate) fn of_other_build(mut self) -> Self {
-        self.front = if self.front == Front::Grpc { Front::OtherGrpc } else { Front::OtherHttp };
+    pub(crate) fn into_other_build(mut self) -> Self {
+        self.front = if self.front == Frontend::Grpc { Frontend::OtherGrpc } else { Frontend::OtherHttp };
         self
     }
 
     /// Gives the gRPC clients the ARN of each secret.
-    pub(crate) fn knowing(mut self, arns: &Arc<[String]>) -> Self {
+    pub(crate) fn with_arns(mut self, arns: &Arc<[String]>) -> Self {
         for way in &mut self.ways {
-            if let Way::Grpc(way) = way {
+            if let LoadClient::Grpc(way) = way {
                 way.arns = arns.clone();
             }
         }
@@ -114,35 +116,36 @@ impl Contestant {
 
     /// Creates etcd clients with the same connection layout as Conclave's gRPC clients.
     pub(crate) fn etcd(cluster: &EtcdCluster, clients: usize, connections: usize) -> Result<Self> {
-        let channels =
-            (0..round(clients, connections)).map(|number| cluster.client(number)).collect::<Result<Vec<_>>>()?;
-        let ways = (0..clients).map(|client| Way::Etcd(Round::new(&channels, client))).collect();
-        Ok(Self { front: Front::Etcd, pids: cluster.pids(), ways })
+        let channels = (0..connection_count(clients, connections))
+            .map(|number| cluster.client(number))
+            .collect::<Result<Vec<_>>>()?;
+        let ways = (0..clients).map(|client| LoadClient::Etcd(RoundRobin::new(&channels, client))).collect();
+        Ok(Self { front: Frontend::Etcd, pids: cluster.pids(), ways })
     }
 }
 
 /// Returns the number of connections to open for `clients` clients.
-fn round(clients: usize, connections: usize) -> usize {
+fn connection_count(clients: usize, connections: usize) -> usize {
     connections.min(clients).max(NODES)
 }
 
 /// One client of a cluster.
 #[derive(Debug)]
-pub(crate) enum Way {
-    Grpc(GrpcWay),
-    Http(HttpWay),
-    Etcd(Round<EtcdClient>),
+pub(crate) enum LoadClient {
+    Grpc(GrpcLoadClient),
+    Http(HttpLoadClient),
+    Etcd(RoundRobin<EtcdClient>),
 }
 
-impl Way {
+impl LoadClient {
     /// Creates a client with a single gRPC connection to Conclave.
     pub(crate) fn grpc(client: SecretsClient<Channel>) -> Self {
-        Self::Grpc(GrpcWay { round: Round::new(&[client], 0), arns: Arc::default() })
+        Self::Grpc(GrpcLoadClient { round: RoundRobin::new(&[client], 0), arns: Arc::default() })
     }
 
     /// Creates a client with a single connection to etcd.
     pub(crate) fn etcd(client: EtcdClient) -> Self {
-        Self::Etcd(Round::new(&[client], 0))
+        Self::Etcd(RoundRobin::new(&[client], 0))
     }
 
     /// Sends a request and fails unless the response reports success.
@@ -152,8 +155,8 @@ impl Way {
             Self::Grpc(way) => way.send(operation, secret, value).await,
             Self::Http(way) => way.send(operation, &name, value).await,
             Self::Etcd(round) => match operation {
-                Operation::Create | Operation::Put => Ok(round.turn().put(name, value.clone()).await?),
-                Operation::Get => Ok(round.turn().get(name).await?),
+                Operation::Create | Operation::Put => Ok(round.next_connection().put(name, value.clone()).await?),
+                Operation::Get => Ok(round.next_connection().get(name).await?),
                 Operation::GetByArn | Operation::ListByPrefix => bail!(NO_LOOKUP),
             },
         }
@@ -161,17 +164,17 @@ impl Way {
 }
 
 #[derive(Debug)]
-pub(crate) struct Round<C> {
+pub(crate) struct RoundRobin<C> {
     connections: Vec<C>,
     next: usize,
 }
 
-impl<C: Clone> Round<C> {
+impl<C: Clone> RoundRobin<C> {
     fn new(connections: &[C], first: usize) -> Self {
         Self { connections: connections.to_vec(), next: first }
     }
 
-    fn turn(&mut self) -> &mut C {
+    fn next_connection(&mut self) -> &mut C {
         let turn = self.next % self.connections.len();
         self.next += 1;
         &mut self.connections[turn]
@@ -179,15 +182,15 @@ impl<C: Clone> Round<C> {
 }
 
 #[derive(Debug)]
-pub(crate) struct GrpcWay {
-    round: Round<SecretsClient<Channel>>,
+pub(crate) struct GrpcLoadClient {
+    round: RoundRobin<SecretsClient<Channel>>,
     /// Indexed by secret number. Empty unless secrets are looked up by ARN.
     arns: Arc<[String]>,
 }
 
-impl GrpcWay {
+impl GrpcLoadClient {
     async fn send(&mut self, operation: Operation, secret: usize, value: &str) -> Result<()> {
-        let (name, client) = (name(secret), self.round.turn());
+        let (name, client) = (name(secret), self.round.next_connection());
         match operation {
             Operation::Create => match client.create_secret(requests::create_secret(&name, &token(), value)).await {
                 // An earlier attempt succeeded, but its response was lost.
@@ -202,9 +205,12 @@ impl GrpcWay {
             }
             Operation::ListByPrefix => {
                 let found = client.list_secrets(list_by_prefix(&family(secret))).await?.into_inner();
-                let (first, listed) = (secret - secret % FAMILY, found.secret_list.len());
-                ensure!(found.next_token.is_none(), "a listing of {FAMILY} secrets has a second page");
-                ensure!(listed == FAMILY.min(self.arns.len() - first), "unexpected number of secrets listed: {listed}");
+                let (first, listed) = (secret - secret % FAMILY_SIZE, found.secret_list.len());
+                ensure!(found.next_token.is_none(), "a listing of {FAMILY_SIZE} secrets has a second page");
+                ensure!(
+                    listed == FAMILY_SIZE.min(self.arns.len() - first),
+                    "unexpected number of secrets listed: {listed}"
+                );
             }
         }
         Ok(())
@@ -224,13 +230,13 @@ fn list_by_prefix(prefix: &str) -> ListSecretsRequest {
 }
 
 #[derive(Debug)]
-pub(crate) struct HttpWay {
+pub(crate) struct HttpLoadClient {
     signer: SignedClient,
     /// `None` after a request that got no response.
     connection: Option<SignedConnection>,
 }
 
-impl HttpWay {
+impl HttpLoadClient {
     async fn send(&mut self, operation: Operation, name: &str, value: &str) -> Result<()> {
         let (operation, body) = match operation {
             Operation::Create => {
@@ -256,12 +262,12 @@ impl HttpWay {
 
 /// Returns a secret's name. Each family of secrets has its own pseudorandom prefix.
 fn name(secret: usize) -> String {
-    format!("{}{}", family(secret), secret % FAMILY)
+    format!("{}{}", family(secret), secret % FAMILY_SIZE)
 }
 
 /// Returns the name prefix that is unique to a secret's family.
 fn family(secret: usize) -> String {
-    format!("bench/{:016x}/", scatter((secret / FAMILY) as u64))
+    format!("bench/{:016x}/", scatter((secret / FAMILY_SIZE) as u64))
 }
 
 /// Returns the ARNs of the first `secrets` secrets, indexed by number. Fails if one is missing.

@@ -30,12 +30,12 @@ const NODES: u64 = 5;
 /// Number of writers per node.
 const WRITERS: u64 = 2;
 /// Time for the cluster to reach a steady state.
-const CALM: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// Interval between `/readyz` probes, and the timeout of each.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
-const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of writes per client.
-const MOST_WRITES: u64 = 100_000;
+const MAX_WRITES: u64 = 100_000;
 
 /// Benchmark a five-node cluster under network faults, using network namespaces.
 #[derive(Debug, Parser)]
@@ -74,7 +74,9 @@ enum Task {
 async fn main() -> Result<()> {
     match Args::parse().task {
         Task::Write { seconds } => write(Duration::from_secs(seconds)).await,
-        Task::Look { address, authority, seconds } => look(&address, &authority, Duration::from_secs(seconds)).await,
+        Task::Look { address, authority, seconds } => {
+            poll_readiness(&address, &authority, Duration::from_secs(seconds)).await
+        }
         task => tokio::select! {
             done = tokio::task::spawn_blocking(move || measure(&task)) => done?,
             // On shutdown the runtime waits for the measurement, which tears down its network.
@@ -88,7 +90,7 @@ fn measure(task: &Task) -> Result<()> {
     let binary =
         std::env::var_os("CONCLAVE_BIN").context("CONCLAVE_BIN must be set to the path of the server binary")?;
     let lab = Lab::start(binary.into(), NODES)?;
-    std::thread::sleep(CALM);
+    std::thread::sleep(SETTLE_TIME);
     match task {
         Task::Minority { seconds } => minority(&lab, Duration::from_secs(*seconds)),
         Task::SlowLeader { round_trip_ms, seconds } => {
@@ -101,16 +103,16 @@ fn measure(task: &Task) -> Result<()> {
 fn minority(lab: &Lab, cut: Duration) -> Result<()> {
     let leader = lab.leader()?;
     let companion = lab.ids().find(|id| *id != leader).context("the cluster has only one node")?;
-    let total = (CALM + cut * 2).as_secs().to_string();
+    let total = (SETTLE_TIME + cut * 2).as_secs().to_string();
     let mut looks = Vec::new();
     for id in lab.ids() {
         let mut command = lab.command_at(id, &std::env::current_exe()?);
-        command.arg("look").arg(Lab::client_address(id)).arg(lab.authority()).arg(&total);
+        command.arg("look").arg(Lab::client_address(id)).arg(lab.ca_path()).arg(&total);
         looks.push((id, start(command)?));
     }
-    std::thread::sleep(CALM);
+    std::thread::sleep(SETTLE_TIME);
     let began = now_ms()?;
-    lab.cut_off(&[leader, companion])?;
+    lab.partition(&[leader, companion])?;
     std::thread::sleep(cut);
     let healed = now_ms()?;
     lab.heal(&[leader, companion])?;
@@ -130,9 +132,9 @@ fn minority(lab: &Lab, cut: Duration) -> Result<()> {
 
 fn slow_leader(lab: &Lab, round_trip: Duration, part: Duration) -> Result<()> {
     let mut command = lab.client_command(&std::env::current_exe()?);
-    command.arg("write").arg((CALM + part * 2).as_secs().to_string());
+    command.arg("write").arg((SETTLE_TIME + part * 2).as_secs().to_string());
     let writes = start(command)?;
-    std::thread::sleep(CALM + part);
+    std::thread::sleep(SETTLE_TIME + part);
     let leader = lab.leader()?;
     let began = now_ms()?;
     lab.delay(leader, round_trip / 2)?;
@@ -173,7 +175,7 @@ async fn write(time: Duration) -> Result<()> {
             let (client, name) = (client.connect()?, format!("network/{}/{writer}", endpoint.replace(':', "/")));
             writers.spawn(async move {
                 // Create new secrets, because each secret accepts a limited number of versions per day.
-                for number in 0..MOST_WRITES {
+                for number in 0..MAX_WRITES {
                     let new = CreateSecret::new(format!("{name}/{number}")).value(SecretValue::string("1"));
                     if client.create_secret(new).await.is_ok() {
                         show(format_args!("{} {name}", now_ms()?))?;
@@ -190,7 +192,7 @@ async fn write(time: Duration) -> Result<()> {
     }
 }
 
-async fn look(address: &str, authority: &Path, time: Duration) -> Result<()> {
+async fn poll_readiness(address: &str, authority: &Path, time: Duration) -> Result<()> {
     let tls = net::tls::client_config(&fs::read_to_string(authority)?, None)?;
     let channel = net::connect::client_channel(address, tls)?;
     tokio::time::timeout(time, show_changes(channel)).await.unwrap_or(Ok(()))
@@ -199,7 +201,7 @@ async fn look(address: &str, authority: &Path, time: Duration) -> Result<()> {
 async fn show_changes(channel: Channel) -> Result<()> {
     let mut before = None;
     loop {
-        let answer = tokio::time::timeout(LOOK_TIMEOUT, testkit::http_get(channel.clone(), "/readyz")).await;
+        let answer = tokio::time::timeout(PROBE_TIMEOUT, testkit::http_get(channel.clone(), "/readyz")).await;
         let answer = match answer {
             Ok(Ok((status, body))) => format!("{} {}", status.as_u16(), body.trim_end()),
             Ok(Err(_)) | Err(_) => "no response".to_owned(),
@@ -208,24 +210,24 @@ async fn show_changes(channel: Channel) -> Result<()> {
             show(format_args!("{} {answer}", now_ms()?))?;
             before = Some(answer);
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(PROBE_INTERVAL).await;
     }
 }
 
 /// A child process that prints timestamped lines. A thread drains its output so that it never blocks.
-struct Recorded {
+struct CapturedProcess {
     child: Child,
     lines: JoinHandle<std::io::Result<Vec<String>>>,
 }
 
-fn start(mut command: Command) -> Result<Recorded> {
+fn start(mut command: Command) -> Result<CapturedProcess> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let output = child.stdout.take().context("the child process has no stdout")?;
     let lines = std::thread::spawn(move || BufReader::new(output).lines().collect());
-    Ok(Recorded { child, lines })
+    Ok(CapturedProcess { child, lines })
 }
 
-impl Recorded {
+impl CapturedProcess {
     /// Waits for the process to exit and returns its lines with their timestamps.
     fn lines(mut self) -> Result<Vec<(u64, String)>> {
         let lines = self.lines.join().map_err(|_| anyhow!("the reader panicked"))??;

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 use testkit::process::{Program, signal};
-use testkit::{PATIENCE, until};
+use testkit::{WAIT_TIMEOUT, until};
 
 /// The `PATH` in which to find `ip`.
 const SEARCH_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
@@ -42,8 +42,8 @@ impl Lab {
         let prefix = format!("conclave-{}", std::process::id());
         let dir = TempDir::with_prefix("conclave-network-")?;
         let mut lab = Self { prefix, dir, binary, count, nodes: Vec::new() };
-        lab.make_network()?;
-        lab.make_cluster()?;
+        lab.create_network()?;
+        lab.create_cluster()?;
         Ok(lab)
     }
 
@@ -57,11 +57,11 @@ impl Lab {
     }
 
     /// Returns the path of the CA certificate that signed the nodes' certificates.
-    pub(crate) fn authority(&self) -> PathBuf {
+    pub(crate) fn ca_path(&self) -> PathBuf {
         self.dir.path().join("operator/client-ca.pem")
     }
 
-    fn make_network(&self) -> Result<()> {
+    fn create_network(&self) -> Result<()> {
         let hub = self.namespace("hub");
         self.ip(&["netns", "add", &hub])?;
         for bridge in [LAN, ISLAND, SLOW] {
@@ -82,7 +82,7 @@ impl Lab {
         Ok(())
     }
 
-    fn make_cluster(&mut self) -> Result<()> {
+    fn create_cluster(&mut self) -> Result<()> {
         let operator = self.dir.path().join("operator").display().to_string();
         let init = ["operator", "init", "--dir", &operator, "--account-id", "123456789012", "--region", "us-east-1"];
         self.conclave(&init)?;
@@ -106,7 +106,7 @@ impl Lab {
                 .spawn()?;
             self.nodes.push(node);
         }
-        until("the first node to serve", PATIENCE, || Ok(self.status().ok()))?;
+        until("the first node to serve", WAIT_TIMEOUT, || Ok(self.status().ok()))?;
         for id in self.ids().skip(1) {
             let (peer, client) = (format!("{}:7401", address(id)), Self::client_address(id));
             self.conclave(&["cluster", "add-node", &id.to_string(), "--peer-addr", &peer, "--client-addr", &client])?;
@@ -121,7 +121,7 @@ impl Lab {
 
     /// Waits for a leader and returns its ID.
     pub(crate) fn leader(&self) -> Result<u64> {
-        until("a leader", PATIENCE, || {
+        until("a leader", WAIT_TIMEOUT, || {
             // The command fails while there is no quorum.
             let Ok(status) = self.status() else { return Ok(None) };
             let nodes = status["nodes"].as_array().context("the status has no nodes")?;
@@ -130,7 +130,7 @@ impl Lab {
     }
 
     /// Partitions nodes from the other nodes and the clients. They can still reach each other.
-    pub(crate) fn cut_off(&self, ids: &[u64]) -> Result<()> {
+    pub(crate) fn partition(&self, ids: &[u64]) -> Result<()> {
         ids.iter().try_for_each(|id| self.plug(*id, ISLAND))
     }
 
@@ -176,7 +176,7 @@ impl Lab {
         let operator = self.dir.path().join("operator");
         let endpoints: Vec<String> = self.ids().map(Self::client_address).collect();
         let mut command = self.command_at(CLIENTS, program);
-        command.env("CONCLAVE_ENDPOINTS", endpoints.join(",")).env("CONCLAVE_CA", self.authority());
+        command.env("CONCLAVE_ENDPOINTS", endpoints.join(",")).env("CONCLAVE_CA", self.ca_path());
         command.env("CONCLAVE_CERT", operator.join("root.pem")).env("CONCLAVE_KEY", operator.join("root.key"));
         command
     }

@@ -29,7 +29,7 @@ const LAST: &str = "the last change";
 
 /// The events that a watch delivered before `Synced`.
 #[derive(Default)]
-struct Told {
+struct CatchUpEvents {
     changed: Vec<String>,
     resets: usize,
 }
@@ -46,17 +46,21 @@ pub(super) async fn run() -> Result<()> {
     cluster.kill_9(&ids)?;
     cluster.restart_all(&ids)?;
     cluster.settled().await?;
-    let Told { changed, resets } = catch_up(&cluster, &mut request).await?;
+    let CatchUpEvents { changed, resets } = catch_up(&cluster, &mut request).await?;
     let events = changed.len();
-    say(format_args!("{CHANGED} of {SECRETS} secrets changed, all nodes restarted: {events} events, {resets} resets"))?;
+    print_line(format_args!(
+        "{CHANGED} of {SECRETS} secrets changed, all nodes restarted: {events} events, {resets} resets"
+    ))?;
 
-    let deletions = u32::try_from(limits::GONE_SECRETS)? + 1;
+    let deletions = u32::try_from(limits::SECRET_TOMBSTONES)? + 1;
     call(&cluster, SECRETS..SECRETS + deletions, create).await?;
     call(&cluster, SECRETS..SECRETS + deletions, delete).await?;
-    let Told { changed, resets } = catch_up(&cluster, &mut request).await?;
+    let CatchUpEvents { changed, resets } = catch_up(&cluster, &mut request).await?;
     let is_all = changed.into_iter().collect::<BTreeSet<_>>() == (0..SECRETS).map(name).collect();
     ensure!(is_all, "after a reset, the watcher's secrets differ from the stored ones");
-    say(format_args!("{deletions} deletions later: {resets} resets, followed by the {SECRETS} existing secrets"))?;
+    print_line(format_args!(
+        "{deletions} deletions later: {resets} resets, followed by the {SECRETS} existing secrets"
+    ))?;
     drop(cluster);
     slow_watcher().await
 }
@@ -90,7 +94,7 @@ async fn slow_watcher() -> Result<()> {
     while !is_last(&next(&mut stream).await?) {
         events += 1;
     }
-    say(format_args!(
+    print_line(format_args!(
         "{FLOOD} changes to one secret: the node grew by {watched:.1} MB with a slow watcher and by {alone:.1} MB \
          without. The latest change arrived {events} events later"
     ))
@@ -102,9 +106,9 @@ fn is_last(event: &Event) -> bool {
 }
 
 /// Watches until the watcher is in sync, and updates `request` to resume from that point.
-async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Result<Told> {
+async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Result<CatchUpEvents> {
     let mut stream = cluster.secrets(1)?.watch_secrets(request.clone()).await?.into_inner();
-    let mut told = Told::default();
+    let mut told = CatchUpEvents::default();
     loop {
         let message = stream.message().await?.context("the watch stream closed")?;
         request.after_index = Some(message.index);
@@ -149,6 +153,6 @@ fn describe(description: &str) -> Call {
     )
 }
 
-fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
+fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }

@@ -18,7 +18,7 @@ use proto::secrets::v1::secrets_client::SecretsClient;
 use proto::secrets::v1::watch_secrets_response::Event;
 use proto::secrets::v1::{WatchSecretsRequest, WatchSecretsResponse};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use testkit::{Cluster, PATIENCE, requests};
+use testkit::{Cluster, WAIT_TIMEOUT, requests};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -32,9 +32,9 @@ const VERSIONS: u64 = 1_000;
 /// Interval between changes to the shared secret.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Minimum put throughput with watchers, as a fraction of the throughput without.
-const RATE_BAR: f64 = 0.8;
+const RATE_TARGET: f64 = 0.8;
 /// Maximum p99 notification latency, in milliseconds.
-const TOLD_BAR: f64 = 250.0;
+const LATENCY_TARGET: f64 = 250.0;
 
 /// Measure the overhead of watchers on puts, and their notification latency.
 #[derive(Clone, Debug, Parser)]
@@ -114,13 +114,13 @@ async fn run(args: &Args) -> Result<()> {
         put(&mut client, &name(0)).await?;
         done.push(ms(began.elapsed()));
     }
-    let mut watchers = Watchers::begin(&cluster, args.watchers, |_| name(0)).await?;
+    let mut watchers = Watchers::start(&cluster, args.watchers, |_| name(0)).await?;
     let mut told = Vec::new();
     for _ in 0..args.changes {
         sleep(PAUSE).await;
         let began = Instant::now();
         put(&mut client, &name(0)).await?;
-        told.extend(watchers.told().await?.into_iter().map(|told| ms(told.duration_since(began))));
+        told.extend(watchers.wait_notified().await?.into_iter().map(|told| ms(told.duration_since(began))));
     }
 
     let (ratio, told) = (quantile(ratios, 50), quantile(told, 99));
@@ -134,17 +134,17 @@ async fn run(args: &Args) -> Result<()> {
     writeln!(out, "{:<40} {:>8.0} /s", "puts without watchers", quantile(usual, 50))?;
     writeln!(
         out,
-        "{:<40} {:>8.0} /s, {ratio:.3} of baseline (target {RATE_BAR}){}",
+        "{:<40} {:>8.0} /s, {ratio:.3} of baseline (target {RATE_TARGET}){}",
         "puts with one watcher per secret",
         quantile(watched, 50),
-        verdict(ratio >= RATE_BAR)
+        verdict(ratio >= RATE_TARGET)
     )?;
     writeln!(out, "{:<40} {:>8.1} ms (p99)", "put latency without watchers", quantile(done, 99))?;
     writeln!(
         out,
-        "{:<40} {told:>8.1} ms (p99, target {TOLD_BAR}){}",
+        "{:<40} {told:>8.1} ms (p99, target {LATENCY_TARGET}){}",
         "notification latency, one shared secret",
-        verdict(told <= TOLD_BAR)
+        verdict(told <= LATENCY_TARGET)
     )?;
     Ok(())
 }
@@ -183,7 +183,7 @@ async fn puts(clients: &[SecretsClient<Channel>], args: &Args) -> Result<f64> {
 
 /// Measures puts per second with one watcher on each secret.
 async fn watched_puts(cluster: &Cluster, clients: &[SecretsClient<Channel>], args: &Args) -> Result<f64> {
-    let _watchers = Watchers::begin(cluster, args.watchers, name).await?;
+    let _watchers = Watchers::start(cluster, args.watchers, name).await?;
     puts(clients, args).await
 }
 
@@ -199,7 +199,7 @@ struct Watchers {
 
 impl Watchers {
     /// Starts `count` watches, spread over all nodes. `name` maps each watcher's number to its secret.
-    async fn begin(cluster: &Cluster, count: u32, name: impl Fn(u32) -> String) -> Result<Self> {
+    async fn start(cluster: &Cluster, count: u32, name: impl Fn(u32) -> String) -> Result<Self> {
         let ids = cluster.ids()?;
         let (tell, told) = unbounded_channel();
         let (mut tasks, mut clients) = (JoinSet::new(), Vec::new());
@@ -215,10 +215,11 @@ impl Watchers {
     }
 
     /// Waits for one notification per watcher and returns the arrival times.
-    async fn told(&mut self) -> Result<Vec<Instant>> {
+    async fn wait_notified(&mut self) -> Result<Vec<Instant>> {
         let mut times = Vec::new();
         for _ in 0..self.count {
-            let told = timeout(PATIENCE, self.told.recv()).await.context("a watcher was not notified of a change")?;
+            let told =
+                timeout(WAIT_TIMEOUT, self.told.recv()).await.context("a watcher was not notified of a change")?;
             times.push(told.context("all watch streams closed")?);
         }
         Ok(times)

@@ -24,8 +24,8 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
         match command {
             AccountCommand::Create { name, account_id, yes, connection } => {
                 let accounts = connect(&connection)?.accounts();
-                if !yes && prompt::is_a_person() {
-                    may_be_a_second_one(&name, &accounts).await?;
+                if !yes && prompt::is_interactive() {
+                    confirm_duplicate_name(&name, &accounts).await?;
                 }
                 let made = accounts.create_account(CreateAccountRequest { name, account_id }).await?;
                 let json = json!({
@@ -51,12 +51,12 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
             }
             AccountCommand::Close { account, window_in_days, connection } => {
                 let accounts = connect(&connection)?.accounts();
-                let account_id = id_of(account, &accounts).await?;
+                let account_id = resolve_account_id(account, &accounts).await?;
                 show(accounts.close_account(CloseAccountRequest { account_id, window_in_days }).await?.account, output)
             }
             AccountCommand::Reopen { account, connection } => {
                 let accounts = connect(&connection)?.accounts();
-                let account_id = id_of(account, &accounts).await?;
+                let account_id = resolve_account_id(account, &accounts).await?;
                 show(accounts.reopen_account(ReopenAccountRequest { account_id }).await?.account, output)
             }
         }
@@ -64,7 +64,7 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
 }
 
 /// Asks for confirmation if an open account has this name, since an earlier attempt may have succeeded.
-async fn may_be_a_second_one(name: &str, accounts: &Accounts) -> anyhow::Result<()> {
+async fn confirm_duplicate_name(name: &str, accounts: &Accounts) -> anyhow::Result<()> {
     let listed = list(accounts).await?;
     match listed.iter().find(|account| account.name == name && account.status == OPEN) {
         Some(there) => prompt::confirm(&format!("Account {} is already named {name}.", there.account_id), "create"),
@@ -73,14 +73,14 @@ async fn may_be_a_second_one(name: &str, accounts: &Accounts) -> anyhow::Result<
 }
 
 /// Resolves an account ID or a unique account name to an ID.
-async fn id_of(account: String, accounts: &Accounts) -> anyhow::Result<String> {
+async fn resolve_account_id(account: String, accounts: &Accounts) -> anyhow::Result<String> {
     if !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(account);
     }
-    only_one_called(&account, &list(accounts).await?).map_err(anyhow::Error::msg)
+    find_unique_by_name(&account, &list(accounts).await?).map_err(anyhow::Error::msg)
 }
 
-fn only_one_called(name: &str, listed: &[Account]) -> Result<String, String> {
+fn find_unique_by_name(name: &str, listed: &[Account]) -> Result<String, String> {
     let called: Vec<&str> = listed
         .iter()
         .filter(|account| account.name == name && account.status != PURGED)
@@ -154,9 +154,9 @@ mod tests {
             ..Account::default()
         };
         let mut listed = vec![account("1", "payments", PURGED), account("2", "payments", "CLOSED")];
-        assert_eq!(only_one_called("payments", &listed).as_deref(), Ok("2"));
-        assert!(only_one_called("shop", &listed).unwrap_err().contains("no account is called shop"));
+        assert_eq!(find_unique_by_name("payments", &listed).as_deref(), Ok("2"));
+        assert!(find_unique_by_name("shop", &listed).unwrap_err().contains("no account is called shop"));
         listed.push(account("3", "payments", OPEN));
-        assert!(only_one_called("payments", &listed).unwrap_err().contains("2 or 3"));
+        assert!(find_unique_by_name("payments", &listed).unwrap_err().contains("2 or 3"));
     }
 }

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use super::verify::TrailCommand;
 use crate::connection::Connection;
-use crate::parser::values::age;
+use crate::parser::values::parse_duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
@@ -53,7 +53,7 @@ pub(crate) struct EventArgs {
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
     /// Maximum event age, such as 30m, 12h or 7d [default: 90d; new events only for `tail`].
-    #[arg(long, value_name = "AGE", value_parser = age)]
+    #[arg(long, value_name = "AGE", value_parser = parse_duration)]
     pub(crate) since: Option<Duration>,
     /// Include events from all accounts (cluster operators only).
     #[arg(long)]
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn duration_requires_a_unit() {
-        let seconds = |text| age(text).map(|age| age.as_secs()).ok();
+        let seconds = |text| parse_duration(text).map(|age| age.as_secs()).ok();
         assert_eq!(["45s", "30m", "12h", "7d"].map(seconds), [Some(45), Some(1_800), Some(43_200), Some(604_800)]);
         assert_eq!(["", "7", "d", "-1d", "1.5h", "1ä"].map(seconds), [None; 6]);
     }

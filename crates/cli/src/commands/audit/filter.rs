@@ -7,7 +7,7 @@ use proto::to_wire_time;
 use serde_json::Value;
 
 use super::args::EventArgs;
-use super::{members, moment};
+use super::{record_fields, to_timestamp};
 
 /// A search request, plus the conditions that the server cannot evaluate.
 pub(super) struct Filter {
@@ -35,7 +35,7 @@ impl Filter {
         };
         let request = SearchEventsRequest {
             lookup_attributes: attributes.into_iter().filter_map(attribute).collect(),
-            start_time: asked.since.and_then(|age| now.checked_sub(age)).map(|from| to_wire_time(moment(from))),
+            start_time: asked.since.and_then(|age| now.checked_sub(age)).map(|from| to_wire_time(to_timestamp(from))),
             error_code: asked.error.clone(),
             all_accounts: asked.all_accounts,
             ..SearchEventsRequest::default()
@@ -49,7 +49,7 @@ impl Filter {
     }
 
     pub(super) fn matches(&self, event: &Event) -> bool {
-        self.caller.as_deref().is_none_or(|caller| names_caller(caller, &members(event)))
+        self.caller.as_deref().is_none_or(|caller| names_caller(caller, &record_fields(event)))
     }
 }
 

@@ -21,16 +21,16 @@ use crate::OpenBarrier;
 use crate::output::{Output, Table, stdio, warn};
 
 /// Events per page.
-const PAGE: i32 = 1_000;
+const PAGE_SIZE: i32 = 1_000;
 /// Name of the event that a search itself records.
-const LOOK: &str = "SearchEvents";
+const SEARCH_EVENT: &str = "SearchEvents";
 /// Interval between polls for new events.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Allowance for clock skew between nodes and for events of in-flight requests.
-const LATE: Duration = Duration::from_secs(5);
+const MAX_LATENESS: Duration = Duration::from_secs(5);
 
 /// Maximum age of the events that the server can search.
-const SEARCHABLE: Duration = Duration::from_hours(90 * 24);
+const MAX_SEARCH_AGE: Duration = Duration::from_hours(90 * 24);
 
 pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     block_on(async move {
@@ -45,7 +45,7 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
                 }
                 warn_if_too_old(events.since);
                 let all_accounts = events.all_accounts;
-                let records: Vec<Value> = found.iter().map(members).collect();
+                let records: Vec<Value> = found.iter().map(record_fields).collect();
                 output.print_table(
                     &json!({ "events": records, "truncated": truncated }),
                     || {
@@ -64,24 +64,24 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
 /// Returns the newest matching events, and whether there may be more.
 async fn lookup(client: &Client, asked: &EventArgs, most: usize) -> anyhow::Result<(Vec<Event>, bool)> {
     let (mut found, now) = (Vec::new(), SystemTime::now());
-    let mut truncated = each_of(client, &Filter::new(asked, now), most, |event| found.push(event)).await?;
+    let mut truncated = visit_events(client, &Filter::new(asked, now), most, |event| found.push(event)).await?;
     // Requests and denials may name a secret by its ARN without the random suffix.
     let partial = asked.resource.as_deref().and_then(|arn| Some((arn, arn.split_once(":secret:")?.1)));
     if let Some((arn, name)) = partial.filter(|_| found.is_empty()) {
         let by_name = Filter::new(&EventArgs { resource: Some(name.to_owned()), ..asked.clone() }, now);
-        truncated = each_of(client, &by_name, most, |event| found.push(event)).await?;
+        truncated = visit_events(client, &by_name, most, |event| found.push(event)).await?;
         found.retain(|event| event.cloud_trail_event.contains(arn));
     }
     Ok((found, truncated))
 }
 
 /// Visits all matching events, newest first, buffering at most one page.
-pub(super) async fn each(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
-    each_of(client, &Filter::new(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
+pub(super) async fn for_each_event(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
+    visit_events(client, &Filter::new(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
 }
 
 /// Warns if the trail cannot cover the whole period of a report. Returns true if it can.
-pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<bool> {
+pub(super) async fn check_coverage(client: &Client, since: Duration) -> anyhow::Result<bool> {
     let mut is_complete = !warn_if_too_old(Some(since));
     for (event, cause) in [
         ("AuditEviction", "the audit trail was full and has evicted records of this account"),
@@ -89,7 +89,7 @@ pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<b
     ] {
         let asked = EventArgs { event: Some(event.to_owned()), since: Some(since), ..EventArgs::default() };
         let mut has_happened = false;
-        each_of(client, &Filter::new(&asked, SystemTime::now()), 1, |_| has_happened = true).await?;
+        visit_events(client, &Filter::new(&asked, SystemTime::now()), 1, |_| has_happened = true).await?;
         if has_happened {
             warn(&format!("{cause}, so this result may be incomplete"));
             is_complete = false;
@@ -100,7 +100,7 @@ pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<b
 
 /// Warns and returns true if `since` exceeds the searchable period.
 fn warn_if_too_old(since: Option<Duration>) -> bool {
-    let is_too_old = since.is_some_and(|since| since > SEARCHABLE);
+    let is_too_old = since.is_some_and(|since| since > MAX_SEARCH_AGE);
     if is_too_old {
         warn("only the last 90 days can be searched, so older events are missing from this result");
     }
@@ -108,11 +108,16 @@ fn warn_if_too_old(since: Option<Duration>) -> bool {
 }
 
 /// Visits up to `most` events. Returns true if it stopped before the end of the search.
-async fn each_of(client: &Client, filter: &Filter, most: usize, mut take: impl FnMut(Event)) -> anyhow::Result<bool> {
+async fn visit_events(
+    client: &Client,
+    filter: &Filter,
+    most: usize,
+    mut take: impl FnMut(Event),
+) -> anyhow::Result<bool> {
     let (mut request, mut left) = (filter.request.clone(), most);
     while left > 0 {
-        let wanted = if filter.is_exact() { i32::try_from(left).unwrap_or(PAGE) } else { PAGE };
-        request.max_results = Some(wanted.min(PAGE));
+        let wanted = if filter.is_exact() { i32::try_from(left).unwrap_or(PAGE_SIZE) } else { PAGE_SIZE };
+        request.max_results = Some(wanted.min(PAGE_SIZE));
         let page = client.audit().search_events(request.clone()).await?;
         for event in page.events.into_iter().filter(|event| filter.matches(event)) {
             let Some(fewer) = left.checked_sub(1) else { return Ok(true) };
@@ -127,7 +132,7 @@ async fn each_of(client: &Client, filter: &Filter, most: usize, mut take: impl F
     Ok(true)
 }
 
-fn moment(at: SystemTime) -> Timestamp {
+fn to_timestamp(at: SystemTime) -> Timestamp {
     let since = at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
@@ -148,12 +153,12 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
         let newest = newest(client, asked.all_accounts).await?;
         filter.request.start_time = from.map(to_wire_time);
         let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-        each_of(client, &filter, usize::MAX, |event| found.push(event)).await?;
+        visit_events(client, &filter, usize::MAX, |event| found.push(event)).await?;
         let mut out = stdio::stdout();
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());
             // Skip the events that polling itself generates.
-            let is_look = asked.event.is_none() && event.event_name == LOOK;
+            let is_look = asked.event.is_none() && event.event_name == SEARCH_EVENT;
             if !is_new || printed.contains(&event.event_id) || is_look {
                 continue;
             }
@@ -165,8 +170,8 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
         out.flush()?;
         drop(out);
         (printed, is_new) = (seen, true);
-        from = from.max(newest.map(|newest| before(newest, LATE)));
-        tokio::time::sleep(LOOK_EVERY).await;
+        from = from.max(newest.map(|newest| before(newest, MAX_LATENESS)));
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -183,13 +188,13 @@ fn before(moment: Timestamp, age: Duration) -> Timestamp {
 }
 
 /// Parses an event's JSON record.
-pub(super) fn members(event: &Event) -> Value {
+pub(super) fn record_fields(event: &Event) -> Value {
     serde_json::from_str(&event.cloud_trail_event).unwrap_or_default()
 }
 
 /// Returns the time, caller, event, resource and error columns. Caller names are unique only within an account.
 fn cells(event: &Event, with_account: bool) -> [String; 5] {
-    let members = members(event);
+    let members = record_fields(event);
     let time = members["eventTime"].as_str().unwrap_or_default().to_owned();
     let object = event.resources.first().map_or("-", |object| object.resource_name.as_str());
     let object = members["requestParameters"]["secretId"].as_str().unwrap_or(object);

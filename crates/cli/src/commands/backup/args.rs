@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use super::keyring::OpeningArgs;
+use super::keyring::BackupUnsealArgs;
 use super::schedule::ScheduleCommand;
 use super::store::StoreArgs;
 use crate::connection::Connection;
@@ -29,7 +29,7 @@ pub(crate) enum BackupCommand {
         #[arg(value_name = "FILE|s3://...")]
         file: String,
         #[command(flatten)]
-        opening: OpeningArgs,
+        opening: BackupUnsealArgs,
         #[command(flatten)]
         store: StoreArgs,
     },

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use backup_store::{does_not_open, opens_with};
+use backup_store::{describe_providers, wrong_provider_message};
 use clap::Args;
 use key_service::{
     Barrier, Candidates, Keyfile, Keyring, Passphrase, PassphraseCost, ProviderKind, RootKeyProvider, Shamir, Share,
@@ -12,11 +12,11 @@ use storage::backup::BackupHeader;
 use types::report::with_causes;
 
 use crate::commands::seal::args::AttendedArgs;
-use crate::prompt::{self, Shares};
+use crate::prompt::{self, ShareReader};
 
 /// The root key providers to unseal a backup with.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct OpeningArgs {
+pub(crate) struct BackupUnsealArgs {
     /// Keyfile that unsealed the cluster when the backup was taken
     #[arg(long, value_name = "FILE")]
     pub(crate) keyfile: Option<PathBuf>,
@@ -24,9 +24,9 @@ pub(crate) struct OpeningArgs {
     pub(crate) attended: AttendedArgs,
 }
 
-impl OpeningArgs {
+impl BackupUnsealArgs {
     /// Returns whether at least one provider was specified.
-    pub(crate) const fn is_given(&self) -> bool {
+    pub(crate) const fn has_provider(&self) -> bool {
         self.keyfile.is_some() || self.attended.with_passphrase > 0 || self.attended.with_shares
     }
 
@@ -67,25 +67,29 @@ impl OpeningArgs {
 pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyhow::Result<Unsealed> {
     backup.keyring.unseal(providers).map_err(|error| match &error {
         UnsealError::NoProvider { configured, .. } if !configured.is_empty() => {
-            anyhow::Error::msg(does_not_open(&configured[0], backup))
+            anyhow::Error::msg(wrong_provider_message(&configured[0], backup))
         }
         _ => {
-            anyhow::anyhow!("{}. The backup can be unsealed with {}", with_causes(&error), opens_with(&backup.keyring))
+            anyhow::anyhow!(
+                "{}. The backup can be unsealed with {}",
+                with_causes(&error),
+                describe_providers(&backup.keyring)
+            )
         }
     })
 }
 
 /// Reads a keyfile, rejecting one that other users can access.
 pub fn keyfile(path: &Path) -> anyhow::Result<Keyfile> {
-    files::must_be_private(path)?;
+    files::ensure_private(path)?;
     Ok(Keyfile::open(path)?)
 }
 
 fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
     let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
-    let mut wanted = Shares::of(sets.map(|name| name.id.as_str()));
+    let mut wanted = ShareReader::of(sets.map(|name| name.id.as_str()));
     let mut shares = Vec::new();
-    while !wanted.are_enough_for(1)
+    while !wanted.has_complete_sets(1)
         && let Some(share) = wanted.next()?
     {
         let number = shares.len() + 1;
@@ -94,7 +98,7 @@ fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
     anyhow::ensure!(
         !shares.is_empty(),
         "no shares were provided. The backup can be unsealed with {}",
-        opens_with(keyring)
+        describe_providers(keyring)
     );
     Ok(Shamir::from_shares(shares, None)?)
 }

@@ -14,7 +14,10 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use backup_store::{BackupName, Found, OpenBackup, Pieces, Place, Problem, Stored, date, opens_with, replace};
+use backup_store::{
+    BackupChunks, BackupDestination, BackupInfo, BackupName, OpenBackup, Problem, StoredBackup, describe_providers,
+    format_date, replace,
+};
 use bytes::Bytes;
 use client::Client;
 use client::backups::{Backup, ListBackupsRequest, ListedBackup, RewrapBackupRequest};
@@ -23,14 +26,14 @@ use key_service::{Barrier, Keyring};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use state::RecordKind;
-use storage::backup::{BACKUP_END_BYTES, BackupHeader, BackupReader, BackupSum};
+use storage::backup::{BACKUP_TRAILER_BYTES, BackupChecksum, BackupHeader, BackupReader};
 use types::Timestamp;
 
 use self::args::BackupCommand;
-use self::keyring::OpeningArgs;
-use self::store::{StoreArgs, locate, place};
+use self::keyring::BackupUnsealArgs;
+use self::store::{StoreArgs, locate, resolve_location};
 use super::{block_on, connect};
-use crate::output::format::{time, told_time};
+use crate::output::format::{format_timestamp, time};
 use crate::output::progress::Progress;
 use crate::output::{Output, Table, note, stdio};
 
@@ -46,12 +49,12 @@ pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> 
         match command {
             BackupCommand::Create { to, store, connection } => {
                 // Resolve the destination first, so that an invalid one does not waste the cluster's work.
-                let place = if to == STDOUT { None } else { Some(place(&to, &store)?) };
+                let place = if to == STDOUT { None } else { Some(resolve_location(&to, &store)?) };
                 create(&connect(&connection)?, place, output).await
             }
             BackupCommand::Check { file, opening, store } => check(&file, opening, &store, output).await,
             BackupCommand::List { place: Some(of), store, .. } => {
-                let listing = place(&of, &store)?.list().await?;
+                let listing = resolve_location(&of, &store)?.list().await?;
                 let problems = listing.problems.iter().map(Row::from);
                 list(listing.backups.iter().map(Row::from).chain(problems).collect(), output)
             }
@@ -65,7 +68,7 @@ pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> 
     }))
 }
 
-async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow::Result<()> {
+async fn create(client: &Client, place: Option<BackupDestination>, output: Output) -> anyhow::Result<()> {
     let began = Instant::now();
     let progress = Progress::start();
     progress.phase("writing the backup");
@@ -79,16 +82,16 @@ async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow
         note(&text);
         return Ok(());
     };
-    let Stored { name, header, sum } = place.put(with_progress(pieces(backup), &progress), None).await?;
+    let StoredBackup { name, header, sum } = place.put(with_progress(chunk_stream(backup), &progress), None).await?;
     drop(progress);
-    let (made, took) = (Made { name, header, bytes: sum.bytes }, began.elapsed());
+    let (made, took) = (CreatedBackup { name, header, bytes: sum.bytes }, began.elapsed());
     output.print(&made.json(secrets, took), |out| {
         made.lines(secrets, took, "verified").iter().try_for_each(|line| writeln!(out, "{line}"))
     })
 }
 
 /// Streams a backup's chunks to a destination, passing on the error if the stream fails.
-fn pieces(backup: Backup) -> Pieces {
+fn chunk_stream(backup: Backup) -> BackupChunks {
     let next = |backup: Option<Backup>| async move {
         let mut backup = backup?;
         match backup.next().await {
@@ -101,7 +104,7 @@ fn pieces(backup: Backup) -> Pieces {
 }
 
 /// Reports bytes written, and announces verification after the last chunk.
-fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
+fn with_progress(pieces: BackupChunks, progress: &Progress) -> BackupChunks {
     let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("verifying the backup"));
     let end = stream::poll_fn(move |_| {
         announce();
@@ -110,19 +113,19 @@ fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
     pieces.inspect_ok(move |piece| meter.add(piece.len())).chain(end).boxed()
 }
 
-struct Made {
+struct CreatedBackup {
     name: BackupName,
     header: BackupHeader,
     bytes: u64,
 }
 
-impl Made {
+impl CreatedBackup {
     fn lines(&self, secrets: u64, took: Duration, end: &str) -> [String; 2] {
         let Self { name, header, bytes } = self;
         let (size, took) = (size(*bytes), time(took));
         [
             format!("{name}: {secrets} secrets, {size}, log index {}, {took}, {end}", header.index),
-            format!("decrypts with: {}", opens_with(&header.keyring)),
+            format!("decrypts with: {}", describe_providers(&header.keyring)),
         ]
     }
 
@@ -134,13 +137,13 @@ impl Made {
             "log_index": self.header.index,
             "epoch": self.header.founding.epoch,
             "seconds": took.as_secs_f64(),
-            "opens_with": opens_with(&self.header.keyring),
+            "opens_with": describe_providers(&self.header.keyring),
         })
     }
 }
 
 /// Writes a backup to stdout. It cannot be read back, so its hash is verified while streaming.
-async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Made> {
+async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<CreatedBackup> {
     let mut out = stdio::raw_stdout();
     let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
     while let Some(piece) = backup.next().await? {
@@ -155,16 +158,16 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Ma
     }
     out.flush()?;
     // The last chunk is the file trailer, which ends with the hash of all preceding bytes.
-    let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_END_BYTES);
+    let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_TRAILER_BYTES);
     let (before, told) = last.split_at(end.context("the backup is truncated")?);
     hash.update(before);
     anyhow::ensure!(hash.finalize()[..] == *told, "the backup was corrupted in transit");
     let header = header.context("the backup is empty")?;
-    Ok(Made { name: BackupName::of(&header), header, bytes })
+    Ok(CreatedBackup { name: BackupName::of(&header), header, bytes })
 }
 
 /// Reads a whole backup. Given an encryption barrier, also decrypts every record and counts the secrets.
-fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupSum, Option<u64>)> {
+fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupChecksum, Option<u64>)> {
     let Some(barrier) = barrier else { return Ok((backup.finish()?, None)) };
     let mut secrets = 0;
     let checked = backup.visit(&barrier, |key, _| {
@@ -174,18 +177,18 @@ fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(Ba
     Ok((checked.context("the backup was not read completely")?.sum, Some(secrets)))
 }
 
-async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
+async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
     let ((place, name), progress) = (locate(file, store)?, Progress::start());
     let backup = place.open(&name, progress.meter()).await.with_context(|| file.to_owned())?;
     let header = backup.header().clone();
-    let barrier = if opening.is_given() { Some(Arc::new(opening.open(&header)?)) } else { None };
+    let barrier = if opening.has_provider() { Some(Arc::new(opening.open(&header)?)) } else { None };
     let is_open = barrier.is_some();
     progress.phase("checking the backup");
     let read = tokio::task::spawn_blocking(move || read(backup, barrier));
     let (sum, secrets) = read.await?.with_context(|| file.to_owned())?;
     drop(progress);
     let full = BackupName::of(&header).full().map(|full| full.to_string());
-    let opens_with = opens_with(&header.keyring);
+    let opens_with = describe_providers(&header.keyring);
     let json = json!({
         "whole": true,
         "opened": is_open,
@@ -196,12 +199,12 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
         "epoch": header.founding.epoch,
         "log_index": header.index,
         "increment_to": full,
-        "at": told_time(header.at),
+        "at": format_timestamp(header.at),
         "opens_with": opens_with,
     });
     output.print(&json, |out| {
         let (cluster, epoch, index) = (BackupName::short(header.cluster), header.founding.epoch, header.index);
-        let (size, at) = (size(sum.bytes), told_time(header.at));
+        let (size, at) = (size(sum.bytes), format_timestamp(header.at));
         writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, intact")?;
         if let Some(full) = &full {
             writeln!(out, "incremental backup based on {full}, which is also intact")?;
@@ -217,19 +220,19 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
 struct Row {
     name: String,
     /// The error, if the file is unreadable.
-    facts: Result<Facts, String>,
+    facts: Result<BackupFileInfo, String>,
 }
 
 #[derive(Clone, Copy)]
-struct Facts {
+struct BackupFileInfo {
     bytes: u64,
     at: Timestamp,
     is_whole: bool,
 }
 
-impl From<&Found> for Row {
-    fn from(found: &Found) -> Self {
-        let facts = Facts { bytes: found.bytes, at: found.at, is_whole: found.is_whole };
+impl From<&BackupInfo> for Row {
+    fn from(found: &BackupInfo) -> Self {
+        let facts = BackupFileInfo { bytes: found.bytes, at: found.at, is_whole: found.is_whole };
         Self { name: found.file.display().to_string(), facts: Ok(facts) }
     }
 }
@@ -242,21 +245,24 @@ impl From<&Problem> for Row {
 
 impl From<&ListedBackup> for Row {
     fn from(listed: &ListedBackup) -> Self {
-        let facts = Facts { bytes: listed.bytes, at: Timestamp::from_millis(listed.at_ms), is_whole: listed.whole };
+        let facts =
+            BackupFileInfo { bytes: listed.bytes, at: Timestamp::from_millis(listed.at_ms), is_whole: listed.whole };
         Self { name: listed.name.clone(), facts: listed.error.clone().map_or(Ok(facts), Err) }
     }
 }
 
 fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
     let json = |Row { name, facts }: &Row| match facts {
-        Ok(facts) => json!({ "name": name, "bytes": facts.bytes, "at": told_time(facts.at), "whole": facts.is_whole }),
+        Ok(facts) => {
+            json!({ "name": name, "bytes": facts.bytes, "at": format_timestamp(facts.at), "whole": facts.is_whole })
+        }
         Err(error) => json!({ "name": name, "bytes": null, "at": null, "whole": false, "error": error }),
     };
     let json: Vec<Value> = rows.iter().map(json).collect();
     let cells = |Row { name, facts }: &Row| match facts {
         Ok(facts) => {
             let remark = if facts.is_whole { "" } else { "truncated: not a usable backup" };
-            [name.clone(), told_time(facts.at), size(facts.bytes), remark.to_owned()]
+            [name.clone(), format_timestamp(facts.at), size(facts.bytes), remark.to_owned()]
         }
         Err(error) => [name.clone(), "-".to_owned(), "-".to_owned(), format!("unreadable: {error}")],
     };
@@ -276,9 +282,9 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, opened));
     let backup = backup.with_context(|| file.display().to_string())?;
-    let answer = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.front() }).await?;
+    let answer = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.preamble() }).await?;
     let keyring = Keyring::decode(&answer.keyring).context("cannot decode the cluster's keyring")?;
-    let (day, opens_with) = (date(backup.header().at), opens_with(&keyring));
+    let (day, opens_with) = (format_date(backup.header().at), describe_providers(&keyring));
     let pieces = backup.rewrapped(keyring)?.map(|piece| piece.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
     progress.phase("rewriting the backup");

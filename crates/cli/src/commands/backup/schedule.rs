@@ -16,12 +16,12 @@ use types::Timestamp;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input;
-use crate::output::format::{size, span, told_time};
+use crate::output::format::{format_timestamp, size, span};
 use crate::output::{Output, note};
-use crate::parser::values::age;
+use crate::parser::values::parse_duration;
 
-const NOT_THERE: &str = "no backups are scheduled: run `conclave backup schedule set`";
-const KEEP_OUTSIDE: &str = "keep a copy of the store's credentials and the unseal keys outside this cluster: you will need them to read \
+const NO_SCHEDULE: &str = "no backups are scheduled: run `conclave backup schedule set`";
+const KEY_CUSTODY_NOTE: &str = "keep a copy of the store's credentials and the unseal keys outside this cluster: you will need them to read \
      the backups if the cluster is lost";
 
 #[derive(Debug, Subcommand)]
@@ -37,10 +37,10 @@ pub(crate) enum ScheduleCommand {
         #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
         full: Option<String>,
         /// Maximum interval between backups, such as 5m or 12h. With --full, the backups in between are incremental.
-        #[arg(long, value_name = "TIME", value_parser = age)]
+        #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         every: Option<Duration>,
         /// Retention period. Beyond one day, only the last full backup of each day is retained.
-        #[arg(long, value_name = "TIME", value_parser = age, default_value = "30d")]
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30d")]
         keep: Duration,
         /// Secret that holds the S3 credentials, as JSON with `access_key_id` and `secret_access_key`.
         #[arg(long, value_name = "ID")]
@@ -100,7 +100,7 @@ pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Res
             let client = connect(&connection)?;
             client.backups().set_backup_schedule(SetBackupScheduleRequest { schedule: Some(schedule) }).await?;
             show(&client, output).await?;
-            note(KEEP_OUTSIDE);
+            note(KEY_CUSTODY_NOTE);
             Ok(())
         }
         ScheduleCommand::Show { connection } => show(&connect(&connection)?, output).await,
@@ -117,7 +117,7 @@ async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
     let told = client.backups().describe_backups(DescribeBackupsRequest {}).await?;
     output.print(&json_of(&told), |out| match &told.schedule {
         Some(schedule) => write(out, schedule, &told),
-        None => writeln!(out, "{NOT_THERE}"),
+        None => writeln!(out, "{NO_SCHEDULE}"),
     })
 }
 
@@ -130,7 +130,7 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, told: &DescribeBackupsR
     let BackupStatus { last, failure, overdue } = told.status.clone().unwrap_or_default();
     match last {
         Some(MadeBackup { name, at_ms, secrets, bytes, .. }) => {
-            let (at, size) = (told_time(Timestamp::from_millis(at_ms)), size(bytes));
+            let (at, size) = (format_timestamp(Timestamp::from_millis(at_ms)), size(bytes));
             writeln!(out, "last    {at}  {name}: {secrets} secrets, {size}, verified")?;
         }
         None => writeln!(out, "last    none yet")?,
@@ -150,7 +150,7 @@ fn json_of(told: &DescribeBackupsResponse) -> Value {
         json!({
             "name": last.name,
             "log_index": last.index,
-            "at": told_time(Timestamp::from_millis(last.at_ms)),
+            "at": format_timestamp(Timestamp::from_millis(last.at_ms)),
             "secrets": last.secrets,
             "bytes": last.bytes,
         })

@@ -21,7 +21,7 @@ use crate::output::format::{date, day};
 
 const DAY: Duration = Duration::from_hours(24);
 /// A certificate that expires within this period and is not being renewed fails the check.
-const LAST_DAYS: Duration = Duration::from_hours(14 * 24);
+const EXPIRY_THRESHOLD: Duration = Duration::from_hours(14 * 24);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuthorityCommand {
@@ -45,7 +45,7 @@ pub(crate) enum AuthorityCommand {
 #[derive(Debug, Args)]
 pub(crate) struct AuthorityArgs {
     /// CA to change.
-    pub(crate) authority: SignedBy,
+    pub(crate) authority: AuthorityKind,
     /// Operator directory [default: the directory containing the CONCLAVE_CA file].
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
@@ -55,14 +55,14 @@ pub(crate) struct AuthorityArgs {
 
 /// Selects a CA by the kind of certificate it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum SignedBy {
+pub(crate) enum AuthorityKind {
     /// Signs the certificates that nodes use to authenticate each other.
     Node,
     /// Signs the server certificates presented on client ports.
     Server,
 }
 
-impl SignedBy {
+impl AuthorityKind {
     pub(crate) const fn role(self) -> AuthorityRole {
         match self {
             Self::Node => AuthorityRole::Node,
@@ -97,7 +97,7 @@ pub(crate) struct ClientCaArgs {
 pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
     let (all, now) = (client.certificates().await?, SystemTime::now());
     output.print(&all_json(&all), |out| write_all(out, &all))?;
-    let ending = all.certificates.iter().filter(|certificate| is_forgotten(certificate, now)).count();
+    let ending = all.certificates.iter().filter(|certificate| needs_renewal(certificate, now)).count();
     anyhow::ensure!(
         ending == 0,
         "{ending} of the certificates expire within 14 days and are not being renewed automatically"
@@ -106,9 +106,9 @@ pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> 
 }
 
 /// Returns whether a certificate expires soon and either needs manual renewal or is a day past its automatic renewal.
-fn is_forgotten(certificate: &NodeCertificate, now: SystemTime) -> bool {
+fn needs_renewal(certificate: &NodeCertificate, now: SystemTime) -> bool {
     let is_renewed = certificate.renews_ms.is_some_and(|renews| at(renews) + DAY > now);
-    !is_renewed && at(certificate.ends_ms) < now + LAST_DAYS
+    !is_renewed && at(certificate.ends_ms) < now + EXPIRY_THRESHOLD
 }
 
 /// Imports, rotates or drops the node CA or the server CA.
@@ -116,7 +116,7 @@ pub(crate) async fn authority(command: AuthorityCommand, output: Output) -> anyh
     match command {
         AuthorityCommand::Import(args) => import(args, output).await,
         AuthorityCommand::Rotate { drop: false, args } => rotate(args, output).await,
-        AuthorityCommand::Rotate { drop: true, args } => drop_former(args, output).await,
+        AuthorityCommand::Rotate { drop: true, args } => drop_previous(args, output).await,
     }
 }
 
@@ -134,10 +134,10 @@ async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
             write_authority(out, &known)
         });
     }
-    let present = directory.present(role)?;
-    give(&client, role, &present).await?;
-    directory.settle(role, &present)?;
-    tell(&status_of(&client, role).await?.context("the cluster does not report the new CA yet")?, output)
+    let present = directory.current(role)?;
+    upload_authority(&client, role, &present).await?;
+    directory.install(role, &present)?;
+    print_authority(&status_of(&client, role).await?.context("the cluster does not report the new CA yet")?, output)
 }
 
 async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
@@ -149,12 +149,12 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
         "the cluster has no {name} CA yet: run `conclave cluster authority import {name}` first"
     );
     let next = directory.next(role, SystemTime::now())?;
-    give(&client, role, &next).await?;
-    directory.settle(role, &next)?;
-    tell(&status_of(&client, role).await?.context("the cluster does not report the new CA yet")?, output)
+    upload_authority(&client, role, &next).await?;
+    directory.install(role, &next)?;
+    print_authority(&status_of(&client, role).await?.context("the cluster does not report the new CA yet")?, output)
 }
 
-async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
+async fn drop_previous(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let AuthorityArgs { authority, dir, connection } = args;
     let (client, role) = (connect(&connection)?, authority.role());
     let before = client.certificates().await?;
@@ -168,11 +168,11 @@ async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> 
     client.drop_authority(role.name()).await?;
     let directory = Authorities::find(dir, connection.ca.as_deref()).ok();
     if let (Some(former), Some(directory)) = (former, &directory) {
-        directory.forget(&former)?;
+        directory.remove_from_client_bundle(&former)?;
     }
     let status = status_of(&client, role).await?.context("the cluster has no such CA")?;
     if role == AuthorityRole::Node || status.number == 1 {
-        return tell(&status, output);
+        return print_authority(&status, output);
     }
     // Such a certificate may be signed by the client CA itself, and would no longer verify.
     let is_external = |certificate: &NodeCertificate| certificate.kind == "server" && certificate.renews_ms.is_none();
@@ -204,7 +204,11 @@ async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> 
     })
 }
 
-async fn give(client: &Client, role: AuthorityRole, authority: &CertificateAuthority) -> anyhow::Result<()> {
+async fn upload_authority(
+    client: &Client,
+    role: AuthorityRole,
+    authority: &CertificateAuthority,
+) -> anyhow::Result<()> {
     let (certificate, key) = authority.to_pem();
     let key = Zeroizing::new(key.expose_secret().as_bytes().to_vec());
     Ok(client.set_authority(role.name(), certificate, key).await?)
@@ -215,7 +219,7 @@ async fn status_of(client: &Client, role: AuthorityRole) -> anyhow::Result<Optio
     Ok(all.authorities.into_iter().find(|status| status.authority == role.name()))
 }
 
-fn tell(status: &AuthorityStatus, output: Output) -> anyhow::Result<()> {
+fn print_authority(status: &AuthorityStatus, output: Output) -> anyhow::Result<()> {
     output.print(&authority_json(status), |out| {
         writeln!(out, "the cluster uses {} CA {}", status.authority, status.number)?;
         write_authority(out, status)
@@ -351,7 +355,7 @@ mod tests {
 
     #[test]
     fn expiring_unrenewed_certificate_fails_check() {
-        let is_forgotten = |ends, renews| is_forgotten(&certificate(ends, renews), at(100 * DAY_MS));
+        let is_forgotten = |ends, renews| needs_renewal(&certificate(ends, renews), at(100 * DAY_MS));
         assert_eq!([113, 115].map(|ends| is_forgotten(ends, None)), [true, false]);
         assert_eq!([98, 100, 110].map(|renews| is_forgotten(113, Some(renews))), [true, false, false]);
         assert!(!is_forgotten(120, Some(90)), "a node that is away for a while");

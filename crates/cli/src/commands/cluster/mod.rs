@@ -17,17 +17,17 @@ use self::args::ClusterCommand;
 use super::backup::size;
 use super::{block_on, connect, operator, seal};
 use crate::connection::Connection;
-use crate::output::format::told_time;
+use crate::output::format::format_timestamp;
 use crate::output::{Output, warn};
 use crate::prompt;
 
 /// How long to wait for a new node's client port, since the node may still be starting.
-const START_TIME: Duration = Duration::from_secs(3);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between probes of a new node.
-const LOOK_PAUSE: Duration = Duration::from_millis(200);
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// TLS error for a certificate that the server CA did not issue.
-const NOT_FOR_CLIENTS: &str = "UnknownIssuer";
-const ONE_IS_LEFT: &str =
+const UNKNOWN_ISSUER: &str = "UnknownIssuer";
+const SINGLE_NODE_WARNING: &str =
     "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster add-node`.";
 
 pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
@@ -37,17 +37,17 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
             ClusterCommand::Snapshot { connection } => snapshot(&connect(&connection)?, output).await,
             ClusterCommand::Digest { connection } => digest(&connect(&connection)?, output).await,
             ClusterCommand::AddNode { id, peer_addr, client_addr, connection } => {
-                clients_reach(id, &client_addr, &connection).await?;
+                check_client_address(id, &client_addr, &connection).await?;
                 let client = connect(&connection)?;
                 let added = client.add_node(id, &peer_addr, &client_addr).await;
-                let voters = settled(added, &client).await?;
+                let voters = diagnose_failure(added, &client).await?;
                 output.print(&json!({ "voters": voters }), |out| writeln!(out, "voters: {voters:?}"))
             }
             ClusterCommand::RemoveNode { id, yes, connection } => {
                 let client = connect(&connection)?;
-                let was_member = look_before_removal(id, !yes && prompt::is_a_person(), &client).await?;
-                let voters = settled(client.remove_node(id).await, &client).await?;
-                let env = without_node(id, &connection);
+                let was_member = confirm_removal(id, !yes && prompt::is_interactive(), &client).await?;
+                let voters = diagnose_failure(client.remove_node(id).await, &client).await?;
+                let env = remove_from_env_file(id, &connection);
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
                         writeln!(out, "node {id} was not a member; its ID can no longer be used")?;
@@ -56,12 +56,12 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
                     if let Some(env) = env {
                         writeln!(out, "{} now lists the remaining nodes: source it again", env.display())?;
                     }
-                    if voters.len() == 1 { writeln!(out, "{ONE_IS_LEFT}") } else { Ok(()) }
+                    if voters.len() == 1 { writeln!(out, "{SINGLE_NODE_WARNING}") } else { Ok(()) }
                 })
             }
             ClusterCommand::TransferLeader { id, connection } => {
                 let client = connect(&connection)?;
-                let leader = settled(client.transfer_leader(id).await, &client).await?;
+                let leader = diagnose_failure(client.transfer_leader(id).await, &client).await?;
                 output.print(&json!({ "leader": leader }), |out| writeln!(out, "leader: {leader}"))
             }
             ClusterCommand::Resume { yes, connection } => resume::run(yes, &connection, output).await,
@@ -82,7 +82,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
 ///
 /// The client only knows how its last attempt ended, on an arbitrary node, so this asks the cluster whether it has a
 /// quorum.
-async fn settled<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
+async fn diagnose_failure<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
     let error = match answer {
         Ok(answer) => return Ok(answer),
         Err(error) => error,
@@ -125,11 +125,11 @@ fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
 ///
 /// # Errors
 /// Fails if a different node or service responds.
-async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
-    let deadline = Instant::now() + START_TIME;
+async fn check_client_address(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
     let mut answer = seal::node_at(address, connection).await?;
-    while answer.as_ref().is_err_and(|why| !why.contains(NOT_FOR_CLIENTS)) && Instant::now() < deadline {
-        tokio::time::sleep(LOOK_PAUSE).await;
+    while answer.as_ref().is_err_and(|why| !why.contains(UNKNOWN_ISSUER)) && Instant::now() < deadline {
+        tokio::time::sleep(PROBE_INTERVAL).await;
         answer = seal::node_at(address, connection).await?;
     }
     match answer {
@@ -137,13 +137,13 @@ async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyho
             anyhow::bail!("--client-addr {address} belongs to node {other}, not node {id}. Nothing was changed")
         }
         Ok(_) => Ok(()),
-        Err(why) if why.contains(NOT_FOR_CLIENTS) => anyhow::bail!(
+        Err(why) if why.contains(UNKNOWN_ISSUER) => anyhow::bail!(
             "--client-addr {address} does not present a server certificate from this cluster: is it the peer port? \
              Nothing was changed"
         ),
         Err(why) => {
             let text = format!("cannot reach node {id} at --client-addr {address} from here: {why}");
-            if prompt::is_a_person() {
+            if prompt::is_interactive() {
                 return prompt::confirm(&format!("{text}. A member's addresses cannot be changed later."), "add");
             }
             warn(&text);
@@ -157,14 +157,14 @@ async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyho
 ///
 /// Returns `None` if membership is unknown: the caller may be allowed to remove nodes but not to read the cluster
 /// status.
-async fn look_before_removal(id: u64, asks: bool, client: &Client) -> anyhow::Result<Option<bool>> {
+async fn confirm_removal(id: u64, asks: bool, client: &Client) -> anyhow::Result<Option<bool>> {
     let nodes = match client.cluster_status().await {
         Ok(status) => status.nodes,
         Err(error) if asks => return Err(error.into()),
         Err(_) => return Ok(None),
     };
     let is_member = nodes.iter().any(|node| node.id == id);
-    match question(id, is_member, nodes.len()) {
+    match removal_prompt(id, is_member, nodes.len()) {
         Some(question) if asks => prompt::confirm(&question, "remove")?,
         _ => {}
     }
@@ -172,19 +172,19 @@ async fn look_before_removal(id: u64, asks: bool, client: &Client) -> anyhow::Re
 }
 
 /// Returns the confirmation prompt for a removal, if it needs one.
-fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
+fn removal_prompt(id: u64, is_member: bool, members: usize) -> Option<String> {
     if !is_member {
         return Some(format!(
             "Node {id} is not a member. If you remove it anyway, its ID can never be used again and any certificate \
              issued for it will be rejected."
         ));
     }
-    (members == 2).then(|| ONE_IS_LEFT.to_owned())
+    (members == 2).then(|| SINGLE_NODE_WARNING.to_owned())
 }
 
 /// Removes a node from the operator's `env` file next to the CA file, if there is one, and returns its path.
-fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
-    let noted = operator::take_out(connection.ca.as_deref()?, NodeId(id));
+fn remove_from_env_file(id: u64, connection: &Connection) -> Option<PathBuf> {
+    let noted = operator::mark_node_removed(connection.ca.as_deref()?, NodeId(id));
     noted.unwrap_or_else(|error| {
         warn(&format!("cannot remove node {id} from the operator directory: {error:#}"));
         None
@@ -245,13 +245,13 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
 
 fn backups_json(backups: &BackupHealth) -> Value {
     let BackupHealth { last, failure, overdue, .. } = backups;
-    let (at, bytes) = last.map(|(at, bytes)| (told_time(Timestamp::from_millis(at)), bytes)).unzip();
+    let (at, bytes) = last.map(|(at, bytes)| (format_timestamp(Timestamp::from_millis(at)), bytes)).unzip();
     json!({ "last": at, "bytes": bytes, "failure": failure, "overdue": overdue })
 }
 
 fn backups_line(backups: &BackupHealth) -> String {
     let last = match backups.last {
-        Some((at, bytes)) => format!("last at {}, {}", told_time(Timestamp::from_millis(at)), size(bytes)),
+        Some((at, bytes)) => format!("last at {}, {}", format_timestamp(Timestamp::from_millis(at)), size(bytes)),
         None => "none yet".to_owned(),
     };
     let failure = backups.failure.iter().map(|failure| format!("; {failure}")).collect::<String>();
@@ -314,7 +314,7 @@ async fn snapshot(client: &Client, output: Output) -> anyhow::Result<()> {
             Err(error) => writeln!(out, "node {id}: {error}"),
         })
     })?;
-    all_answered(nodes.iter().filter(|node| node.result.is_err()).count())
+    ensure_all_responded(nodes.iter().filter(|node| node.result.is_err()).count())
 }
 
 async fn digest(client: &Client, output: Output) -> anyhow::Result<()> {
@@ -361,7 +361,7 @@ fn quota_json(quota: &Quota) -> Value {
     })
 }
 
-fn all_answered(silent: usize) -> anyhow::Result<()> {
+fn ensure_all_responded(silent: usize) -> anyhow::Result<()> {
     anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
     Ok(())
 }
@@ -372,9 +372,9 @@ mod tests {
 
     #[test]
     fn risky_removal_requires_confirmation() {
-        assert!(question(8, false, 3).unwrap().contains("its id can never be used again"));
-        assert_eq!(question(2, true, 2).as_deref(), Some(ONE_IS_LEFT));
-        assert_eq!(question(2, true, 3), None);
+        assert!(removal_prompt(8, false, 3).unwrap().contains("its id can never be used again"));
+        assert_eq!(removal_prompt(2, true, 2).as_deref(), Some(SINGLE_NODE_WARNING));
+        assert_eq!(removal_prompt(2, true, 3), None);
     }
 
     fn facts(sealed: bool) -> NodeFacts {

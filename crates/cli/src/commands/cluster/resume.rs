@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::prompt;
 
 /// Maximum number of secrets to rotate per request.
-const ROTATED_AT_ONCE: usize = 100;
+const ROTATION_BATCH_SIZE: usize = 100;
 
 /// Lists due deletions, asks for confirmation and releases the restored cluster's hold.
 pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> anyhow::Result<()> {
@@ -22,28 +22,28 @@ pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> a
             writeln!(out, "the cluster is not on hold: rotations and deletions are running normally")
         });
     }
-    if let Some(question) = question(&hold).filter(|_| !yes) {
+    if let Some(question) = deletion_prompt(&hold).filter(|_| !yes) {
         prompt::confirm(&question, "resume")?;
     }
     let trial = client.try_rotations().await?;
     resume(&client, hold.epoch, &trial).await?;
-    output.print(&told(&hold, &trial), |out| write(out, &hold, &trial))
+    output.print(&report_json(&hold, &trial), |out| write(out, &hold, &trial))
 }
 
 async fn resume(client: &Client, epoch: u64, trial: &RotationTrial) -> anyhow::Result<()> {
     let failed: Vec<String> = trial.failures.iter().map(|(secret, _)| secret.clone()).collect();
-    client.resume_cluster(epoch, failed.iter().take(ROTATED_AT_ONCE).cloned().collect()).await?;
-    for more in failed.chunks(ROTATED_AT_ONCE).skip(1) {
+    client.resume_cluster(epoch, failed.iter().take(ROTATION_BATCH_SIZE).cloned().collect()).await?;
+    for more in failed.chunks(ROTATION_BATCH_SIZE).skip(1) {
         client.resume_cluster(epoch, more.to_vec()).await?;
     }
     Ok(())
 }
 
 /// Returns the confirmation prompt, if anything would be permanently deleted.
-fn question(hold: &ClusterHold) -> Option<String> {
+fn deletion_prompt(hold: &ClusterHold) -> Option<String> {
     let mut text = String::new();
     for deletion in &hold.due {
-        text += &format!("  {} {}, due {}\n", deletion.kind, deletion.name, moment(deletion.due_ms));
+        text += &format!("  {} {}, due {}\n", deletion.kind, deletion.name, format_minute(deletion.due_ms));
     }
     let shown = u64::try_from(hold.due.len()).unwrap_or(u64::MAX);
     if hold.due_count > shown {
@@ -53,12 +53,12 @@ fn question(hold: &ClusterHold) -> Option<String> {
     (hold.due_count > 0).then(|| format!("The following will be permanently deleted within minutes:\n{text}{ask}"))
 }
 
-pub(crate) fn moment(ms: u64) -> String {
+pub(crate) fn format_minute(ms: u64) -> String {
     let moment = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     moment.map_or_else(|| "-".to_owned(), |moment| moment.strftime("%Y-%m-%dT%H:%MZ").to_string())
 }
 
-fn told(hold: &ClusterHold, trial: &RotationTrial) -> Value {
+fn report_json(hold: &ClusterHold, trial: &RotationTrial) -> Value {
     let failures = trial.failures.iter().map(|(secret, why)| json!({ "secret": secret, "why": why }));
     json!({
         "held": false,
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn formats_time_to_the_minute() {
-        assert_eq!(moment(1_798_077_600_000), "2026-12-24T02:00Z");
-        assert_eq!(moment(u64::MAX), "-");
+        assert_eq!(format_minute(1_798_077_600_000), "2026-12-24T02:00Z");
+        assert_eq!(format_minute(u64::MAX), "-");
     }
 }

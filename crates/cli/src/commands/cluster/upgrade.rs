@@ -12,9 +12,9 @@ use crate::connection::Connection;
 use crate::output::Output;
 
 /// How long to wait for the nodes to rewrite their files after the level is reverted.
-const REWRITE_TIME: Duration = Duration::from_mins(10);
+const REWRITE_TIMEOUT: Duration = Duration::from_mins(10);
 /// Interval between progress checks.
-const ASK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
@@ -68,11 +68,11 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
             return Ok(status);
         }
         anyhow::ensure!(
-            begun.elapsed() < REWRITE_TIME,
+            begun.elapsed() < REWRITE_TIMEOUT,
             "level {level} was reverted, but some nodes have not finished rewriting their files. Run the command \
              again"
         );
-        tokio::time::sleep(ASK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -117,7 +117,7 @@ fn status_json(status: &UpgradeStatus) -> Value {
 }
 
 fn write_status(out: &mut dyn Write, status: &UpgradeStatus) -> io::Result<()> {
-    let nodes = with_capital(&releases(status).join(", "));
+    let nodes = capitalize(&releases(status).join(", "));
     write!(out, "cluster version: level {}. {nodes}", status.level)?;
     let above = status.level + 1;
     match (next(status), status.rises_in) {
@@ -172,7 +172,7 @@ fn running(ids: &[u64]) -> String {
     }
 }
 
-fn with_capital(text: &str) -> String {
+fn capitalize(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }

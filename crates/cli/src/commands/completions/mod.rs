@@ -26,17 +26,18 @@ const PROGRAM: &str = "conclave";
 const BASH: &str = "bash";
 
 /// Runs the completer immediately when zsh autoloads the script for the first completion.
-const LOADED_BY_ZSH: &str = r#"if [ "$funcstack[1]" = "_conclave" ]; then _clap_dynamic_completer_conclave "$@"; fi"#;
+const ZSH_AUTOLOAD_HOOK: &str =
+    r#"if [ "$funcstack[1]" = "_conclave" ]; then _clap_dynamic_completer_conclave "$@"; fi"#;
 
 /// Handles a shell's completion request and exits. Returns if this process is not such a request.
-pub(crate) fn answer() {
+pub(crate) fn handle_completion_request() {
     let Some(shell) = env::var_os(VARIABLE) else { return };
     let word = env::args_os().next_back().unwrap_or_default();
-    CompleteEnv::with_factory(|| offered(command_line(), &shell, &word)).var(VARIABLE).complete();
+    CompleteEnv::with_factory(|| filter_candidates(command_line(), &shell, &word)).var(VARIABLE).complete();
 }
 
 /// Restricts the command definition to the candidates that suit `word`.
-fn offered(command: Command, shell: &OsStr, word: &OsStr) -> Command {
+fn filter_candidates(command: Command, shell: &OsStr, word: &OsStr) -> Command {
     let is_option = word.as_encoded_bytes().starts_with(b"-");
     let is_path = |hint| matches!(hint, ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath);
     let fitting = |argument: Arg| {
@@ -47,7 +48,7 @@ fn offered(command: Command, shell: &OsStr, word: &OsStr) -> Command {
         argument.hide(is_hidden)
     };
     let command = command.disable_help_flag(!is_option).disable_version_flag(!is_option);
-    command.mut_args(fitting).mut_subcommands(|command| offered(command, shell, word))
+    command.mut_args(fitting).mut_subcommands(|command| filter_candidates(command, shell, word))
 }
 
 /// Prints the completion script for `shell`.
@@ -66,7 +67,7 @@ fn script(shell: Shell) -> anyhow::Result<String> {
     let script = String::from_utf8(script)?;
     Ok(match shell {
         Shell::Bash => script.replace("-o bashdefault", "-o bashdefault -o default"),
-        Shell::Zsh => format!("{script}{LOADED_BY_ZSH}\n"),
+        Shell::Zsh => format!("{script}{ZSH_AUTOLOAD_HOOK}\n"),
         _ => script,
     })
 }
@@ -80,7 +81,7 @@ mod tests {
     fn offers(shell: &str, line: &str) -> Vec<String> {
         let words: Vec<_> = line.split(' ').map(Into::into).collect();
         let (last, word) = (words.len() - 1, line.rsplit(' ').next().unwrap());
-        let mut command = offered(command_line(), OsStr::new(shell), OsStr::new(word));
+        let mut command = filter_candidates(command_line(), OsStr::new(shell), OsStr::new(word));
         let offers = clap_complete::engine::complete(&mut command, words, last, None).unwrap();
         offers.iter().map(|offer| offer.get_value().to_string_lossy().into_owned()).collect()
     }

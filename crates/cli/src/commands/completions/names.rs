@@ -12,36 +12,40 @@ use crate::commands::{block_on, connect_in};
 use crate::connection::{Connection, ConnectionOptions, Environment, saved_clusters};
 
 /// Request timeout, kept short because the user is waiting at the prompt.
-const PATIENCE: Duration = Duration::from_secs(1);
+const COMPLETION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of names to offer.
-const MOST: i32 = 100;
+const MAX_CANDIDATES: i32 = 100;
 
 /// Returns the secret names that start with `word`, or none if the request fails or times out.
-pub(crate) fn of_secrets(word: &OsStr) -> Vec<CompletionCandidate> {
+pub(crate) fn complete_secrets(word: &OsStr) -> Vec<CompletionCandidate> {
     let listed = word.to_str().and_then(|word| list(word).ok()).unwrap_or_default();
     listed.into_iter().map(CompletionCandidate::new).collect()
 }
 
 /// Returns the names of the saved clusters.
-pub(crate) fn of_clusters() -> Vec<CompletionCandidate> {
-    saved_clusters::names(Environment::of_process()).into_iter().map(CompletionCandidate::new).collect()
+pub(crate) fn complete_clusters() -> Vec<CompletionCandidate> {
+    saved_clusters::names(Environment::from_process()).into_iter().map(CompletionCandidate::new).collect()
 }
 
 fn list(prefix: &str) -> anyhow::Result<Vec<String>> {
-    let options = ConnectionOptions { cluster: typed("--cluster"), region: typed("--region"), ..Default::default() };
-    let connection = Connection::find(options, Environment::of_process());
+    let options = ConnectionOptions {
+        cluster: option_value("--cluster"),
+        region: option_value("--region"),
+        ..Default::default()
+    };
+    let connection = Connection::find(options, Environment::from_process());
     let session = Session::of(&connection)?;
-    let mut request = ListSecrets::default().sort_by("name").max_results(MOST);
+    let mut request = ListSecrets::default().sort_by("name").max_results(MAX_CANDIDATES);
     if !prefix.is_empty() {
         request = request.filter("name", [prefix]);
     }
     block_on(async {
-        let client = connect_in(session.as_ref(), &connection, |builder| builder.deadline(PATIENCE))?;
+        let client = connect_in(session.as_ref(), &connection, |builder| builder.deadline(COMPLETION_TIMEOUT))?;
         Ok(client.list_secrets(request).await?.secrets.into_iter().map(|secret| secret.name).collect())
     })
 }
 
 /// Returns an option's value from the command line being completed, which the shell passes as this process's arguments.
-fn typed(option: &str) -> Option<String> {
+fn option_value(option: &str) -> Option<String> {
     env::args().skip_while(|word| word != option).nth(1)
 }

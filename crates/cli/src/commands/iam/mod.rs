@@ -34,21 +34,21 @@ use self::args::{
     InlinePolicyCommand, ManagedPolicyCommand, RoleCommand, UserCommand,
 };
 use self::json::Json;
-use super::policy::warn_of;
+use super::policy::print_lint_warnings;
 use super::{block_on, connect};
 use crate::connection::Connection;
-use crate::input::policy_of;
+use crate::input::policy_from_argument;
 use crate::output::{Output, stdio};
-use crate::parser::values::pair;
+use crate::parser::values::parse_key_value;
 
 pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
-    let answer = block_on(Box::pin(answer(command)))?;
+    let answer = block_on(Box::pin(execute(command)))?;
     print(&answer, output)
 }
 
 /// Prints a response as tables for human readers, and as JSON otherwise.
 fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
-    let is_for_a_person = output.is_for_a_person();
+    let is_for_a_person = output.is_human_readable();
     output.print(answer, |out| match answer {
         Value::Object(members) if members.is_empty() => Ok(()),
         _ if is_for_a_person => tables::write(out, answer),
@@ -57,7 +57,7 @@ fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
 }
 
 /// Executes the command and returns the response, merging all pages of a listing.
-async fn answer(command: IamCommand) -> anyhow::Result<Value> {
+async fn execute(command: IamCommand) -> anyhow::Result<Value> {
     match command {
         IamCommand::Users(command) => users(command).await,
         IamCommand::Groups(command) => groups(command).await,
@@ -86,7 +86,7 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
         UserCommand::ListUsers { path_prefix, connection } => {
             let identity = identity(&connection)?;
             let request = ListUsersRequest { path_prefix, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_users(ListUsersRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -111,7 +111,7 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
         UserCommand::ListUserTags { user_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListUserTagsRequest { user_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_user_tags(ListUserTagsRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -124,7 +124,7 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
         UserCommand::ListAccessKeys { user_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListAccessKeysRequest { user_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_access_keys(ListAccessKeysRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -154,7 +154,7 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
         GroupCommand::GetGroup { group_name, connection } => {
             let identity = identity(&connection)?;
             let request = GetGroupRequest { group_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.get_group(GetGroupRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -163,7 +163,7 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
         GroupCommand::ListGroups { path_prefix, connection } => {
             let identity = identity(&connection)?;
             let request = ListGroupsRequest { path_prefix, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_groups(ListGroupsRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -188,7 +188,7 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
         GroupCommand::ListGroupsForUser { user_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListGroupsForUserRequest { user_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer =
                     identity.list_groups_for_user(ListGroupsForUserRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
@@ -213,7 +213,7 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             let request = CreateRoleRequest {
                 path,
                 role_name,
-                assume_role_policy_document: stored(&assume_role_policy_document, Kind::Trust)?,
+                assume_role_policy_document: load_and_lint_policy(&assume_role_policy_document, Kind::Trust)?,
                 description,
                 max_session_duration,
                 permissions_boundary,
@@ -228,7 +228,7 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
         RoleCommand::ListRoles { path_prefix, connection } => {
             let identity = identity(&connection)?;
             let request = ListRolesRequest { path_prefix, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_roles(ListRolesRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -247,7 +247,7 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             identity(&connection)?.delete_role(request).await?.json()
         }
         RoleCommand::UpdateAssumeRolePolicy { role_name, policy_document, connection } => {
-            let policy_document = stored(&policy_document, Kind::Trust)?;
+            let policy_document = load_and_lint_policy(&policy_document, Kind::Trust)?;
             let request = UpdateAssumeRolePolicyRequest { role_name, policy_document };
             identity(&connection)?.update_assume_role_policy(request).await?.json()
         }
@@ -262,7 +262,7 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
         RoleCommand::ListRoleTags { role_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListRoleTagsRequest { role_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_role_tags(ListRoleTagsRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -274,7 +274,7 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
 async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> {
     Ok(match command {
         InlinePolicyCommand::PutUserPolicy { user_name, policy_name, policy_document, connection } => {
-            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = PutUserPolicyRequest { user_name, policy_name, policy_document };
             identity(&connection)?.put_user_policy(request).await?.json()
         }
@@ -289,14 +289,14 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
         InlinePolicyCommand::ListUserPolicies { user_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListUserPoliciesRequest { user_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_user_policies(ListUserPoliciesRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
             .await?
         }
         InlinePolicyCommand::PutGroupPolicy { group_name, policy_name, policy_document, connection } => {
-            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = PutGroupPolicyRequest { group_name, policy_name, policy_document };
             identity(&connection)?.put_group_policy(request).await?.json()
         }
@@ -311,7 +311,7 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
         InlinePolicyCommand::ListGroupPolicies { group_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListGroupPoliciesRequest { group_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer =
                     identity.list_group_policies(ListGroupPoliciesRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
@@ -319,7 +319,7 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             .await?
         }
         InlinePolicyCommand::PutRolePolicy { role_name, policy_name, policy_document, connection } => {
-            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = PutRolePolicyRequest { role_name, policy_name, policy_document };
             identity(&connection)?.put_role_policy(request).await?.json()
         }
@@ -334,7 +334,7 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
         InlinePolicyCommand::ListRolePolicies { role_name, connection } => {
             let identity = identity(&connection)?;
             let request = ListRolePoliciesRequest { role_name, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_role_policies(ListRolePoliciesRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -349,7 +349,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             let request = CreatePolicyRequest {
                 policy_name,
                 path,
-                policy_document: stored(&policy_document, Kind::Identity)?,
+                policy_document: load_and_lint_policy(&policy_document, Kind::Identity)?,
                 description,
                 tags: parsed_tags(&tags)?,
             };
@@ -369,7 +369,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 max_items: None,
                 marker: None,
             };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_policies(ListPoliciesRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -380,7 +380,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             identity(&connection)?.delete_policy(request).await?.json()
         }
         ManagedPolicyCommand::CreatePolicyVersion { policy_arn, policy_document, set_as_default, connection } => {
-            let policy_document = stored(&policy_document, Kind::Identity)?;
+            let policy_document = load_and_lint_policy(&policy_document, Kind::Identity)?;
             let request = CreatePolicyVersionRequest { policy_arn, policy_document, set_as_default };
             identity(&connection)?.create_policy_version(request).await?.json()
         }
@@ -391,7 +391,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
         ManagedPolicyCommand::ListPolicyVersions { policy_arn, connection } => {
             let identity = identity(&connection)?;
             let request = ListPolicyVersionsRequest { policy_arn, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer =
                     identity.list_policy_versions(ListPolicyVersionsRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
@@ -417,7 +417,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
         ManagedPolicyCommand::ListPolicyTags { policy_arn, connection } => {
             let identity = identity(&connection)?;
             let request = ListPolicyTagsRequest { policy_arn, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity.list_policy_tags(ListPolicyTagsRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
             })
@@ -439,7 +439,7 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 max_items: None,
                 marker: None,
             };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity
                     .list_entities_for_policy(ListEntitiesForPolicyRequest { marker, ..request.clone() })
                     .await?;
@@ -463,7 +463,7 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
         AttachmentCommand::ListAttachedUserPolicies { user_name, path_prefix, connection } => {
             let identity = identity(&connection)?;
             let request = ListAttachedUserPoliciesRequest { user_name, path_prefix, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity
                     .list_attached_user_policies(ListAttachedUserPoliciesRequest { marker, ..request.clone() })
                     .await?;
@@ -482,7 +482,7 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
         AttachmentCommand::ListAttachedGroupPolicies { group_name, path_prefix, connection } => {
             let identity = identity(&connection)?;
             let request = ListAttachedGroupPoliciesRequest { group_name, path_prefix, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity
                     .list_attached_group_policies(ListAttachedGroupPoliciesRequest { marker, ..request.clone() })
                     .await?;
@@ -501,7 +501,7 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
         AttachmentCommand::ListAttachedRolePolicies { role_name, path_prefix, connection } => {
             let identity = identity(&connection)?;
             let request = ListAttachedRolePoliciesRequest { role_name, path_prefix, max_items: None, marker: None };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity
                     .list_attached_role_policies(ListAttachedRolePoliciesRequest { marker, ..request.clone() })
                     .await?;
@@ -545,7 +545,7 @@ async fn certificates(command: CertificateCommand) -> anyhow::Result<Value> {
         }
         CertificateCommand::ListCertificateBindings { connection } => {
             let identity = identity(&connection)?;
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let request = ListCertificateBindingsRequest { max_items: None, marker };
                 let answer = identity.list_certificate_bindings(request).await?;
                 Ok((answer.json(), answer.marker))
@@ -574,14 +574,14 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
                 permissions_boundary_policy_input_list: documents(&permissions_boundary_policy_input_list)?,
                 action_names,
                 resource_arns,
-                resource_policy: resource_policy.as_deref().map(policy_of).transpose()?,
+                resource_policy: resource_policy.as_deref().map(policy_from_argument).transpose()?,
                 resource_owner,
                 caller_arn,
                 context_entries: context_entries(&context)?,
                 max_items: None,
                 marker: None,
             };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer =
                     identity.simulate_custom_policy(SimulateCustomPolicyRequest { marker, ..request.clone() }).await?;
                 Ok((answer.json(), answer.marker))
@@ -607,14 +607,14 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
                 permissions_boundary_policy_input_list: documents(&permissions_boundary_policy_input_list)?,
                 action_names,
                 resource_arns,
-                resource_policy: resource_policy.as_deref().map(policy_of).transpose()?,
+                resource_policy: resource_policy.as_deref().map(policy_from_argument).transpose()?,
                 resource_owner,
                 caller_arn,
                 context_entries: context_entries(&context)?,
                 max_items: None,
                 marker: None,
             };
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let answer = identity
                     .simulate_principal_policy(SimulatePrincipalPolicyRequest { marker, ..request.clone() })
                     .await?;
@@ -634,7 +634,7 @@ pub(super) fn identity(connection: &Connection) -> anyhow::Result<Identity> {
 }
 
 /// Fetches every page of a listing and merges them into one response.
-async fn pages(
+async fn collect_pages(
     mut page: impl AsyncFnMut(Option<String>) -> anyhow::Result<(Value, Option<String>)>,
 ) -> anyhow::Result<Value> {
     let mut whole = Map::new();
@@ -656,13 +656,14 @@ async fn pages(
 }
 
 fn parsed_tags(given: &[String]) -> anyhow::Result<Vec<Tag>> {
-    let tag = |text: &String| pair(text).map(|(key, value)| Tag { key: key.to_owned(), value: value.to_owned() });
+    let tag =
+        |text: &String| parse_key_value(text).map(|(key, value)| Tag { key: key.to_owned(), value: value.to_owned() });
     given.iter().map(tag).collect()
 }
 
 fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
     let entry = |text: &String| {
-        let (key, value) = pair(text)?;
+        let (key, value) = parse_key_value(text)?;
         Ok(ContextEntry {
             context_key_name: key.to_owned(),
             context_key_values: vec![value.to_owned()],
@@ -673,12 +674,12 @@ fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
 }
 
 /// Loads a policy that is about to be stored, and prints its lint warnings.
-fn stored(given: &str, kind: Kind) -> anyhow::Result<String> {
-    let text = policy_of(given)?;
-    warn_of(&text, kind);
+fn load_and_lint_policy(given: &str, kind: Kind) -> anyhow::Result<String> {
+    let text = policy_from_argument(given)?;
+    print_lint_warnings(&text, kind);
     Ok(text)
 }
 
 fn documents(given: &[String]) -> anyhow::Result<Vec<String>> {
-    given.iter().map(|given| policy_of(given)).collect()
+    given.iter().map(|given| policy_from_argument(given)).collect()
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::commands::secret::args::{FreshnessArgs, Refused};
+use crate::commands::secret::args::{FreshnessArgs, InlineValueArgs};
 use crate::commands::secret::policy::DocumentArgs;
 use crate::connection::Connection;
 
@@ -54,11 +54,11 @@ pub(crate) enum KeyCommand {
         connection: Connection,
     },
     /// Enable a key.
-    Enable(OneKey),
+    Enable(SingleKeyArgs),
     /// Disable a key.
     ///
     /// Its ciphertexts cannot be decrypted until it is enabled again.
-    Disable(OneKey),
+    Disable(SingleKeyArgs),
     /// Schedule a key for deletion.
     ///
     /// After the waiting period, everything encrypted under the key is permanently lost.
@@ -72,7 +72,7 @@ pub(crate) enum KeyCommand {
         connection: Connection,
     },
     /// Cancel a scheduled deletion, leaving the key disabled.
-    CancelDeletion(OneKey),
+    CancelDeletion(SingleKeyArgs),
     /// Show what remains of a destroyed key on each node's disk.
     ShredStatus {
         /// Key ID or ARN.
@@ -87,7 +87,7 @@ pub(crate) enum KeyCommand {
     /// Rotate a key now.
     ///
     /// Data encrypted under earlier key material can still be decrypted.
-    Rotate(OneKey),
+    Rotate(SingleKeyArgs),
     /// Enable automatic key rotation.
     EnableRotation {
         /// Key ID or ARN.
@@ -99,7 +99,7 @@ pub(crate) enum KeyCommand {
         connection: Connection,
     },
     /// Disable automatic key rotation.
-    DisableRotation(OneKey),
+    DisableRotation(SingleKeyArgs),
     /// Show a key's rotation status and schedule.
     RotationStatus {
         /// Key ID or ARN.
@@ -164,7 +164,7 @@ pub(crate) enum KeyCommand {
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
         #[command(flatten)]
-        refused: Refused,
+        refused: InlineValueArgs,
         #[command(flatten)]
         context: ContextArgs,
         #[command(flatten)]
@@ -227,7 +227,7 @@ pub(crate) enum KeyCommand {
 
 /// Arguments of a command that takes only a key.
 #[derive(Debug, Args)]
-pub(crate) struct OneKey {
+pub(crate) struct SingleKeyArgs {
     /// Key ID or ARN.
     pub(crate) key_id: String,
     #[command(flatten)]

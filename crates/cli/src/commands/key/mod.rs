@@ -18,7 +18,7 @@ use files::read_text_from;
 use serde_json::{Value, json};
 use types::report::Usage;
 
-use self::args::{AliasCommand, CiphertextArgs, GrantCommand, KeyCommand, KeyPolicyCommand, OneKey};
+use self::args::{AliasCommand, CiphertextArgs, GrantCommand, KeyCommand, KeyPolicyCommand, SingleKeyArgs};
 use super::secret::args::{FreshnessArgs, ValueArgs};
 use super::secret::policy::{self, DocumentArgs};
 use super::{block_on, connect, connect_for};
@@ -27,7 +27,7 @@ use crate::input::value;
 use crate::output::format::date;
 use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
-use crate::parser::values::pair;
+use crate::parser::values::parse_key_value;
 
 /// Maximum size of base64 ciphertext input. Allows for line breaks and a little excess, so that the server is the one
 /// to report an oversized ciphertext.
@@ -43,7 +43,7 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                     request = request.description(description);
                 }
                 for tag in &tags {
-                    let (key, value) = pair(tag)?;
+                    let (key, value) = parse_key_value(tag)?;
                     request = request.tag(key, value);
                 }
                 if let Some(path) = policy_file {
@@ -64,11 +64,11 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 keys(&connection)?.update_key_description(key_id, description).await?;
                 done(output)
             }
-            KeyCommand::Enable(OneKey { key_id, connection }) => {
+            KeyCommand::Enable(SingleKeyArgs { key_id, connection }) => {
                 keys(&connection)?.enable_key(key_id).await?;
                 done(output)
             }
-            KeyCommand::Disable(OneKey { key_id, connection }) => {
+            KeyCommand::Disable(SingleKeyArgs { key_id, connection }) => {
                 keys(&connection)?.disable_key(key_id).await?;
                 done(output)
             }
@@ -87,17 +87,17 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 let client = connect(&connection)?;
                 shredding::print(&client, &client.shred_status(&key_id, compact).await?, output).await
             }
-            KeyCommand::CancelDeletion(OneKey { key_id, connection }) => {
+            KeyCommand::CancelDeletion(SingleKeyArgs { key_id, connection }) => {
                 print_key_id(&keys(&connection)?.cancel_key_deletion(key_id).await?, output)
             }
-            KeyCommand::Rotate(OneKey { key_id, connection }) => {
+            KeyCommand::Rotate(SingleKeyArgs { key_id, connection }) => {
                 print_key_id(&keys(&connection)?.rotate_key_on_demand(key_id).await?, output)
             }
             KeyCommand::EnableRotation { key_id, rotation_period_in_days, connection } => {
                 keys(&connection)?.enable_key_rotation(key_id, rotation_period_in_days).await?;
                 done(output)
             }
-            KeyCommand::DisableRotation(OneKey { key_id, connection }) => {
+            KeyCommand::DisableRotation(SingleKeyArgs { key_id, connection }) => {
                 keys(&connection)?.disable_key_rotation(key_id).await?;
                 done(output)
             }
@@ -111,7 +111,7 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
             KeyCommand::Policy(command) => policy(command, output).await,
             KeyCommand::Grant(command) => grant(command, output).await,
             KeyCommand::Tag { key_id, tags, connection } => {
-                let tags = tags.iter().map(|tag| pair(tag)).collect::<anyhow::Result<Vec<_>>>()?;
+                let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
                 keys(&connection)?.tag_resource(key_id, tags).await?;
                 done(output)
             }
@@ -121,7 +121,7 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
             }
             KeyCommand::Tags { key_id, freshness, connection } => {
                 let keys = keys_for(&connection, freshness)?;
-                let tags = all(async |marker| keys.list_resource_tags(key_id.as_str(), marker).await).await?;
+                let tags = collect_pages(async |marker| keys.list_resource_tags(key_id.as_str(), marker).await).await?;
                 let json = tags.iter().map(|(key, value)| json!({ "TagKey": key, "TagValue": value }));
                 output.print(&json!({ "Tags": json.collect::<Value>() }), |out| {
                     tags.iter().try_for_each(|(key, value)| writeln!(out, "{key}={value}"))
@@ -245,7 +245,9 @@ fn context_pairs(texts: &[String]) -> anyhow::Result<Vec<(&str, &str)>> {
 }
 
 /// Fetches every page of a listing.
-async fn all<T>(page: impl AsyncFn(Option<String>) -> Result<Page<T>, client::Error>) -> Result<Vec<T>, client::Error> {
+async fn collect_pages<T>(
+    page: impl AsyncFn(Option<String>) -> Result<Page<T>, client::Error>,
+) -> Result<Vec<T>, client::Error> {
     let mut entries = Vec::new();
     let mut marker = None;
     loop {
@@ -259,12 +261,12 @@ async fn all<T>(page: impl AsyncFn(Option<String>) -> Result<Page<T>, client::Er
 }
 
 async fn list(keys: &Keys, output: Output) -> anyhow::Result<()> {
-    let entries = all(async |marker| keys.list_keys(marker).await).await?;
+    let entries = collect_pages(async |marker| keys.list_keys(marker).await).await?;
     let json = entries.iter().map(|key| json!({ "KeyId": key.key_id, "KeyArn": key.key_arn })).collect::<Value>();
     let mut aliases = Vec::new();
-    if output.is_for_a_person() {
+    if output.is_human_readable() {
         // The caller may be allowed to list keys but not aliases.
-        aliases = all(async |marker| keys.list_aliases(None, marker).await).await.unwrap_or_default();
+        aliases = collect_pages(async |marker| keys.list_aliases(None, marker).await).await.unwrap_or_default();
     }
     let aliases_of = |key_id: &str| {
         let of_key = aliases.iter().filter(|alias| alias.target_key_id.as_deref() == Some(key_id));
@@ -311,7 +313,7 @@ async fn rotation_status(keys: &Keys, key_id: String, output: Output) -> anyhow:
 }
 
 async fn rotations(keys: &Keys, key_id: &str, output: Output) -> anyhow::Result<()> {
-    let rotations = all(async |marker| keys.list_key_rotations(key_id, marker).await).await?;
+    let rotations = collect_pages(async |marker| keys.list_key_rotations(key_id, marker).await).await?;
     let json = rotations.iter().map(rotation_json).collect::<Value>();
     output.print(&json!({ "Rotations": json }), |out| {
         rotations.iter().try_for_each(|rotation| {
@@ -357,7 +359,7 @@ async fn alias(command: AliasCommand, output: Output) -> anyhow::Result<()> {
         }
         AliasCommand::List { key_id, freshness, connection } => {
             let keys = keys_for(&connection, freshness)?;
-            let aliases = all(async |marker| keys.list_aliases(key_id.clone(), marker).await).await?;
+            let aliases = collect_pages(async |marker| keys.list_aliases(key_id.clone(), marker).await).await?;
             let json = aliases.iter().map(alias_json).collect::<Value>();
             output.print(&json!({ "Aliases": json }), |out| {
                 aliases.iter().try_for_each(|alias| {
@@ -442,7 +444,7 @@ async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
                     None => request,
                 }
             };
-            let grants = all(async |marker| keys.list_grants(request(marker)).await).await?;
+            let grants = collect_pages(async |marker| keys.list_grants(request(marker)).await).await?;
             let json = grants.iter().map(grant_json).collect::<Value>();
             output.print(&json!({ "Grants": json }), |out| {
                 grants.iter().try_for_each(|grant| {

@@ -87,7 +87,7 @@ fn node_json(node: &NodeRemains) -> Value {
     match &node.result {
         Ok(remains @ KeyRemains { log, checkpoints, snapshot, set_aside }) => json!({
             "id": node.id,
-            "gone": is_none(remains),
+            "gone": is_shredded(remains),
             "log": log,
             "checkpoints": checkpoints,
             "snapshot": snapshot,
@@ -99,7 +99,7 @@ fn node_json(node: &NodeRemains) -> Value {
 
 fn node_line(out: &mut dyn Write, NodeRemains { id, result }: &NodeRemains) -> io::Result<()> {
     match result {
-        Ok(remains) if is_none(remains) => writeln!(out, "node {id}: no key material remains"),
+        Ok(remains) if is_shredded(remains) => writeln!(out, "node {id}: no key material remains"),
         Ok(KeyRemains { log, checkpoints, snapshot, set_aside }) => {
             let places = [
                 (*log, "the log"),
@@ -115,7 +115,7 @@ fn node_line(out: &mut dyn Write, NodeRemains { id, result }: &NodeRemains) -> i
     }
 }
 
-const fn is_none(remains: &KeyRemains) -> bool {
+const fn is_shredded(remains: &KeyRemains) -> bool {
     !remains.log && !remains.checkpoints && !remains.snapshot && remains.set_aside == 0
 }
 

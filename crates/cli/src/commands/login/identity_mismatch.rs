@@ -21,8 +21,8 @@ use crate::connection::{Connection, Environment, saved_clusters};
 use crate::output::warn;
 
 /// Timeout for the two lookups, which block the command.
-const PATIENCE: Duration = Duration::from_secs(1);
-const BELIEVED: Duration = Duration::from_secs(24 * 60 * 60);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Principal ARNs of a certificate and an access key.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -32,19 +32,19 @@ struct Identities {
 }
 
 /// Warns once per process if the identities differ. Stays silent if they cannot be determined.
-pub(crate) fn warn_of(connection: &Connection) {
+pub(crate) fn warn_on_mismatch(connection: &Connection) {
     static ASKED: AtomicBool = AtomicBool::new(false);
     if ASKED.swap(true, Ordering::Relaxed) {
         return;
     }
-    let environment = Environment::of_process();
+    let environment = Environment::from_process();
     let Some(access_key) = access_key_of_aws(connection, environment) else { return };
     let file = file(connection, &access_key, environment);
     let identities = file.as_deref().and_then(read).unwrap_or_else(|| {
         // Cache empty identities on failure, so that the next command does not wait again.
-        let identities = ask(connection, &access_key).unwrap_or_default();
+        let identities = fetch_identities(connection, &access_key).unwrap_or_default();
         // If caching fails, the next command repeats the lookup.
-        let _in_vain = file.map(|file| keep(&file, &identities));
+        let _in_vain = file.map(|file| write_cache(&file, &identities));
         identities
     });
     match identities {
@@ -83,20 +83,21 @@ fn file(connection: &Connection, access_key: &AccessKey, environment: Environmen
 
 fn read(file: &Path) -> Option<Identities> {
     let age = fs::metadata(file).ok()?.modified().ok()?.elapsed().ok()?;
-    serde_json::from_slice(&fs::read(file).ok()?).ok().filter(|_| age < BELIEVED)
+    serde_json::from_slice(&fs::read(file).ok()?).ok().filter(|_| age < CACHE_TTL)
 }
 
-fn keep(file: &Path, identities: &Identities) -> anyhow::Result<()> {
+fn write_cache(file: &Path, identities: &Identities) -> anyhow::Result<()> {
     if let Some(directory) = file.parent() {
         files::private_dir(directory)?;
     }
     files::replace(file, Access::Private, &serde_json::to_vec(identities)?)
 }
 
-fn ask(connection: &Connection, access_key: &AccessKey) -> Option<Identities> {
+fn fetch_identities(connection: &Connection, access_key: &AccessKey) -> Option<Identities> {
     let signed = connection.signed_with(access_key.clone());
     let asked = async {
-        let connect = |connection: &Connection| connect_in(None, connection, |builder| builder.deadline(PATIENCE));
+        let connect =
+            |connection: &Connection| connect_in(None, connection, |builder| builder.deadline(LOOKUP_TIMEOUT));
         let (by_certificate, by_key) = (connect(connection)?, connect(&signed)?);
         let (certificate, access_key) = tokio::join!(arn(by_certificate), arn(by_key));
         Ok(Identities { certificate: certificate?, access_key: access_key? })

@@ -14,9 +14,9 @@ use types::report::Usage;
 
 use self::args::LoginArgs;
 use self::session::Session;
-use super::iam::sessions::code;
-use super::{block_on, connect, connect_in, warn_of_dates, warn_of_unheeded};
-use crate::connection::saved_clusters::{self, Remembered};
+use super::iam::sessions::prompt_mfa_code;
+use super::{block_on, connect, connect_in, warn_certificate_validity, warn_ignored_env};
+use crate::connection::saved_clusters::{self, SavedCluster};
 use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::output::{Output, note};
 
@@ -46,33 +46,33 @@ struct Config {
 /// With `--cluster`, saves the cluster instead. A session is then started only on request, or if the access key comes
 /// from the environment, because its secret is not saved.
 pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
-    let environment = Environment::of_process();
-    let wanted = Wanted::of(&args)?;
+    let environment = Environment::from_process();
+    let wanted = SessionOptions::of(&args)?;
     let Some(name) = args.connection.cluster.clone() else {
         let connection = Connection::find(args.connection, environment);
-        warn_of_unheeded(&connection);
-        warn_of_dates(&connection);
-        let session = begin(wanted, &connection)?;
-        session.keep(&connection)?;
+        warn_ignored_env(&connection);
+        warn_certificate_validity(&connection);
+        let session = start_session(wanted, &connection)?;
+        session.save(&connection)?;
         let text = format!("logged in until {}", session.expiration);
         return output.print(&json!({ "Expiration": session.expiration }), |out| writeln!(out, "{text}"));
     };
 
-    let connection = named(&name, args.connection, environment)?;
-    warn_of_dates(&connection);
+    let connection = resolve_named_cluster(&name, args.connection, environment)?;
+    warn_certificate_validity(&connection);
     let cluster = entry(&connection)?;
-    let session = match wanted.is_asked_for() || cluster.access_key_id.is_some() {
-        true => Some(begin(wanted, &connection)?),
+    let session = match wanted.is_requested() || cluster.access_key_id.is_some() {
+        true => Some(start_session(wanted, &connection)?),
         false => None,
     };
     let caller = block_on(async {
         let client = connect_in(session.as_ref(), &connection, |builder| builder)?;
         Ok(client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?)
     })?;
-    saved_clusters::keep(&name, &cluster, environment)?;
+    saved_clusters::save_cluster(&name, &cluster, environment)?;
     match &session {
-        Some(session) => session.keep(&connection)?,
-        None => drop(session::forget(&connection)?),
+        Some(session) => session.save(&connection)?,
+        None => drop(session::delete_session(&connection)?),
     }
     let until = session.map(|session| session.expiration.clone());
     output.print(&json!({ "Cluster": name, "Arn": caller.arn, "Expiration": until }), |out| match &until {
@@ -86,13 +86,17 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// Returns [`Usage`] if the environment alone would reassign the name to a different cluster or caller.
-fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> anyhow::Result<Connection> {
+fn resolve_named_cluster(
+    name: &str,
+    options: ConnectionOptions,
+    environment: Environment<'_>,
+) -> anyhow::Result<Connection> {
     let known = saved_clusters::look_up(name, environment).map_err(Usage)?;
     let is_by_option = options.endpoints.is_some() || options.cert.is_some();
-    let given = Connection::given(ConnectionOptions { cluster: None, ..options.clone() }, environment);
-    let Some(known) = known else { return Ok(given.called(name)) };
+    let given = Connection::from_options(ConnectionOptions { cluster: None, ..options.clone() }, environment);
+    let Some(known) = known else { return Ok(given.with_cluster_name(name)) };
     if given.endpoints.is_none() {
-        return Ok(Connection::of_remembered(name, known, options, environment));
+        return Ok(Connection::from_saved(name, known, options, environment));
     }
     let new = entry(&given)?;
     if !is_by_option && !known.is_same(&new) {
@@ -102,18 +106,18 @@ fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -
         );
         return Err(Usage(text).into());
     }
-    Ok(given.called(name))
+    Ok(given.with_cluster_name(name))
 }
 
 /// Builds the saved entry for a connection, with absolute paths.
-fn entry(connection: &Connection) -> anyhow::Result<Remembered> {
+fn entry(connection: &Connection) -> anyhow::Result<SavedCluster> {
     let absolute = |path: &Path| std::path::absolute(path).context("invalid file path");
     let optional = |path: &Option<PathBuf>| path.as_deref().map(absolute).transpose();
-    let (endpoints, ca) = connection.place()?;
+    let (endpoints, ca) = connection.endpoints_and_ca()?;
     connection.caller()?;
     let access_key = connection.details.access_key.as_ref();
     let aws_profile = access_key.and_then(|key| key.profile.clone());
-    Ok(Remembered {
+    Ok(SavedCluster {
         endpoints: endpoints.to_owned(),
         ca: absolute(ca)?,
         cert: optional(&connection.cert)?,
@@ -125,7 +129,7 @@ fn entry(connection: &Connection) -> anyhow::Result<Remembered> {
 }
 
 /// Session parameters from the options and the profile.
-struct Wanted {
+struct SessionOptions {
     role_arn: Option<String>,
     role_session_name: Option<String>,
     external_id: Option<String>,
@@ -133,7 +137,7 @@ struct Wanted {
     duration_seconds: Option<i64>,
 }
 
-impl Wanted {
+impl SessionOptions {
     fn of(args: &LoginArgs) -> anyhow::Result<Self> {
         let profile = args.profile.as_deref().map(profile).transpose()?.unwrap_or_default();
         let either = |given: &Option<String>, kept: Option<String>| given.clone().or(kept);
@@ -146,14 +150,15 @@ impl Wanted {
         })
     }
 
-    const fn is_asked_for(&self) -> bool {
+    const fn is_requested(&self) -> bool {
         self.role_arn.is_some() || self.mfa_serial.is_some() || self.duration_seconds.is_some()
     }
 }
 
-fn begin(wanted: Wanted, connection: &Connection) -> anyhow::Result<Session> {
-    let Wanted { role_arn, role_session_name, external_id, mfa_serial: serial_number, duration_seconds } = wanted;
-    let token_code = serial_number.as_ref().map(|serial| code(&format!("MFA code for {serial} (hidden): ")));
+fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Result<Session> {
+    let SessionOptions { role_arn, role_session_name, external_id, mfa_serial: serial_number, duration_seconds } =
+        wanted;
+    let token_code = serial_number.as_ref().map(|serial| prompt_mfa_code(&format!("MFA code for {serial} (hidden): ")));
     let token_code = token_code.transpose()?;
     let begun = block_on(async {
         let sessions = connect_in(None, connection, |builder| builder)?.sessions();
@@ -177,20 +182,20 @@ fn begin(wanted: Wanted, connection: &Connection) -> anyhow::Result<Session> {
         };
         credentials.context("the response contains no credentials")
     })?;
-    Session::begun(&begun)
+    Session::from_credentials(&begun)
 }
 
 /// Deletes the saved session, and the saved cluster if one is named. Copies of the session's credentials remain valid
 /// until they expire or `conclave iam revoke-sessions` revokes them.
 pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
-    let environment = Environment::of_process();
+    let environment = Environment::from_process();
     let named = options.cluster.clone();
     if let Some(name) = &named {
         saved_clusters::find(name, environment).map_err(Usage)?;
     }
-    let had_session = session::forget(&Connection::find(options, environment))?;
+    let had_session = session::delete_session(&Connection::find(options, environment))?;
     let forgotten = match &named {
-        Some(name) => saved_clusters::forget(name, environment)?,
+        Some(name) => saved_clusters::delete_cluster(name, environment)?,
         None => false,
     };
     let text = match &named {
@@ -205,8 +210,8 @@ pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Resu
 pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<()> {
     let request = GetCallerIdentityRequest {};
     let caller = block_on(async { Ok(connect(connection)?.sessions().get_caller_identity(request).await?) })?;
-    let until = Session::kept(connection)?.map(|session| session.expiration.clone());
-    let (endpoints, _) = connection.place()?;
+    let until = Session::load(connection)?.map(|session| session.expiration.clone());
+    let (endpoints, _) = connection.endpoints_and_ca()?;
     let mut answer = json!({
         "UserId": caller.user_id,
         "Account": caller.account,
@@ -232,7 +237,7 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
 }
 
 fn profile(name: &str) -> anyhow::Result<Profile> {
-    let directory = saved_clusters::directory(Environment::of_process());
+    let directory = saved_clusters::directory(Environment::from_process());
     let path = directory.context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
     let path = path.join("config.toml");
     let mut config: Config = files::parse_toml(&files::read_text(&path)?)
@@ -267,17 +272,20 @@ mod tests {
                 key: Some("key".into()),
                 ..ConnectionOptions::default()
             };
-            let first = entry(&named("prod", options(Some("prod:1")), environment).unwrap()).unwrap();
+            let first = entry(&resolve_named_cluster("prod", options(Some("prod:1")), environment).unwrap()).unwrap();
             assert!(first.ca.is_absolute() && first.access_key_id.is_none());
-            saved_clusters::keep("prod", &first, environment).unwrap();
+            saved_clusters::save_cluster("prod", &first, environment).unwrap();
 
-            let why = named("prod", options(None), environment).unwrap_err().to_string();
+            let why = resolve_named_cluster("prod", options(None), environment).unwrap_err().to_string();
             assert!(why.contains("logout --cluster prod"), "{why}");
             let other = ConnectionOptions { cert: Some("other".into()), ..options(None) };
-            assert!(named("prod", other, environment).is_ok());
-            let moved = named("prod", options(Some("prod:2")), environment).unwrap();
+            assert!(resolve_named_cluster("prod", other, environment).is_ok());
+            let moved = resolve_named_cluster("prod", options(Some("prod:2")), environment).unwrap();
             assert_eq!(moved.endpoints.as_deref(), Some("prod:2"));
-            assert_eq!(named("dev", options(None), environment).unwrap().endpoints.as_deref(), Some("dev:1"));
+            assert_eq!(
+                resolve_named_cluster("dev", options(None), environment).unwrap().endpoints.as_deref(),
+                Some("dev:1")
+            );
         });
     }
 }

@@ -39,7 +39,7 @@ impl Drop for Session {
 }
 
 impl Session {
-    pub(crate) fn begun(credentials: &Credentials) -> anyhow::Result<Self> {
+    pub(crate) fn from_credentials(credentials: &Credentials) -> anyhow::Result<Self> {
         let expiration = credentials.expiration.and_then(|at| SystemTime::try_from(at).ok());
         let expiration = expiration.context("the credentials have no expiration time")?;
         Ok(Self {
@@ -56,7 +56,7 @@ impl Session {
     /// # Errors
     /// Returns [`Usage`] if the session has expired. Continuing without it would silently change the caller's identity.
     pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
-        let Some(session) = Self::kept(connection)? else { return Ok(None) };
+        let Some(session) = Self::load(connection)? else { return Ok(None) };
         if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
             let text = format!(
                 "the session expired at {}: run `conclave login` to start a new one, or `conclave logout` to \
@@ -69,13 +69,13 @@ impl Session {
     }
 
     /// Loads the saved session, even if it has expired.
-    pub(crate) fn kept(connection: &Connection) -> anyhow::Result<Option<Self>> {
-        place(connection).map(|path| read(&path)).transpose().map(Option::flatten)
+    pub(crate) fn load(connection: &Connection) -> anyhow::Result<Option<Self>> {
+        session_path(connection).map(|path| read(&path)).transpose().map(Option::flatten)
     }
 
-    pub(crate) fn keep(&self, connection: &Connection) -> anyhow::Result<()> {
-        let path =
-            place(connection).context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
+    pub(crate) fn save(&self, connection: &Connection) -> anyhow::Result<()> {
+        let path = session_path(connection)
+            .context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
         if let Some(directory) = path.parent() {
             files::private_dir(directory)?;
         }
@@ -84,8 +84,8 @@ impl Session {
 }
 
 /// Deletes the saved session. Returns whether there was one.
-pub(crate) fn forget(connection: &Connection) -> anyhow::Result<bool> {
-    let path = place(connection).filter(|path| path.exists());
+pub(crate) fn delete_session(connection: &Connection) -> anyhow::Result<bool> {
+    let path = session_path(connection).filter(|path| path.exists());
     if let Some(path) = &path {
         files::remove(path)?;
     }
@@ -93,7 +93,7 @@ pub(crate) fn forget(connection: &Connection) -> anyhow::Result<bool> {
 }
 
 /// Returns the error for a cluster that was saved with an access key ID and has no session.
-pub(crate) fn none(connection: &Connection) -> Usage {
+pub(crate) fn no_session_error(connection: &Connection) -> Usage {
     let name = connection.details.cluster.as_deref().unwrap_or("NAME");
     Usage(format!("no active session: set the access key in the environment and run `conclave login --cluster {name}`"))
 }
@@ -104,7 +104,7 @@ fn read(path: &Path) -> anyhow::Result<Option<Session>> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
     };
-    files::must_be_private(path)?;
+    files::ensure_private(path)?;
     let session = serde_json::from_slice(&text);
     session
         .map(Some)
@@ -113,8 +113,8 @@ fn read(path: &Path) -> anyhow::Result<Option<Session>> {
 
 /// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no
 /// credentials.
-fn place(connection: &Connection) -> Option<PathBuf> {
-    let directory = saved_clusters::directory(Environment::of_process())?;
+fn session_path(connection: &Connection) -> Option<PathBuf> {
+    let directory = saved_clusters::directory(Environment::from_process())?;
     let mut digest = Sha256::new();
     digest.update(fs::read(connection.ca.as_ref()?).ok()?);
     match (&connection.cert, &connection.details.access_key) {

@@ -40,7 +40,7 @@ impl Authorities {
 
     /// Returns the CA that currently issues certificates. Creates a pending server CA if the directory has no server CA
     /// yet.
-    pub(crate) fn present(&self, role: AuthorityRole) -> anyhow::Result<CertificateAuthority> {
+    pub(crate) fn current(&self, role: AuthorityRole) -> anyhow::Result<CertificateAuthority> {
         let [certificate, key] = self.files(role);
         if role == AuthorityRole::Server && !key.exists() {
             return self.next(role, SystemTime::now());
@@ -55,13 +55,13 @@ impl Authorities {
     /// Fails if the CAs differ, and names both.
     pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
         let [certificate, key] = self.files(role);
-        let pending = next_to(&certificate);
-        if pending.exists() && pki::have_one_key(&input::read_certificates(&pending)?, of_cluster) {
-            self.settle(role, &authority(&pending, &next_to(&key))?)?;
+        let pending = pending_path(&certificate);
+        if pending.exists() && pki::have_same_key(&input::read_certificates(&pending)?, of_cluster) {
+            self.install(role, &authority(&pending, &pending_path(&key))?)?;
             return Ok(true);
         }
         let own = certificate.exists().then(|| input::read_certificates(&certificate)).transpose()?;
-        if own.as_ref().is_some_and(|own| pki::have_one_key(own, of_cluster)) {
+        if own.as_ref().is_some_and(|own| pki::have_same_key(own, of_cluster)) {
             return Ok(false);
         }
         let own = own.map_or_else(|| "does not exist".to_owned(), |own| format!("is {}", pki::describe(&own)));
@@ -74,47 +74,47 @@ impl Authorities {
         )
     }
 
-    /// Returns the pending CA, creating it if necessary. [`Self::settle`] makes it the current one.
+    /// Returns the pending CA, creating it if necessary. [`Self::install`] makes it the current one.
     pub(crate) fn next(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
-        let [certificate, key] = self.files(role).map(|file| next_to(&file));
+        let [certificate, key] = self.files(role).map(|file| pending_path(&file));
         if certificate.exists() {
             return authority(&certificate, &key);
         }
-        let made = self.make(role, now)?;
+        let made = self.generate(role, now)?;
         let (certificate_pem, key_pem) = made.to_pem();
         files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
         files::replace(&certificate, Access::Public, certificate_pem.as_bytes())?;
         Ok(made)
     }
 
-    fn make(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
+    fn generate(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
         let name = |kind: &str| format!("{kind} {}", date(now));
         if role == AuthorityRole::Node {
             return Ok(CertificateAuthority::create(&name(NODE_CA), now)?);
         }
         let create = || CertificateAuthority::create_for_servers(&name(SERVER_CA), now);
         let clients = authority(&self.0.client_ca(), &self.0.client_ca_key())?;
-        match create()?.vouched_by(&clients, now) {
-            Err(PkiError::NoVoucher) => Ok(create()?),
+        match create()?.cross_signed_by(&clients, now) {
+            Err(PkiError::CannotCrossSign) => Ok(create()?),
             vouched => Ok(vouched?),
         }
     }
 
     /// Makes `taken` the directory's current CA, once the cluster has accepted it.
-    pub(crate) fn settle(&self, role: AuthorityRole, taken: &CertificateAuthority) -> anyhow::Result<()> {
+    pub(crate) fn install(&self, role: AuthorityRole, taken: &CertificateAuthority) -> anyhow::Result<()> {
         let [certificate, key] = self.files(role);
-        if next_to(&certificate).exists() {
+        if pending_path(&certificate).exists() {
             let (certificate_pem, key_pem) = taken.to_pem();
             files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
             files::replace(&certificate, Access::Public, certificate_pem.as_bytes())?;
-            files::remove(&next_to(&certificate))?;
-            files::remove(&next_to(&key))?;
+            files::remove(&pending_path(&certificate))?;
+            files::remove(&pending_path(&key))?;
         }
-        if role == AuthorityRole::Server { self.have_clients_know(taken.to_pem().0) } else { Ok(()) }
+        if role == AuthorityRole::Server { self.add_to_client_bundle(taken.to_pem().0) } else { Ok(()) }
     }
 
     /// Appends a server CA to `client-ca.pem` unless a CA in that file has already signed it.
-    fn have_clients_know(&self, server_ca: &str) -> anyhow::Result<()> {
+    fn add_to_client_bundle(&self, server_ca: &str) -> anyhow::Result<()> {
         let known = read_text(&self.0.client_ca())?;
         let is_known = |authority: &String| pki::is_signed_by(authority, &known);
         if pki::certificates(server_ca)?.iter().any(is_known) {
@@ -126,10 +126,10 @@ impl Authorities {
     }
 
     /// Removes a retired server CA from `client-ca.pem`, if present.
-    pub(crate) fn forget(&self, former: &str) -> anyhow::Result<()> {
+    pub(crate) fn remove_from_client_bundle(&self, former: &str) -> anyhow::Result<()> {
         let known = pki::certificates(&input::read_certificates(&self.0.client_ca())?)?;
         let left: Vec<&str> =
-            known.iter().filter(|known| !pki::have_one_key(known, former)).map(String::as_str).collect();
+            known.iter().filter(|known| !pki::have_same_key(known, former)).map(String::as_str).collect();
         if left.is_empty() || left.len() == known.len() {
             return Ok(());
         }
@@ -143,7 +143,7 @@ impl Authorities {
         let mut bundle = pki::certificates(&input::read_certificates(&path)?)?;
         if pki::may_sign_authorities(&bundle[0])? {
             bundle[0] = authority(&path, &self.0.client_ca_key())?.restricted_to_clients()?;
-            bundle.retain(|known| !pki::have_one_key(known, server_ca));
+            bundle.retain(|known| !pki::have_same_key(known, server_ca));
             bundle.push(pki::certificates(server_ca)?.swap_remove(0));
             files::replace(&path, Access::Public, bundle.concat().as_bytes())?;
         }
@@ -160,7 +160,7 @@ impl Authorities {
 }
 
 /// Returns the path for a pending CA, which the cluster may not have accepted yet.
-fn next_to(file: &Path) -> PathBuf {
+fn pending_path(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".next");
     name.into()
@@ -182,12 +182,12 @@ mod tests {
         let authorities = Authorities::find(None, Some(&operator.client_ca())).unwrap();
         let clients = read_text(&operator.client_ca()).unwrap();
         for role in [AuthorityRole::Node, AuthorityRole::Server] {
-            let present = text(&authorities.present(role).unwrap());
+            let present = text(&authorities.current(role).unwrap());
             let next = authorities.next(role, SystemTime::now()).unwrap();
             assert_eq!(text(&authorities.next(role, SystemTime::now()).unwrap()), text(&next));
-            assert_eq!(text(&authorities.present(role).unwrap()), present);
-            authorities.settle(role, &next).unwrap();
-            assert_eq!(text(&authorities.present(role).unwrap()), text(&next));
+            assert_eq!(text(&authorities.current(role).unwrap()), present);
+            authorities.install(role, &next).unwrap();
+            assert_eq!(text(&authorities.current(role).unwrap()), text(&next));
             assert_ne!(text(&authorities.next(role, SystemTime::now()).unwrap()), text(&next));
         }
         assert_eq!(read_text(&operator.client_ca()).unwrap(), clients, "the authority of clients vouches for it");
@@ -202,11 +202,11 @@ mod tests {
         let before = read_text(&operator.client_ca()).unwrap();
         let alone = CertificateAuthority::create(SERVER_CA, SystemTime::now()).unwrap();
         for _ in 0..2 {
-            authorities.settle(AuthorityRole::Server, &alone).unwrap();
+            authorities.install(AuthorityRole::Server, &alone).unwrap();
             assert_eq!(read_text(&operator.client_ca()).unwrap(), format!("{before}{}", text(&alone)));
         }
-        authorities.forget(&text(&alone)).unwrap();
-        authorities.forget(&before).unwrap();
+        authorities.remove_from_client_bundle(&text(&alone)).unwrap();
+        authorities.remove_from_client_bundle(&before).unwrap();
         assert_eq!(read_text(&operator.client_ca()).unwrap(), before);
     }
 
@@ -215,7 +215,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let authorities = Authorities::find(Some(operator(temp.path()).0), None).unwrap();
         let role = AuthorityRole::Node;
-        let first = text(&authorities.present(role).unwrap());
+        let first = text(&authorities.current(role).unwrap());
         assert!(!authorities.reconcile(role, &first).unwrap());
 
         let pending = text(&authorities.next(role, SystemTime::now()).unwrap());

@@ -17,7 +17,7 @@ const CONCLAVE_ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
 
 /// Shell code that locates the files relative to `env`, in case the directory was moved or copied. Only bash and zsh
 /// expose the path of a sourced file; other shells use the absolute paths that precede this code.
-const HERE: &str = r#"
+const RELOCATION_SCRIPT: &str = r#"
 # The same files, where this directory lies now: bash and zsh know it, other shells go by the paths above.
 _conclave=
 if [ -n "${BASH_VERSION-}" ]; then _conclave=${BASH_SOURCE-}
@@ -55,7 +55,7 @@ pub(super) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -
     export("NODE_EXTRA_CA_CERTS", &ca);
     export("AWS_EC2_METADATA_DISABLED", "true");
     if let Some(first) = endpoints.first() {
-        export(AWS_ENDPOINT_URL, chosen_url(&old).unwrap_or(&url(first)));
+        export(AWS_ENDPOINT_URL, custom_endpoint_url(&old).unwrap_or(&url(first)));
         export(CONCLAVE_ENDPOINTS, &endpoints.join(","));
     }
     export("CONCLAVE_CA", &ca);
@@ -68,7 +68,7 @@ pub(super) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -
             .skip(1)
             .for_each(|other| text.push_str(&format!("# export {AWS_ENDPOINT_URL}={}\n", url(other))));
     }
-    text.push_str(HERE);
+    text.push_str(RELOCATION_SCRIPT);
     files::replace(&operator.env(), Access::Private, text.as_bytes())
 }
 
@@ -77,7 +77,7 @@ fn url(address: &str) -> String {
 }
 
 /// Returns the AWS endpoint URL if the operator has changed it to something other than a node's address.
-fn chosen_url(text: &str) -> Option<&str> {
+fn custom_endpoint_url(text: &str) -> Option<&str> {
     let nodes = value(text, CONCLAVE_ENDPOINTS)?;
     value(text, AWS_ENDPOINT_URL).filter(|chosen| nodes.split(',').all(|node| url(node) != *chosen))
 }
@@ -118,7 +118,7 @@ mod tests {
 
     use super::*;
     use crate::commands::operator::issue_node::tests::{operator, options};
-    use crate::commands::operator::{issue_node, take_out};
+    use crate::commands::operator::{issue_node, mark_node_removed};
 
     /// Returns the variable's value after `shell` has sourced the file.
     fn sourced(shell: &str, env: &Path, name: &str) -> String {
@@ -144,7 +144,7 @@ mod tests {
             assert_eq!(sourced(shell, &operator.env(), CONCLAVE_ENDPOINTS), "n1:7400,n2:7400,n3:7400");
             assert_eq!(sourced(shell, &operator.env(), AWS_ENDPOINT_URL), "https://n1:7400");
         }
-        assert_eq!(take_out(&operator.client_ca(), NodeId(1)).unwrap(), Some(operator.env()));
+        assert_eq!(mark_node_removed(&operator.client_ca(), NodeId(1)).unwrap(), Some(operator.env()));
         assert_eq!(sourced("sh", &operator.env(), CONCLAVE_ENDPOINTS), "n2:7400,n3:7400");
         assert_eq!(sourced("sh", &operator.env(), AWS_ENDPOINT_URL), "https://n2:7400");
 
@@ -152,7 +152,7 @@ mod tests {
         let text = files::read_text(&operator.env()).unwrap();
         let text = text.replace("AWS_ENDPOINT_URL=https://n2:7400", "AWS_ENDPOINT_URL=https://all:443");
         std::fs::write(operator.env(), text).unwrap();
-        assert_eq!(take_out(&operator.client_ca(), NodeId(3)).unwrap(), Some(operator.env()));
+        assert_eq!(mark_node_removed(&operator.client_ca(), NodeId(3)).unwrap(), Some(operator.env()));
         assert_eq!(sourced("sh", &operator.env(), AWS_ENDPOINT_URL), "https://all:443");
 
         let moved = OperatorDir(temp.path().join("moved"));
@@ -161,7 +161,7 @@ mod tests {
             assert_eq!(PathBuf::from(sourced("bash", &moved.env(), name)), path);
         }
         // A CA file outside this operator directory changes nothing.
-        assert_eq!(take_out(&temp.path().join("client-ca.pem"), NodeId(2)).unwrap(), None);
+        assert_eq!(mark_node_removed(&temp.path().join("client-ca.pem"), NodeId(2)).unwrap(), None);
     }
 
     #[test]

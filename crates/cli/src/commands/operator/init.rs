@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 
 use super::authorities::{NODE_CA, SERVER_CA};
 use super::issue_node::IssuedToken;
-use super::{ClusterFile, OperatorDir, discard, must_be_empty};
+use super::{ClusterFile, OperatorDir, discard, ensure_empty_dir};
 
 /// The characters that AWS uses in access key IDs.
 const KEY_ID_ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -36,7 +36,7 @@ pub struct Credentials {
 
 impl Credentials {
     /// Generates a key in AWS's format: an ID of `AKIA` plus 16 characters, and a 40-character secret.
-    pub fn draw() -> Self {
+    pub fn generate() -> Self {
         let pick = |alphabet: &[u8], byte: u8| char::from(alphabet[usize::from(byte) % alphabet.len()]);
         let id: String = key_service::random::<16>().iter().map(|byte| pick(KEY_ID_ALPHABET, *byte)).collect();
         let secret = Zeroizing::new(key_service::random::<40>());
@@ -87,7 +87,7 @@ impl fmt::Debug for InitProvider {
 }
 
 /// The result of [`init`].
-pub struct Made {
+pub struct InitializedCluster {
     pub cluster: ClusterId,
     pub dir: PathBuf,
     pub credentials: Credentials,
@@ -95,14 +95,17 @@ pub struct Made {
     pub shares: Vec<Zeroizing<String>>,
 }
 
-impl fmt::Debug for Made {
+impl fmt::Debug for InitializedCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Made").field("cluster", &self.cluster).field("dir", &self.dir).finish_non_exhaustive()
+        f.debug_struct("InitializedCluster")
+            .field("cluster", &self.cluster)
+            .field("dir", &self.dir)
+            .finish_non_exhaustive()
     }
 }
 
 #[derive(Serialize)]
-pub(crate) struct MadeOutput<'a> {
+pub(crate) struct InitOutput<'a> {
     cluster_id: String,
     dir: &'a std::path::Path,
     access_key_id: &'a str,
@@ -111,9 +114,9 @@ pub(crate) struct MadeOutput<'a> {
     shares: Vec<&'a str>,
 }
 
-impl Made {
-    pub(crate) fn for_output(&self) -> MadeOutput<'_> {
-        MadeOutput {
+impl InitializedCluster {
+    pub(crate) fn for_output(&self) -> InitOutput<'_> {
+        InitOutput {
             cluster_id: self.cluster.to_string(),
             dir: &self.dir,
             access_key_id: self.credentials.access_key_id.as_str(),
@@ -127,20 +130,20 @@ impl Made {
 ///
 /// # Errors
 /// Fails if the directory is not empty or not writable. Partially written files are removed.
-pub fn init(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
-    must_be_empty(&dir.0)?;
+pub fn init(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<InitializedCluster> {
+    ensure_empty_dir(&dir.0)?;
     let was_there = dir.0.exists();
-    make(dir, options).inspect_err(|_| discard(&dir.0, was_there))
+    create_cluster_files(dir, options).inspect_err(|_| discard(&dir.0, was_there))
 }
 
-fn make(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
+fn create_cluster_files(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<InitializedCluster> {
     files::private_dir(&dir.0)?;
     let now = SystemTime::now();
     let cluster = ClusterId(uuid::Uuid::new_v4().into_bytes());
 
     let node_ca = CertificateAuthority::create(NODE_CA, now)?;
     let client_ca = CertificateAuthority::create("conclave client CA", now)?;
-    let server_ca = CertificateAuthority::create_for_servers(SERVER_CA, now)?.vouched_by(&client_ca, now)?;
+    let server_ca = CertificateAuthority::create_for_servers(SERVER_CA, now)?.cross_signed_by(&client_ca, now)?;
     let root = ClientIdentity::root(cluster, options.account);
     let root_client = client_ca.issue_client(root.uri(), "conclave root", now)?;
 
@@ -154,10 +157,11 @@ fn make(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
     })?;
     keyring.store(&dir.keyring())?;
     let bootstrap = Command::Bootstrap(bootstrap(&barrier, options.account, &options.credentials, root.uri()));
-    files::create(&dir.bootstrap(), Access::Private, &sealed(&barrier, b"", bootstrap))?;
+    files::create(&dir.bootstrap(), Access::Private, &sealed_proposal(&barrier, b"", bootstrap))?;
     let authorities = [(AuthorityRole::Node, &node_ca), (AuthorityRole::Server, &server_ca)];
     let authorities = authorities.map(|(role, authority)| first_authority(&barrier, role, authority)).into();
-    let authorities = sealed(&barrier, AUTHORITIES_NAME, Command::SetAuthorities(SetAuthorities { authorities }));
+    let authorities =
+        sealed_proposal(&barrier, AUTHORITIES_NAME, Command::SetAuthorities(SetAuthorities { authorities }));
     files::create(&dir.0.join(AUTHORITIES_FILE), Access::Private, &authorities)?;
 
     for (ca, certificate, key) in [
@@ -179,7 +183,7 @@ fn make(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
     };
     // Written last, because its presence marks the directory as complete.
     files::create(&dir.cluster(), Access::Public, &serde_json::to_vec_pretty(&file)?)?;
-    Ok(Made { cluster, dir: dir.0.clone(), credentials: options.credentials, shares })
+    Ok(InitializedCluster { cluster, dir: dir.0.clone(), credentials: options.credentials, shares })
 }
 
 /// The initial root key provider and its unseal shares, if any.
@@ -193,7 +197,7 @@ fn first_provider(dir: &OperatorDir, provider: InitProvider) -> anyhow::Result<F
     Ok(match provider {
         InitProvider::Keyfile => without_shares(Box::new(Keyfile::create(dir.keyfile())?)),
         InitProvider::Passphrase(passphrase, cost) => {
-            without_shares(Box::new(Passphrase::new(Passphrase::draw_id(), passphrase, cost)?))
+            without_shares(Box::new(Passphrase::new(Passphrase::generate_id(), passphrase, cost)?))
         }
         InitProvider::Pkcs11 { token, create_key } => {
             let provider = token.provider()?;
@@ -204,7 +208,7 @@ fn first_provider(dir: &OperatorDir, provider: InitProvider) -> anyhow::Result<F
             without_shares(Box::new(provider))
         }
         InitProvider::Shamir { shares, threshold } => {
-            let (provider, shares) = Shamir::deal(threshold, shares)?;
+            let (provider, shares) = Shamir::generate(threshold, shares)?;
             FirstProvider { provider: Box::new(provider), shares: shares.iter().map(Share::to_text).collect() }
         }
     })
@@ -236,7 +240,7 @@ fn first_authority(barrier: &Barrier, role: AuthorityRole, authority: &Certifica
 
 /// Encodes and encrypts a bootstrap proposal for the first node. Storing the whole proposal makes the node submit the
 /// same one after every restart.
-fn sealed(barrier: &Barrier, name: &[u8], command: Command) -> Vec<u8> {
+fn sealed_proposal(barrier: &Barrier, name: &[u8], command: Command) -> Vec<u8> {
     let id = ProposalId(key_service::random());
     let proposal = encode_proposal(&Proposal { id, principal: Principal::System, decided_at: 0, command });
     barrier.seal(SealedKind::Bootstrap, name, &proposal)
@@ -250,7 +254,7 @@ mod tests {
         InitOptions {
             account: "123456789012".parse().unwrap(),
             regions: vec![Region::parse("us-east-1").unwrap()],
-            credentials: Credentials::draw(),
+            credentials: Credentials::generate(),
             provider: InitProvider::Keyfile,
         }
     }
@@ -283,7 +287,7 @@ mod tests {
             let too_short = InitProvider::Passphrase(Zeroizing::new(b"short".to_vec()), PassphraseCost::FLOOR);
             assert!(init(&dir, InitOptions { provider: too_short, ..options() }).is_err());
             assert_eq!(dir.0.exists(), was_there);
-            must_be_empty(&dir.0).unwrap();
+            ensure_empty_dir(&dir.0).unwrap();
         }
         init(&dir, options()).unwrap();
     }
@@ -301,7 +305,7 @@ mod tests {
 
     #[test]
     fn generated_credentials_match_aws_format() {
-        let drawn = Credentials::draw();
+        let drawn = Credentials::generate();
         assert_eq!(drawn.access_key_id.as_str().len(), 20);
         assert!(drawn.access_key_id.as_str().starts_with("AKIA"));
         assert_eq!(drawn.secret_access_key.len(), 40);

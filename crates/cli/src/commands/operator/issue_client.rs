@@ -4,14 +4,14 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use super::issue_node::{authority, write_issued};
-use super::{OperatorDir, must_be_empty};
+use super::{OperatorDir, ensure_empty_dir};
 
 /// A fixed common name that nothing checks. The identifying URI can exceed the length limit of a common name.
 const COMMON_NAME: &str = "conclave client";
 
 /// Writes a client certificate, its key and the CA bundle for verifying the nodes to `out`, which must be empty.
 pub(crate) fn issue_client(operator: &OperatorDir, out: &Path, uri: &str) -> anyhow::Result<()> {
-    must_be_empty(out)?;
+    ensure_empty_dir(out)?;
     let client_ca = authority(&operator.client_ca(), &operator.client_ca_key())?;
     let issued = client_ca.issue_client(uri, COMMON_NAME, SystemTime::now())?;
     files::private_dir(out)?;

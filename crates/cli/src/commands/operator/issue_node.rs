@@ -11,13 +11,13 @@ use files::{Access, read_text};
 use key_service::Keyring;
 use key_service::pkcs11::Token;
 use net::ClientIdentity;
-use net::pki::{CertificateAuthority, Issued as IssuedCertificate};
+use net::pki::{CertificateAndKey as IssuedCertificate, CertificateAuthority};
 use serde::{Deserialize, Serialize};
 use types::bootstrap::AUTHORITIES_FILE;
 use types::report::Usage;
 use types::{AccountId, ClusterId, NodeId};
 
-use super::{OperatorDir, bracketed, discard, must_be_empty};
+use super::{OperatorDir, bracketed, discard, ensure_empty_dir};
 use crate::input;
 
 /// The file in a node directory that holds the PKCS#11 token's PIN.
@@ -63,7 +63,7 @@ pub struct NodeOptions {
 
 /// The result of [`issue_node`].
 #[derive(Clone, Debug)]
-pub struct Issued {
+pub struct IssuedNode {
     /// The local path of the generated configuration file.
     pub config: PathBuf,
     /// Where the node expects its PKCS#11 PIN file, if it uses a token.
@@ -72,7 +72,7 @@ pub struct Issued {
 
 /// The operator directory's record of a node ID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Remembered {
+struct IssuedNodeRecord {
     hosts: Vec<String>,
     /// When the ID was issued or, if it never was, when it was removed.
     at: String,
@@ -116,15 +116,15 @@ impl IssuedToken {
 ///
 /// # Errors
 /// Fails on I/O errors, if `out` is not empty, if the ID was issued before, or if a first node is requested twice.
-pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> anyhow::Result<Issued> {
-    must_be_empty(out)?;
+pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> anyhow::Result<IssuedNode> {
+    ensure_empty_dir(out)?;
     let (cluster_file, cluster) = operator.read_cluster()?;
-    let beginnings = if options.first { read_beginnings(operator)? } else { Vec::new() };
+    let beginnings = if options.first { read_bootstrap_files(operator)? } else { Vec::new() };
     let certificates = Certificates::issue(operator, cluster, options.id, &options.hosts)?;
-    remember(operator, options)?;
+    reserve_node_id(operator, options)?;
     let was_there = out.exists();
-    let made =
-        make_node(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice())).inspect_err(|_| {
+    let made = write_node_files(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice()))
+        .inspect_err(|_| {
             // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
             discard(out, was_there);
             let _kept = files::remove(&operator.issued().join(options.id.to_string()));
@@ -134,12 +134,12 @@ pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> 
     Ok(made)
 }
 
-fn make_node(
+fn write_node_files(
     operator: &OperatorDir,
     out: &Path,
     options: &NodeOptions,
-    (cluster_file, certificates, beginnings): (&super::ClusterFile, &Certificates, &[Beginning]),
-) -> anyhow::Result<Issued> {
+    (cluster_file, certificates, beginnings): (&super::ClusterFile, &Certificates, &[BootstrapFile]),
+) -> anyhow::Result<IssuedNode> {
     let data = out.join("data");
     for dir in [out, &data] {
         files::private_dir(dir)?;
@@ -156,9 +156,9 @@ fn make_node(
 
     let config = out.join("conclave.toml");
     let token = IssuedToken::read(operator)?;
-    let text = configuration(cluster_file, options, operator.keyfile().exists(), token.as_ref())?;
+    let text = render_config(cluster_file, options, operator.keyfile().exists(), token.as_ref())?;
     files::create(&config, Access::Private, text.as_bytes())?;
-    Ok(Issued { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
+    Ok(IssuedNode { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
 }
 
 /// The files, other than its data, that the first node of a restored cluster needs.
@@ -202,7 +202,7 @@ pub fn write_restored(options: &NodeOptions, made: &RestoredFiles<'_>) -> anyhow
         regions: made.regions.clone(),
     };
     let token = made.token.map(IssuedToken::of);
-    let text = configuration(&cluster, options, made.keyfile.is_some(), token.as_ref())?;
+    let text = render_config(&cluster, options, made.keyfile.is_some(), token.as_ref())?;
     files::create(&out.join("conclave.toml"), Access::Private, text.as_bytes())
 }
 
@@ -214,15 +214,15 @@ pub fn write_restored(options: &NodeOptions, made: &RestoredFiles<'_>) -> anyhow
 /// # Errors
 /// Fails on I/O errors, if `out` is not empty, or if the ID was never issued or has been removed.
 pub fn reissue_node(operator: &OperatorDir, out: &Path, id: NodeId, hosts: Vec<String>) -> anyhow::Result<PathBuf> {
-    must_be_empty(out)?;
+    ensure_empty_dir(out)?;
     let (_, cluster) = operator.read_cluster()?;
     let file = operator.issued().join(id.to_string());
     if !file.exists() {
         return Err(Usage(format!("--reissue: node ID {id} has never been issued")).into());
     }
-    let mut remembered: Remembered = serde_json::from_str(&read_text(&file)?)?;
+    let mut remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
     if remembered.removed {
-        return Err(Usage(format!("--reissue: {}", was_removed(id))).into());
+        return Err(Usage(format!("--reissue: {}", removed_id_message(id))).into());
     }
     if let Some(host) = hosts.first() {
         let port =
@@ -271,7 +271,7 @@ impl Certificates {
 
 /// Issues a client certificate for an account's root user into `out`, which must be empty.
 pub fn issue_root(operator: &OperatorDir, account: AccountId, out: &Path) -> anyhow::Result<()> {
-    must_be_empty(out)?;
+    ensure_empty_dir(out)?;
     let (file, cluster) = operator.read_cluster()?;
     let is_first = file.account_id == account.to_string();
     let identity = if is_first { ClientIdentity::root } else { ClientIdentity::tenant_root }(cluster, account);
@@ -282,13 +282,13 @@ pub fn issue_root(operator: &OperatorDir, account: AccountId, out: &Path) -> any
 }
 
 /// Records the ID as issued before any file is written, so that two nodes can never share an ID.
-fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()> {
+fn reserve_node_id(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()> {
     files::private_dir(&operator.issued())?;
     let file = operator.issued().join(options.id.to_string());
     if file.exists() {
-        let known: Remembered = serde_json::from_str(&read_text(&file)?)?;
+        let known: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
         if known.removed {
-            return Err(Usage(format!("--id {}: {}", options.id, was_removed(options.id))).into());
+            return Err(Usage(format!("--id {}: {}", options.id, removed_id_message(options.id))).into());
         }
         return Err(Usage(format!(
             "--id {}: this node ID has already been issued ({}), and IDs cannot be reused. Choose a new ID, or pass \
@@ -298,7 +298,7 @@ fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()>
         ))
         .into());
     }
-    let given = Remembered {
+    let given = IssuedNodeRecord {
         hosts: options.hosts.clone(),
         at: jiff::Timestamp::now().to_string(),
         client_address: Some(options.addresses.client_advertise.clone()),
@@ -308,7 +308,7 @@ fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()>
 }
 
 /// Returns the error message for an ID that has been removed.
-fn was_removed(id: NodeId) -> String {
+fn removed_id_message(id: NodeId) -> String {
     format!(
         "the id {id} was removed from the cluster, which refuses it for good. Choose a new id, and leave --reissue out: \
          \"Replace a node\" in deploy/docs/operations/membership.md has each step"
@@ -318,7 +318,7 @@ fn was_removed(id: NodeId) -> String {
 /// Marks a node ID as removed, if `client_ca` is in an operator directory. An ID that was never issued is also retired.
 ///
 /// Returns the path of the `env` file that no longer lists the node, or `None` if it never did.
-pub(crate) fn take_out(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<PathBuf>> {
+pub(crate) fn mark_node_removed(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<PathBuf>> {
     let Some(dir) = client_ca.parent() else { return Ok(None) };
     let operator = OperatorDir(dir.to_owned());
     let file = operator.issued().join(id.to_string());
@@ -328,11 +328,11 @@ pub(crate) fn take_out(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<Pa
     if !file.exists() {
         files::private_dir(&operator.issued())?;
         let at = jiff::Timestamp::now().to_string();
-        let used_up = Remembered { hosts: Vec::new(), at, client_address: None, removed: true };
+        let used_up = IssuedNodeRecord { hosts: Vec::new(), at, client_address: None, removed: true };
         files::create(&file, Access::Public, &serde_json::to_vec(&used_up)?)?;
         return Ok(None);
     }
-    let mut remembered: Remembered = serde_json::from_str(&read_text(&file)?)?;
+    let mut remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&file)?)?;
     if !std::mem::replace(&mut remembered.removed, true) {
         files::replace(&file, Access::Public, &serde_json::to_vec(&remembered)?)?;
         super::env::write(&operator, None)?;
@@ -347,7 +347,7 @@ pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<Str
     for entry in std::fs::read_dir(operator.issued()).into_iter().flatten() {
         let entry = entry?;
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok()) else { continue };
-        let remembered: Remembered = serde_json::from_str(&read_text(&entry.path())?)?;
+        let remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&entry.path())?)?;
         issued.extend(remembered.client_address.filter(|_| !remembered.removed).map(|address| (id, address)));
     }
     let mut seen = BTreeSet::new();
@@ -355,10 +355,10 @@ pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<Str
 }
 
 /// The name and contents of a file that only the first node receives.
-type Beginning = (&'static str, Vec<u8>);
+type BootstrapFile = (&'static str, Vec<u8>);
 
 /// Reads the bootstrap files. Older directories have no CA file among them.
-fn read_beginnings(operator: &OperatorDir) -> anyhow::Result<Vec<Beginning>> {
+fn read_bootstrap_files(operator: &OperatorDir) -> anyhow::Result<Vec<BootstrapFile>> {
     let path = operator.bootstrap();
     if !path.exists() && operator.issued().exists() {
         return Err(Usage(format!(
@@ -389,7 +389,7 @@ pub(super) fn write_issued(tls: &Path, name: &str, issued: &IssuedCertificate) -
     files::create(&tls.join(format!("{name}.key")), Access::Private, issued.key.expose_secret().as_bytes())
 }
 
-fn configuration(
+fn render_config(
     cluster: &super::ClusterFile,
     options: &NodeOptions,
     has_keyfile: bool,
@@ -476,7 +476,7 @@ pub(super) mod tests {
         let regions = vec![types::Region::parse("us-east-1").unwrap()];
         let account = "123456789012".parse().unwrap();
         let options =
-            InitOptions { account, regions, credentials: Credentials::draw(), provider: InitProvider::Keyfile };
+            InitOptions { account, regions, credentials: Credentials::generate(), provider: InitProvider::Keyfile };
         init(&operator, options).unwrap();
         operator
     }
@@ -498,10 +498,10 @@ pub(super) mod tests {
         let operator = operator(temp.path());
         issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
         crate::commands::operator::env::write(&operator, None).unwrap();
-        assert_eq!(take_out(&operator.client_ca(), NodeId(2)).unwrap(), Some(operator.env()));
+        assert_eq!(mark_node_removed(&operator.client_ca(), NodeId(2)).unwrap(), Some(operator.env()));
         // A mistyped ID is retired too.
         for _ in 0..2 {
-            assert_eq!(take_out(&operator.client_ca(), NodeId(3)).unwrap(), None);
+            assert_eq!(mark_node_removed(&operator.client_ca(), NodeId(3)).unwrap(), None);
         }
         for id in [2, 3] {
             let out = temp.path().join("again");
@@ -551,7 +551,8 @@ pub(super) mod tests {
         assert_eq!(made(Path::new("b/tls")), made(Path::new("a/tls")));
         // The most recently issued hosts are remembered.
         reissue("c", &["elsewhere"]).unwrap();
-        let remembered: Remembered = serde_json::from_str(&read_text(&operator.issued().join("2")).unwrap()).unwrap();
+        let remembered: IssuedNodeRecord =
+            serde_json::from_str(&read_text(&operator.issued().join("2")).unwrap()).unwrap();
         assert_eq!(remembered.hosts, ["elsewhere"]);
         assert_eq!(issued_addresses(&operator).unwrap(), ["elsewhere:1"]);
     }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use key_service::passphrase_cost;
 use serde::{Deserialize, Serialize};
-use types::edit_distance::slips;
+use types::edit_distance::edit_distance;
 use types::report::Usage;
 use types::{AccountId, ClusterId, shell};
 
@@ -26,16 +26,16 @@ use crate::output::Output;
 use crate::prompt;
 
 pub(crate) use self::authorities::Authorities;
-pub use self::init::{Credentials, InitOptions, InitProvider, Made, init};
-pub(crate) use self::issue_node::take_out;
+pub use self::init::{Credentials, InitOptions, InitProvider, InitializedCluster, init};
+pub(crate) use self::issue_node::mark_node_removed;
 pub use self::issue_node::{
-    Issued, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
+    IssuedNode, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
 };
 
 /// The default data directory under systemd, inside the unit's `StateDirectory`.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
-const WHICH_TOKEN: &str = "--provider pkcs11 requires --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
+const MISSING_TOKEN_OPTIONS: &str = "--provider pkcs11 requires --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
 
 /// The layout of the operator directory.
 #[derive(Clone, Debug)]
@@ -110,12 +110,12 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 }
                 ProviderChoice::Pkcs11 => {
                     let token = args.token.token()?;
-                    let token = token.ok_or_else(|| Usage(WHICH_TOKEN.to_owned()))?;
+                    let token = token.ok_or_else(|| Usage(MISSING_TOKEN_OPTIONS.to_owned()))?;
                     InitProvider::Pkcs11 { token, create_key: args.pkcs11_create_key }
                 }
                 ProviderChoice::Shamir => InitProvider::Shamir { shares: args.shares, threshold: args.threshold },
             };
-            let options = InitOptions { account, regions, credentials: Credentials::draw(), provider };
+            let options = InitOptions { account, regions, credentials: Credentials::generate(), provider };
             let operator = OperatorDir(args.dir);
             let made = init(&operator, options)?;
             env::write(&operator, Some(&made.credentials))?;
@@ -181,7 +181,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 peer_unseal: args.peer_unseal,
             };
             let operator = OperatorDir(args.dir);
-            let Issued { config, pin_file } = issue_node(&operator, &args.out, &options)?;
+            let IssuedNode { config, pin_file } = issue_node(&operator, &args.out, &options)?;
             env::write(&operator, None)?;
             let (made, data) = (args.out.join("data"), &options.data_dir);
             let mut json = serde_json::json!({ "id": args.id, "dir": args.out, "config": config, "data_dir": data });
@@ -227,12 +227,12 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
 }
 
 /// Fails if `dir` already contains files.
-fn must_be_empty(dir: &Path) -> anyhow::Result<()> {
+fn ensure_empty_dir(dir: &Path) -> anyhow::Result<()> {
     let is_empty = std::fs::read_dir(dir).map_or(true, |mut entries| entries.next().is_none());
     if is_empty { Ok(()) } else { Err(Usage(format!("{} is not empty; nothing was written", dir.display())).into()) }
 }
 
-/// Removes everything written to a directory that passed [`must_be_empty`], and the directory itself unless it existed
+/// Removes everything written to a directory that passed [`ensure_empty_dir`], and the directory itself unless it existed
 /// before.
 fn discard(dir: &Path, was_there: bool) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
@@ -253,7 +253,7 @@ pub fn account(text: &str) -> anyhow::Result<AccountId> {
 /// Parses the `--region` arguments. Custom names are accepted unless they look like a misspelled AWS region.
 pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
     let parse = |name: &String| {
-        if let Some(meant) = region_meant(name) {
+        if let Some(meant) = suggest_region(name) {
             return Err(Usage(format!("--region {name}: did you mean {meant}?")).into());
         }
         types::Region::parse(name).map_err(|error| Usage(format!("--region {name}: {error}")).into())
@@ -263,7 +263,7 @@ pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
 
 /// Returns the AWS region that `name` is probably a typo of. A name that ends in a valid direction and any number, or
 /// that has a non-AWS prefix, is not considered a typo.
-fn region_meant(name: &str) -> Option<&'static str> {
+fn suggest_region(name: &str) -> Option<&'static str> {
     const REGIONS: [&str; 34] = [
         "af-south-1",
         "ap-east-1",
@@ -301,7 +301,7 @@ fn region_meant(name: &str) -> Option<&'static str> {
         "us-west-2",
     ];
     const DIRECTIONS: [&str; 7] = ["central", "east", "north", "northeast", "south", "southeast", "west"];
-    const MOST_SLIPS: usize = 2;
+    const MAX_EDIT_DISTANCE: usize = 2;
     let (start, number) = name.rsplit_once('-').unwrap_or((name, ""));
     let direction = start.rsplit('-').next().unwrap_or_default();
     if DIRECTIONS.contains(&direction) && number.parse::<u8>().is_ok() {
@@ -309,8 +309,8 @@ fn region_meant(name: &str) -> Option<&'static str> {
     }
     let area = name.split('-').next().unwrap_or_default();
     let of_area = REGIONS.into_iter().filter(|region| region.split('-').next() == Some(area));
-    let (fewest, region) = of_area.map(|region| (slips(name, region), region)).min()?;
-    (fewest <= MOST_SLIPS).then_some(region)
+    let (fewest, region) = of_area.map(|region| (edit_distance(name, region), region)).min()?;
+    (fewest <= MAX_EDIT_DISTANCE).then_some(region)
 }
 
 /// Wraps an IPv6 address in brackets so that a port can follow it.
@@ -330,12 +330,12 @@ mod tests {
             ("us-esat-1", "us-east-1"),
             ("eu-west1", "eu-west-1"),
         ] {
-            assert_eq!(region_meant(name), Some(meant), "{name}");
+            assert_eq!(suggest_region(name), Some(meant), "{name}");
         }
         for name in
             ["eu-central-1", "us-gov-west-1", "eu-west-9", "cn-north-1", "uk-south-1", "dc1", "eu-lab", "berlin"]
         {
-            assert_eq!(region_meant(name), None, "{name}");
+            assert_eq!(suggest_region(name), None, "{name}");
         }
     }
 }

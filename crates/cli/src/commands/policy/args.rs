@@ -53,14 +53,14 @@ pub(crate) enum IamPolicyCommand {
     Lint {
         /// Policy type.
         #[arg(long, value_enum, default_value_t)]
-        kind: KindOfPolicy,
+        kind: PolicyKindArg,
         #[command(flatten)]
         document: DocumentArgs,
     },
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum KindOfPolicy {
+pub(crate) enum PolicyKindArg {
     /// Policy or permissions boundary of a user, group or role.
     #[default]
     Identity,

@@ -15,14 +15,14 @@ use policy::{Kind, Lint, Policy};
 use serde_json::json;
 use types::ErrorCode;
 
-use self::args::{IamPolicyCommand, KindOfPolicy};
+use self::args::{IamPolicyCommand, PolicyKindArg};
 use super::block_on;
 use super::iam::identity;
 use super::iam::json::Json;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, warn};
-use crate::parser::values::pair;
+use crate::parser::values::parse_key_value;
 
 pub(crate) fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {
     match command {
@@ -93,7 +93,7 @@ async fn arn_of(identity: &Identity, given: String) -> anyhow::Result<String> {
 fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
     let mut entries = BTreeMap::<&str, Vec<String>>::new();
     for text in given {
-        let (key, value) = pair(text)?;
+        let (key, value) = parse_key_value(text)?;
         entries.entry(key).or_default().push(value.to_owned());
     }
     let entry = |(key, values): (&str, Vec<String>)| {
@@ -107,13 +107,13 @@ fn write_explained(out: &mut dyn Write, explained: &ExplainDecisionResponse) -> 
     let verdict = if explained.eval_decision == "allowed" { "allowed" } else { "denied" };
     writeln!(out, "{verdict} {}", explained.reason)?;
     if let Some(statement) = &explained.decided_by {
-        writeln!(out, "decided by {}", named(statement))?;
+        writeln!(out, "decided by {}", describe_statement(statement))?;
     }
     for needed in &explained.needed {
         writeln!(out, "needed: {needed}")?;
     }
     for near in &explained.near_misses {
-        writeln!(out, "{} allows it, but {}", named(near), near.because.join("; "))?;
+        writeln!(out, "{} allows it, but {}", describe_statement(near), near.because.join("; "))?;
     }
     if !explained.missing_context_values.is_empty() {
         writeln!(out, "the request context is missing {}", explained.missing_context_values.join(", "))?;
@@ -121,17 +121,17 @@ fn write_explained(out: &mut dyn Write, explained: &ExplainDecisionResponse) -> 
     Ok(())
 }
 
-fn named(statement: &ExplainedStatement) -> String {
+fn describe_statement(statement: &ExplainedStatement) -> String {
     let sid = statement.sid.as_ref().filter(|sid| !sid.is_empty()).map(|sid| format!(" ({sid})")).unwrap_or_default();
     let line = statement.position.map(|position| format!(", line {}", position.line)).unwrap_or_default();
     format!("statement {}{sid} of the {} {}{line}", statement.number, statement.layer, statement.policy)
 }
 
-fn lint(kind: KindOfPolicy, text: &str, output: Output) -> anyhow::Result<()> {
+fn lint(kind: PolicyKindArg, text: &str, output: Output) -> anyhow::Result<()> {
     let kind = match kind {
-        KindOfPolicy::Identity => Kind::Identity,
-        KindOfPolicy::Resource => Kind::Resource,
-        KindOfPolicy::Trust => Kind::Trust,
+        PolicyKindArg::Identity => Kind::Identity,
+        PolicyKindArg::Resource => Kind::Resource,
+        PolicyKindArg::Trust => Kind::Trust,
     };
     let policy = Policy::parse(text, kind)?;
     let lints = policy::lint(&policy, kind);
@@ -147,7 +147,7 @@ fn lint(kind: KindOfPolicy, text: &str, output: Output) -> anyhow::Result<()> {
 }
 
 /// Prints lint warnings for a policy that is about to be stored. Parse errors are left for the server to report.
-pub(super) fn warn_of(text: &str, kind: Kind) {
+pub(super) fn print_lint_warnings(text: &str, kind: Kind) {
     let lints = Policy::parse(text, kind).map(|policy| policy::lint(&policy, kind)).unwrap_or_default();
     lints.iter().for_each(|lint| warn(&line(lint)));
 }

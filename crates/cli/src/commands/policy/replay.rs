@@ -11,12 +11,12 @@ use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind, evaluat
 use serde_json::{Value, json};
 
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{covers, each, members};
+use crate::commands::audit::{check_coverage, for_each_event, record_fields};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, Table, note, stdio, warn};
-use crate::parser::values::age;
+use crate::parser::values::parse_duration;
 
 /// Condition keys whose values can be recovered from an audit record.
 const KNOWN_KEYS: [&str; 9] = [
@@ -44,12 +44,12 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// Maximum age of the calls, such as 12h or 30d.
-    #[arg(long, value_name = "AGE", value_parser = age, default_value = "30d")]
+    #[arg(long, value_name = "AGE", value_parser = parse_duration, default_value = "30d")]
     pub(crate) since: Duration,
 }
 
 /// A group of calls whose decision the policy would change.
-struct Changed {
+struct DecisionChange {
     calls: u64,
     is_allowed: bool,
 }
@@ -64,17 +64,17 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         }
     }
     let asked = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
-    let (mut replayed, mut changed) = (0_u64, BTreeMap::<Call, Changed>::new());
+    let (mut replayed, mut changed) = (0_u64, BTreeMap::<Call, DecisionChange>::new());
     let replay = |event: Event| {
-        let Some((was_allowed, is_allowed, call)) = decide_again(&policy, &event, &members(&event)) else { return };
+        let Some((was_allowed, is_allowed, call)) = reevaluate(&policy, &event, &record_fields(&event)) else { return };
         replayed += 1;
         if was_allowed != is_allowed {
-            changed.entry(call).or_insert(Changed { calls: 0, is_allowed }).calls += 1;
+            changed.entry(call).or_insert(DecisionChange { calls: 0, is_allowed }).calls += 1;
         }
     };
     let client = connect(connection)?;
-    each(&client, &asked, replay).await?;
-    let complete = covers(&client, args.since).await?;
+    for_each_event(&client, &asked, replay).await?;
+    let complete = check_coverage(&client, args.since).await?;
     let denied: u64 = changed.values().filter(|changed| !changed.is_allowed).map(|changed| changed.calls).sum();
     let json = changed.iter().map(|((principal, action, resource), changed)| {
         json!({
@@ -85,7 +85,7 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
             "would_be": effect(changed.is_allowed),
         })
     });
-    let cells = |((principal, action, resource), changed): (&Call, &Changed)| {
+    let cells = |((principal, action, resource), changed): (&Call, &DecisionChange)| {
         [effect(changed.is_allowed), principal, action, resource, &changed.calls.to_string()].map(str::to_owned)
     };
     output.print_table(
@@ -105,7 +105,7 @@ const fn effect(is_allowed: bool) -> &'static str {
 }
 
 /// Returns the recorded decision and the new policy's decision, or `None` if policies do not apply to the call.
-fn decide_again(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, bool, Call)> {
+fn reevaluate(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, bool, Call)> {
     let was_allowed = record["additionalEventData"]["decision"]["effect"].as_str()? == "Allow";
     let principal = record["userIdentity"]["arn"].as_str()?;
     let subject = Subject::from_arn(principal).filter(|subject| !matches!(subject.kind, SubjectKind::Root))?;
@@ -171,7 +171,7 @@ mod tests {
     fn decided(statement: &str, effect: &str) -> Option<(bool, bool)> {
         let text = format!(r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow",{statement}}}]}}"#);
         let (policy, event) = (Policy::parse(&text, Kind::Identity).unwrap(), event(effect));
-        decide_again(&policy, &event, &members(&event)).map(|(was, is, _)| (was, is))
+        reevaluate(&policy, &event, &record_fields(&event)).map(|(was, is, _)| (was, is))
     }
 
     #[test]
@@ -194,7 +194,7 @@ mod tests {
             resources: Vec::new(),
             ..event("Allow")
         };
-        let (_, is_allowed, _) = decide_again(&policy, &search, &members(&search)).unwrap();
+        let (_, is_allowed, _) = reevaluate(&policy, &search, &record_fields(&search)).unwrap();
         assert!(is_allowed);
     }
 }

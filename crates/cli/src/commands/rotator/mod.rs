@@ -77,9 +77,10 @@ fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
 
 async fn list(client: &Client, account: Option<&str>, output: Output) -> anyhow::Result<()> {
     let rotators = client.rotators(account).await?;
-    let json: Vec<Value> = rotators.iter().map(described).collect();
-    let what =
-        |rotator: &RotatorDescription| rotator.kind.as_ref().map_or_else(|| "unknown to this node".to_owned(), shown);
+    let json: Vec<Value> = rotators.iter().map(rotator_json).collect();
+    let what = |rotator: &RotatorDescription| {
+        rotator.kind.as_ref().map_or_else(|| "unknown to this node".to_owned(), describe_kind)
+    };
     output.print_table(
         &json!({ "rotators": json }),
         || Table::new(["NAME", "ROTATES"]).with(rotators.iter().map(|rotator| [rotator.name.clone(), what(rotator)])),
@@ -87,7 +88,7 @@ async fn list(client: &Client, account: Option<&str>, output: Output) -> anyhow:
     )
 }
 
-fn shown(kind: &RotatorKind) -> String {
+fn describe_kind(kind: &RotatorKind) -> String {
     match kind {
         RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => {
             let reach = [allow_hosts.as_slice(), allow_cidrs].concat().join(", ");
@@ -99,7 +100,7 @@ fn shown(kind: &RotatorKind) -> String {
     }
 }
 
-fn described(rotator: &RotatorDescription) -> Value {
+fn rotator_json(rotator: &RotatorDescription) -> Value {
     let kind = rotator.kind.as_ref().map(|kind| match kind {
         RotatorKind::BuiltIn { database, allow_hosts, allow_cidrs, allow_users, master_secrets } => json!({
             "builtin": database,

@@ -38,7 +38,7 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         writeln!(out, "keyring {}, barrier key term {}", changed.revision, changed.barrier_term)?;
         changed.providers.iter().try_for_each(|provider| writeln!(out, "  {}", provider_text(provider)))?;
         write_shares(out, &changed.shares.iter().map(String::as_str).collect::<Vec<_>>())?;
-        write_kept(out, changed)
+        write_retained_backups(out, changed)
     })
 }
 
@@ -47,7 +47,7 @@ fn kept_json(kept: &pb::KeptBackups) -> Value {
 }
 
 /// Lists the retained backups that some provider in the new keyring cannot decrypt.
-fn write_kept(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::Result<()> {
+fn write_retained_backups(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::Result<()> {
     if changed.kept_backups == 0 {
         return Ok(());
     }
@@ -177,7 +177,7 @@ mod tests {
                 lack_new_providers,
             };
             let mut out = Vec::new();
-            write_kept(&mut out, &changed).unwrap();
+            write_retained_backups(&mut out, &changed).unwrap();
             String::from_utf8(out).unwrap()
         };
         assert!(said(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups open with the same providers"));

@@ -17,11 +17,11 @@ use types::report::Usage;
 
 use self::args::{AttendedArgs, LiveCommand, NewProviderKind, ProviderCommand};
 use self::display::{none_if_empty, provider_json, provider_text, status_json, write_status};
-use self::nodes::{DEPARTED, Nodes, Told};
+use self::nodes::{DEPARTED, NodeSealStatus, Nodes};
 use super::block_on;
 use crate::connection::Connection;
 use crate::output::Output;
-use crate::prompt::{self, Shares};
+use crate::prompt::{self, ShareReader};
 
 pub(crate) use self::display::write_shares;
 
@@ -39,13 +39,13 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
             LiveCommand::RotateBarrier { attended, connection } => {
                 let nodes = Nodes::of(&connection)?;
                 let change = Change::RotateBarrier(pb::RotateBarrier {});
-                let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
+                let credentials = credentials(&nodes, attended, ShareSets::OneSet).await?;
                 display::changed(&nodes.change(change, credentials).await?, output)
             }
             LiveCommand::RotateRoot { attended, connection } => {
                 let nodes = Nodes::of(&connection)?;
                 let change = Change::RotateRoot(pb::RotateRoot {});
-                let credentials = credentials(&nodes, attended, Wanted::EachSet).await?;
+                let credentials = credentials(&nodes, attended, ShareSets::EachSet).await?;
                 display::changed(&nodes.change(change, credentials).await?, output)
             }
             LiveCommand::Rekey { shares, threshold, replaces, attended, connection } => {
@@ -57,10 +57,10 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
 
 /// Returns the ID of the node at a client address, if it reports one, or the reason why it is unreachable.
 pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::Result<Result<Option<u64>, String>> {
-    let told = Nodes::only_at(address, connection)?.ask_all().await;
+    let told = Nodes::only_at(address, connection)?.query_all().await;
     let told = told.into_iter().next().context("--client-addr is empty")?;
     Ok(match &told.status {
-        Err(error) if told.is_silent() => Err(error.message().to_owned()),
+        Err(error) if told.is_unreachable() => Err(error.message().to_owned()),
         _ => Ok(told.id),
     })
 }
@@ -76,7 +76,7 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
         }
         ProviderCommand::Verify { attended, connection } => {
             let nodes = Nodes::of(&connection)?;
-            let reports = nodes.verify(credentials(&nodes, attended, Wanted::EachSet).await?).await?;
+            let reports = nodes.verify(credentials(&nodes, attended, ShareSets::EachSet).await?).await?;
             display::reports(&reports, output)?;
             anyhow::ensure!(
                 reports.iter().any(|report| report.error.is_empty()),
@@ -86,7 +86,7 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
         }
         ProviderCommand::Add { kind, create_key, passphrase, shares, threshold, attended, connection } => {
             let nodes = Nodes::of(&connection)?;
-            let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
+            let credentials = credentials(&nodes, attended, ShareSets::OneSet).await?;
             let provider = match kind {
                 NewProviderKind::Keyfile => pb::add_provider::Provider::Keyfile(pb::Keyfile {}),
                 NewProviderKind::Passphrase => {
@@ -104,7 +104,7 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
             let provider = nodes.providers().await?.into_iter().find(|provider| provider.id == id);
             let provider = provider
                 .with_context(|| format!("the keyring has no provider {id}: see `conclave operator provider list`"))?;
-            let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
+            let credentials = credentials(&nodes, attended, ShareSets::OneSet).await?;
             display::changed(&nodes.change(Change::RemoveProvider(provider), credentials).await?, output)
         }
     }
@@ -115,8 +115,8 @@ fn new_shares(shares: u8, threshold: u8) -> pb::add_provider::Provider {
 }
 
 async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyhow::Result<()> {
-    let told = nodes.look().await;
-    let json = |told: &Told| {
+    let told = nodes.discover().await;
+    let json = |told: &NodeSealStatus| {
         let mut json = status_json(&told.address, told.status.as_ref());
         if let Some(id) = told.id {
             json["id"] = id.into();
@@ -131,7 +131,7 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
         })
     })?;
     // Existing scripts list some of the nodes and expect a failure only if one of those does not respond.
-    let silent = |told: &&Told| told.status.is_err() && !told.was_found && !told.is_departed;
+    let silent = |told: &&NodeSealStatus| told.status.is_err() && !told.was_found && !told.is_departed;
     let silent = told.iter().filter(silent).count();
     anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
     let sealed = told.iter().filter(|told| told.is_sealed()).count();
@@ -142,19 +142,19 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
 /// Seals all nodes. One serving node seals the serving members. Nodes that are already sealed are contacted directly,
 /// so that they do not auto-unseal when a provider becomes available again.
 async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()> {
-    let mut told = nodes.look().await;
+    let mut told = nodes.discover().await;
     told.retain(|told| !told.is_departed);
     if !yes {
-        prompt::confirm(&what_sealing_means(&told), "seal")?;
+        prompt::confirm(&seal_prompt(&told), "seal")?;
     }
     let mut sealed = Vec::new();
     for node in &told {
         sealed.push(match &node.status {
             Ok(status) if status.sealed => {
-                Sealing::of_sealed(&node.address, status.node, nodes.seal(&node.address).await)
+                SealOutcome::from_sealed(&node.address, status.node, nodes.seal(&node.address).await)
             }
             Ok(_) => continue,
-            Err(status) if node.is_silent() => Sealing::unreachable(&node.address, status),
+            Err(status) if node.is_unreachable() => SealOutcome::unreachable(&node.address, status),
             // The node is unsealed, and may still accept the request to seal the cluster.
             Err(_) => continue,
         });
@@ -164,11 +164,11 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
         // A serving node reports on all members. Its results replace those of the direct requests that failed.
         sealed.retain(|one| one.id.is_some() && one.error.is_empty());
         let others = answer.nodes.into_iter().filter(|node| sealed.iter().all(|one| one.id != Some(node.id)));
-        let others: Vec<Sealing> = others.map(Sealing::of_open).collect();
+        let others: Vec<SealOutcome> = others.map(SealOutcome::from_unsealed).collect();
         sealed.extend(others);
         sealed.sort_by_key(|one| one.id);
     }
-    let json: Vec<Value> = sealed.iter().map(Sealing::json).collect();
+    let json: Vec<Value> = sealed.iter().map(SealOutcome::json).collect();
     output.print(&json!({ "nodes": json }), |out| sealed.iter().try_for_each(|one| writeln!(out, "{}", one.text())))?;
     let failed = sealed.iter().filter(|one| !one.error.is_empty()).count();
     anyhow::ensure!(failed == 0, "{failed} of the nodes could not be sealed");
@@ -176,7 +176,7 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
 }
 
 /// Returns the confirmation prompt for sealing the cluster.
-fn what_sealing_means(told: &[Told]) -> String {
+fn seal_prompt(told: &[NodeSealStatus]) -> String {
     let statuses = || told.iter().filter_map(|told| told.status.as_ref().ok());
     let providers = statuses().map(|status| &status.providers).find(|providers| !providers.is_empty());
     let ways = providers.into_iter().flatten().filter_map(|provider| match provider.kind() {
@@ -193,7 +193,7 @@ fn what_sealing_means(told: &[Told]) -> String {
 }
 
 /// The result of sealing one node.
-struct Sealing {
+struct SealOutcome {
     /// `None` if the node did not respond.
     id: Option<u64>,
     address: Option<String>,
@@ -203,12 +203,12 @@ struct Sealing {
     error: String,
 }
 
-impl Sealing {
-    fn of_open(node: pb::NodeSealed) -> Self {
+impl SealOutcome {
+    fn from_unsealed(node: pb::NodeSealed) -> Self {
         Self { id: Some(node.id), address: None, was_sealed: false, error: node.error }
     }
 
-    fn of_sealed(address: &str, id: u64, answer: Result<pb::SealResponse, Status>) -> Self {
+    fn from_sealed(address: &str, id: u64, answer: Result<pb::SealResponse, Status>) -> Self {
         let error = match answer {
             Ok(answer) => answer.nodes.into_iter().map(|node| node.error).collect(),
             Err(status) => status.message().to_owned(),
@@ -266,7 +266,7 @@ async fn rekey(
     };
     let add = pb::AddProvider { provider: Some(new_shares(shares, threshold)), ..pb::AddProvider::default() };
     let add = Change::AddProvider(add);
-    let changed = nodes.change(add, credentials(nodes, attended, Wanted::OneSet).await?).await?;
+    let changed = nodes.change(add, credentials(nodes, attended, ShareSets::OneSet).await?).await?;
     // Compare only IDs: nodes on different releases describe a provider differently.
     let is_known = |provider: &&pb::Provider| known.iter().any(|one| one.id == provider.id);
     let new = changed.providers.iter().find(|provider| !is_known(provider)).cloned();
@@ -277,16 +277,16 @@ async fn rekey(
         provider_text(&old),
         provider_text(&new)
     );
-    prompt::if_interrupted(Some(both_count.clone()));
+    prompt::set_interrupt_message(Some(both_count.clone()));
     display::changed(&changed, output)?;
     drop(changed);
 
     let wanted = usize::from(threshold);
-    prompt::tell(&format!(
+    prompt::print_hint(&format!(
         "Enter {wanted} of the new shares to confirm that they were saved. The old shares will then be removed."
     ))?;
     let mut typed_in = Vec::with_capacity(wanted);
-    let mut shares = Shares::of([new.id.as_str()]);
+    let mut shares = ShareReader::of([new.id.as_str()]);
     while typed_in.len() < wanted {
         typed_in.push(shares.next()?.with_context(|| both_count.clone())?);
     }
@@ -299,9 +299,9 @@ async fn rekey(
         None => anyhow::bail!("provider {} no longer exists", new.id),
     }
     let under_way = "the old shares may have been removed: check with `conclave operator provider list`";
-    prompt::if_interrupted(Some(under_way.to_owned()));
+    prompt::set_interrupt_message(Some(under_way.to_owned()));
     let changed = nodes.change(Change::RemoveProvider(old), given()).await?;
-    prompt::if_interrupted(None);
+    prompt::set_interrupt_message(None);
     display::changed(&changed, output)
 }
 
@@ -311,7 +311,7 @@ fn credential(credential: Credential) -> pb::Credential {
 
 /// How many share sets to prompt for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wanted {
+enum ShareSets {
     /// Any one provider's set, which is enough to unwrap the root key.
     OneSet,
     /// Every provider's set.
@@ -319,7 +319,7 @@ enum Wanted {
 }
 
 /// Prompts for the passphrases and shares that the options ask for.
-async fn credentials(nodes: &Nodes, attended: AttendedArgs, wanted: Wanted) -> anyhow::Result<Vec<pb::Credential>> {
+async fn credentials(nodes: &Nodes, attended: AttendedArgs, wanted: ShareSets) -> anyhow::Result<Vec<pb::Credential>> {
     let mut credentials = Vec::new();
     for _ in 0..attended.with_passphrase {
         credentials.push(credential(Credential::Passphrase(std::mem::take(&mut *prompt::passphrase()?))));
@@ -327,9 +327,9 @@ async fn credentials(nodes: &Nodes, attended: AttendedArgs, wanted: Wanted) -> a
     if attended.with_shares {
         let providers = nodes.providers().await?;
         let sets = providers.iter().filter(|provider| provider.kind() == pb::ProviderKind::Shamir).count();
-        let sets = if wanted == Wanted::EachSet { sets.max(1) } else { 1 };
-        let mut shares = Shares::of(providers.iter().map(|provider| provider.id.as_str()));
-        while !shares.are_enough_for(sets)
+        let sets = if wanted == ShareSets::EachSet { sets.max(1) } else { 1 };
+        let mut shares = ShareReader::of(providers.iter().map(|provider| provider.id.as_str()));
+        while !shares.has_complete_sets(sets)
             && let Some(mut share) = shares.next()?
         {
             credentials.push(credential(Credential::Share(std::mem::take(&mut *share))));

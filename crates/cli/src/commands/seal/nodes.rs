@@ -13,19 +13,19 @@ use proto::cluster::v1::seal_client::SealClient;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::commands::{warn_of_dates, warn_of_unheeded};
-use crate::connection::{Connection, Whole};
+use crate::commands::{warn_certificate_validity, warn_ignored_env};
+use crate::connection::{CertificateConnection, Connection};
 use crate::input::{read_certificates, read_key_pair};
 
 /// Request timeout. Passphrase derivation takes seconds on a slow machine, and a keyring change may wait for an
 /// election.
-const ANSWER_TIME: Duration = Duration::from_secs(90);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 /// Timeout for a status request.
-const STATUS_TIME: Duration = Duration::from_secs(10);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shown for a listed node that is unreachable and no longer a member.
 pub(super) const DEPARTED: &str = "unreachable, and not a member of the cluster";
 /// Maximum response size.
-const ANSWER_BYTES: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 struct Node {
     /// Client address, as `host:port`.
@@ -39,7 +39,7 @@ struct Node {
 
 /// A node's response to a seal status request.
 #[derive(Clone, Debug)]
-pub(super) struct Told {
+pub(super) struct NodeSealStatus {
     pub(super) address: String,
     /// Node ID, as reported by the node itself or by a peer.
     pub(super) id: Option<u64>,
@@ -50,14 +50,14 @@ pub(super) struct Told {
     pub(super) status: Result<pb::SealStatusResponse, Status>,
 }
 
-impl Told {
+impl NodeSealStatus {
     pub(super) fn is_sealed(&self) -> bool {
         self.status.as_ref().is_ok_and(|status| status.sealed)
     }
 
     /// Returns whether the node failed to respond. A node that denies the request has thereby shown that it is
     /// unsealed.
-    pub(super) fn is_silent(&self) -> bool {
+    pub(super) fn is_unreachable(&self) -> bool {
         let silent = [Code::Unavailable, Code::DeadlineExceeded, Code::Unknown, Code::Cancelled];
         self.status.as_ref().is_err_and(|status| silent.contains(&status.code()))
     }
@@ -82,10 +82,10 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn of(connection: &Connection) -> anyhow::Result<Self> {
-        let Whole { endpoints, ca, cert, key } = connection.whole()?;
+        let CertificateConnection { endpoints, ca, cert, key } = connection.require_certificate()?;
         let (chain, key) = read_key_pair(cert, key)?;
-        warn_of_unheeded(connection);
-        warn_of_dates(connection);
+        warn_ignored_env(connection);
+        warn_certificate_validity(connection);
         let tls = net::tls::client_config(&read_certificates(ca)?, Some((&chain, &key)))?;
         let dial = move |address: &str| Ok(net::connect::client_channel(address, tls.clone())?);
         let mut nodes = Self { nodes: Vec::new(), dial: Box::new(dial) };
@@ -107,31 +107,31 @@ impl Nodes {
     }
 
     /// Requests the seal status of every known node.
-    pub(super) async fn ask_all(&self) -> Vec<Told> {
-        join_all(self.nodes.iter().map(Node::ask)).await
+    pub(super) async fn query_all(&self) -> Vec<NodeSealStatus> {
+        join_all(self.nodes.iter().map(Node::query_status)).await
     }
 
     /// Requests the seal status of every node, following member lists so that one address is enough to find them all.
-    pub(super) async fn look(&mut self) -> Vec<Told> {
+    pub(super) async fn discover(&mut self) -> Vec<NodeSealStatus> {
         let mut told = Vec::new();
         loop {
-            told.extend(join_all(self.nodes.iter().skip(told.len()).map(Node::ask)).await);
+            told.extend(join_all(self.nodes.iter().skip(told.len()).map(Node::query_status)).await);
             for (node, told) in self.nodes.iter_mut().zip(&told) {
                 node.id = told.id;
             }
-            if !self.take_notice(&told) {
+            if !self.add_new_members(&told) {
                 break;
             }
         }
         // A node may be reachable at two addresses.
         let mut seen = BTreeSet::new();
         told.retain(|node| node.id.is_none_or(|id| seen.insert(id)));
-        find_departed(&mut told);
+        mark_departed(&mut told);
         told
     }
 
     /// Adds reported members that are not yet known. Returns whether there were any.
-    fn take_notice(&mut self, told: &[Told]) -> bool {
+    fn add_new_members(&mut self, told: &[NodeSealStatus]) -> bool {
         let known = self.nodes.len();
         for member in told.iter().filter_map(|told| told.status.as_ref().ok()).flat_map(|status| &status.members) {
             let is_known = |node: &Node| node.id == Some(member.id) || node.address == member.address;
@@ -150,13 +150,13 @@ impl Nodes {
         credential: Option<pb::Credential>,
     ) -> Result<pb::SealStatusResponse, Status> {
         let mut client = self.client(address)?;
-        within(ANSWER_TIME, client.unseal(pb::UnsealRequest { credential })).await.map(Response::into_inner)
+        with_timeout(REQUEST_TIMEOUT, client.unseal(pb::UnsealRequest { credential })).await.map(Response::into_inner)
     }
 
     /// Keeps an already sealed node sealed until an operator unseals it.
     pub(super) async fn seal(&self, address: &str) -> Result<pb::SealResponse, Status> {
         let mut client = self.client(address)?;
-        within(ANSWER_TIME, client.seal(pb::SealRequest {})).await.map(Response::into_inner)
+        with_timeout(REQUEST_TIMEOUT, client.seal(pb::SealRequest {})).await.map(Response::into_inner)
     }
 
     fn client(&self, address: &str) -> Result<SealClient<Channel>, Status> {
@@ -168,7 +168,7 @@ impl Nodes {
     pub(super) async fn sealed_members(&self) -> BTreeSet<u64> {
         for node in &self.nodes {
             let mut client = ClusterClient::new(node.channel.clone());
-            if let Ok(answer) = within(STATUS_TIME, client.status(pb::StatusRequest {})).await {
+            if let Ok(answer) = with_timeout(STATUS_TIMEOUT, client.status(pb::StatusRequest {})).await {
                 let nodes = answer.into_inner().nodes.into_iter();
                 let sealed = nodes.filter(|node| node.facts.as_ref().is_some_and(|facts| facts.sealed));
                 return sealed.map(|node| node.id).collect();
@@ -214,7 +214,7 @@ impl Nodes {
         // Prefer an error returned by a node to another node's connection failure.
         let (mut last, mut is_word) = ("no endpoints were specified".to_owned(), false);
         for node in &self.nodes {
-            match within(ANSWER_TIME, ask(node.client())).await {
+            match with_timeout(REQUEST_TIMEOUT, ask(node.client())).await {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(status) if status.code() == Code::Unavailable => {
                     let speaks = status.source().is_none();
@@ -232,29 +232,30 @@ impl Nodes {
 
 impl Node {
     fn client(&self) -> SealClient<Channel> {
-        SealClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES)
+        SealClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
-    async fn ask(&self) -> Told {
+    async fn query_status(&self) -> NodeSealStatus {
         let mut client = self.client();
-        let status = within(STATUS_TIME, client.seal_status(pb::SealStatusRequest {})).await.map(Response::into_inner);
+        let status =
+            with_timeout(STATUS_TIMEOUT, client.seal_status(pb::SealStatusRequest {})).await.map(Response::into_inner);
         let status = status.map_err(|status| Status::new(status.code(), root_cause(&status)));
         let id = status.as_ref().map_or(self.id, |status| Some(status.node));
-        Told { address: self.address.clone(), id, was_found: self.was_found, is_departed: false, status }
+        NodeSealStatus { address: self.address.clone(), id, was_found: self.was_found, is_departed: false, status }
     }
 }
 
 /// Marks unreachable nodes that the unsealed nodes do not list as members. Does nothing while a member is unreachable
 /// too, because the address may be an alias for that member.
-fn find_departed(told: &mut [Told]) {
+fn mark_departed(told: &mut [NodeSealStatus]) {
     let open = told.iter().filter_map(|told| told.status.as_ref().ok()).filter(|status| !status.sealed);
     let members: BTreeMap<u64, String> =
         open.flat_map(|status| &status.members).map(|member| (member.id, member.address.clone())).collect();
-    let has_answered = |id: &u64| told.iter().any(|told| told.id == Some(*id) && !told.is_silent());
+    let has_answered = |id: &u64| told.iter().any(|told| told.id == Some(*id) && !told.is_unreachable());
     if members.is_empty() || !members.keys().all(has_answered) {
         return;
     }
-    for told in told.iter_mut().filter(|told| told.is_silent()) {
+    for told in told.iter_mut().filter(|told| told.is_unreachable()) {
         told.is_departed = !members.values().any(|address| *address == told.address);
     }
 }
@@ -265,7 +266,7 @@ fn root_cause(status: &Status) -> String {
     causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string)
 }
 
-async fn within<T>(limit: Duration, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+async fn with_timeout<T>(limit: Duration, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let timed_out = |_| Err(Status::deadline_exceeded("request timed out"));
     tokio::time::timeout(limit, answer).await.unwrap_or_else(timed_out)
 }
@@ -278,24 +279,24 @@ mod tests {
         pb::ClientPort { id, address: format!("n{id}:7400") }
     }
 
-    fn told(address: &str, status: Result<pb::SealStatusResponse, Status>) -> Told {
+    fn told(address: &str, status: Result<pb::SealStatusResponse, Status>) -> NodeSealStatus {
         let id = status.as_ref().ok().map(|status| status.node);
-        Told { address: address.to_owned(), id, was_found: false, is_departed: false, status }
+        NodeSealStatus { address: address.to_owned(), id, was_found: false, is_departed: false, status }
     }
 
-    fn open(node: u64, members: &[u64]) -> Told {
+    fn open(node: u64, members: &[u64]) -> NodeSealStatus {
         let members = members.iter().map(|id| member(*id)).collect();
         told(&format!("n{node}:7400"), Ok(pb::SealStatusResponse { node, members, ..Default::default() }))
     }
 
-    fn silent(address: &str) -> Told {
+    fn silent(address: &str) -> NodeSealStatus {
         told(address, Err(Status::unavailable("Connection refused")))
     }
 
     #[test]
     fn distinguishes_removed_node_from_unreachable_member() {
-        let departed = |mut told: Vec<Told>| {
-            find_departed(&mut told);
+        let departed = |mut told: Vec<NodeSealStatus>| {
+            mark_departed(&mut told);
             told.into_iter().filter(|told| told.is_departed).map(|told| told.address).collect::<Vec<_>>()
         };
         assert_eq!(departed(vec![open(1, &[1, 2]), silent("n3:7400"), open(2, &[1, 2])]), ["n3:7400"]);

@@ -12,17 +12,17 @@ use proto::cluster::v1::credential::Credential;
 use serde_json::{Value, json};
 
 use super::args::AttendedArgs;
-use super::nodes::{Nodes, Told};
+use super::nodes::{NodeSealStatus, Nodes};
 use super::{credential, display};
 use crate::output::{Output, stdio};
-use crate::prompt::{self, Shares};
+use crate::prompt::{self, ShareReader};
 
 /// How long to wait for a newly unsealed node to start serving, which is when it reports the other members.
-const OPENING_TIME: Duration = Duration::from_secs(20);
+const UNSEAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for an unsealed node that reports no cluster, since it may have checked its log too early.
-const JOINING_TIME: Duration = Duration::from_secs(1);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval between status polls.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Unseals every node in the cluster.
 ///
@@ -41,9 +41,9 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
         unsealing.with_shares().await?
     } else if attended.with_passphrase > 0 {
         let passphrase = prompt::passphrase()?;
-        unsealing.give(Some(credential(Credential::Passphrase(passphrase.to_vec())))).await?
+        unsealing.submit(Some(credential(Credential::Passphrase(passphrase.to_vec())))).await?
     } else {
-        unsealing.give(None).await?
+        unsealing.submit(None).await?
     };
     unsealing.end(&told).await
 }
@@ -63,32 +63,32 @@ struct Unsealing<'a> {
 
 impl Unsealing<'_> {
     /// Prompts for shares until every reachable node is unsealed.
-    async fn with_shares(&mut self) -> anyhow::Result<Vec<Told>> {
-        let mut told = self.nodes.look().await;
+    async fn with_shares(&mut self) -> anyhow::Result<Vec<NodeSealStatus>> {
+        let mut told = self.nodes.discover().await;
         let providers = told.iter().filter_map(|told| told.status.as_ref().ok()).flat_map(|status| &status.providers);
-        let mut shares = Shares::of(providers.map(|provider| provider.id.as_str()));
+        let mut shares = ShareReader::of(providers.map(|provider| provider.id.as_str()));
         while told.iter().any(|told| self.is_sealed(told)) {
             let Some(share) = shares.next()? else { break };
             let before = self.answers.len();
-            told = self.give(Some(credential(Credential::Share(share.to_string())))).await?;
+            told = self.submit(Some(credential(Credential::Share(share.to_string())))).await?;
             if self.answers[before..].iter().all(|(_, answer)| answer.is_err()) {
-                shares.was_refused();
+                shares.discard_last();
             }
         }
         Ok(told)
     }
 
     /// Submits a new credential to every sealed node. Newly discovered nodes receive the earlier credentials too.
-    async fn give(&mut self, credential: Option<pb::Credential>) -> anyhow::Result<Vec<Told>> {
+    async fn submit(&mut self, credential: Option<pb::Credential>) -> anyhow::Result<Vec<NodeSealStatus>> {
         self.given.push(credential);
-        let mut told = self.nodes.look().await;
+        let mut told = self.nodes.discover().await;
         loop {
             let mut has_opened = false;
             let mut was_given = false;
             for node in told.iter().filter(|told| self.is_sealed(told)).cloned().collect::<Vec<_>>() {
                 while let Some(next) = self.next_for(&node.address) {
                     was_given = true;
-                    if self.give_one(&node.address, next).await? {
+                    if self.submit_to(&node.address, next).await? {
                         has_opened = true;
                         break;
                     }
@@ -97,7 +97,7 @@ impl Unsealing<'_> {
             if !was_given {
                 return Ok(told);
             }
-            told = if has_opened { self.until_one_is_open().await } else { self.nodes.look().await };
+            told = if has_opened { self.wait_for_unsealed_node().await } else { self.nodes.discover().await };
         }
     }
 
@@ -109,7 +109,7 @@ impl Unsealing<'_> {
     }
 
     /// Submits a credential to one node. Returns whether the node is now unsealed.
-    async fn give_one(&mut self, address: &str, credential: Option<pb::Credential>) -> anyhow::Result<bool> {
+    async fn submit_to(&mut self, address: &str, credential: Option<pb::Credential>) -> anyhow::Result<bool> {
         let answer = self.nodes.unseal(address, credential).await.map_err(|error| error.message().to_owned());
         if self.output != Output::Json {
             let mut out = stdio::stdout();
@@ -129,27 +129,27 @@ impl Unsealing<'_> {
 
     /// Waits for an unsealed node to report its cluster. While switching from sealed mode to serving, a node is briefly
     /// unreachable or does not yet know its cluster.
-    async fn until_one_is_open(&mut self) -> Vec<Told> {
+    async fn wait_for_unsealed_node(&mut self) -> Vec<NodeSealStatus> {
         let begun = Instant::now();
         loop {
-            let told = self.nodes.look().await;
-            let is_open = |told: &Told| !told.is_sealed() && !told.is_silent();
-            let is_alone = |told: &Told| told.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
+            let told = self.nodes.discover().await;
+            let is_open = |told: &NodeSealStatus| !told.is_sealed() && !told.is_unreachable();
+            let is_alone = |told: &NodeSealStatus| told.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
             let is_settled = told.iter().any(|told| is_open(told) && !is_alone(told));
-            let has_time = begun.elapsed() < if told.iter().any(is_open) { JOINING_TIME } else { OPENING_TIME };
+            let has_time = begun.elapsed() < if told.iter().any(is_open) { JOIN_TIMEOUT } else { UNSEAL_TIMEOUT };
             if is_settled || !has_time {
                 return told;
             }
-            tokio::time::sleep(LOOK_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn is_sealed(&self, told: &Told) -> bool {
+    fn is_sealed(&self, told: &NodeSealStatus) -> bool {
         told.is_sealed() && !self.opened.contains(&told.address)
     }
 
     /// Prints the JSON report, if requested, and fails if any node is still sealed.
-    async fn end(self, told: &[Told]) -> anyhow::Result<()> {
+    async fn end(self, told: &[NodeSealStatus]) -> anyhow::Result<()> {
         if self.output == Output::Json {
             let mut last: Vec<&(String, Result<pb::SealStatusResponse, String>)> = Vec::new();
             for answer in &self.answers {
@@ -163,17 +163,17 @@ impl Unsealing<'_> {
             let nodes: Vec<Value> = last.into_iter().map(node).collect();
             self.output.print(&json!({ "nodes": nodes }), |_| Ok(()))?;
         }
-        let is_silent = |told: &&Told| told.is_silent() && !self.opened.contains(&told.address);
+        let is_silent = |told: &&NodeSealStatus| told.is_unreachable() && !self.opened.contains(&told.address);
         // A node that is not on the command line may be unreachable, unless its peers report it as sealed.
         let sealed_by_others = match told.iter().filter(is_silent).any(|told| told.was_found) {
             true => self.nodes.sealed_members().await,
             false => BTreeSet::new(),
         };
-        let is_left = |told: &&Told| {
+        let is_left = |told: &&NodeSealStatus| {
             let is_named = !told.was_found || told.id.is_some_and(|id| sealed_by_others.contains(&id));
             self.is_sealed(told) || (is_silent(told) && is_named && !told.is_departed)
         };
-        let name = |told: &Told| match told.is_silent() {
+        let name = |told: &NodeSealStatus| match told.is_unreachable() {
             true => format!("{}, which is unreachable", told.name()),
             false => told.name(),
         };

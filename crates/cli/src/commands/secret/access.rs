@@ -8,8 +8,8 @@ use client::{Client, ListSecrets};
 use serde_json::json;
 
 use crate::commands::audit::args::EventArgs;
-use crate::commands::audit::{covers, each, members};
-use crate::output::format::{date, date_of_second};
+use crate::commands::audit::{check_coverage, for_each_event, record_fields};
+use crate::output::format::{date, format_seconds};
 use crate::output::{Output, Table, stdio};
 
 /// Shown when an audit record does not identify the version that was read.
@@ -35,14 +35,16 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
         ..EventArgs::default()
     };
     let mut readers = BTreeMap::new();
-    each(client, &events("GetSecretValue", &described.arn), |event| count(&mut readers, &event)).await?;
+    for_each_event(client, &events("GetSecretValue", &described.arn), |event| count(&mut readers, &event)).await?;
     // A replica serves the same values, and its reads are recorded in its own region.
     let replicas = described.replication_status.iter().map(|replica| &replica.region);
     for region in replicas.chain(&described.primary_region) {
         let arn = in_region(&described.arn, region);
         if arn != described.arn {
-            each(&client.with_region(region)?, &events("GetSecretValue", &arn), |event| count(&mut readers, &event))
-                .await?;
+            for_each_event(&client.with_region(region)?, &events("GetSecretValue", &arn), |event| {
+                count(&mut readers, &event)
+            })
+            .await?;
         }
     }
     // A backup may hold the secret under an earlier ARN, which differs in its random suffix.
@@ -53,8 +55,8 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
             count(&mut readers, &event);
         }
     };
-    each(client, &events("RecoverSecret", &described.name), recovered).await?;
-    let complete = covers(client, since).await?;
+    for_each_event(client, &events("RecoverSecret", &described.name), recovered).await?;
+    let complete = check_coverage(client, since).await?;
     let is_held = |labels: &[String]| labels.iter().any(|label| label == "AWSCURRENT");
     let current = described.version_ids_to_stages.iter().find(|(_, labels)| is_held(labels)).map(|(id, _)| id);
     let mut readers: Vec<(String, Reader)> = readers.into_iter().collect();
@@ -99,7 +101,7 @@ fn in_region(arn: &str, region: &str) -> String {
 
 /// Counts an event if the caller received the value, or may have. Each search yields events newest first.
 fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
-    let members = members(event);
+    let members = record_fields(event);
     if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {
         return;
     }
@@ -142,7 +144,7 @@ pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow
     output.print_table(
         &json!({ "secrets": json.collect::<Vec<_>>() }),
         || {
-            let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), date_of_second);
+            let last = |at: Option<SystemTime>| at.map_or_else(|| "never".to_owned(), format_seconds);
             let rows = found.iter().map(|secret| [secret.name.clone(), last(secret.last_accessed_date)]);
             Table::new(["NAME", "LAST READ"]).with(rows)
         },

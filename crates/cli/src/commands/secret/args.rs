@@ -147,7 +147,7 @@ pub(crate) enum SecretCommand {
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
         #[command(flatten)]
-        refused: Refused,
+        refused: InlineValueArgs,
         #[command(flatten)]
         connection: Connection,
     },
@@ -243,7 +243,7 @@ pub(crate) enum SecretCommand {
         /// Secret name or ARN.
         secret_id: String,
         /// Maximum age of the reads, such as 12h or 30d.
-        #[arg(long, value_name = "AGE", value_parser = values::age, default_value = "90d")]
+        #[arg(long, value_name = "AGE", value_parser = values::parse_duration, default_value = "90d")]
         since: Duration,
         #[command(flatten)]
         connection: Connection,
@@ -270,7 +270,7 @@ pub(crate) enum SecretCommand {
         /// Secret name or ARN.
         secret_id: String,
         /// Point in time, such as 2026-12-24T02:00Z; the last backup before it is used.
-        #[arg(long, value_name = "TIME", value_parser = values::moment)]
+        #[arg(long, value_name = "TIME", value_parser = values::parse_timestamp)]
         at: Timestamp,
         /// Recover into a new secret with this name, leaving the original unchanged.
         #[arg(long = "as", value_name = "NEW")]
@@ -493,12 +493,12 @@ pub(crate) struct ValueArgs {
     #[arg(long, conflicts_with = "binary")]
     pub(crate) trim: bool,
     #[command(flatten)]
-    pub(crate) refused: Refused,
+    pub(crate) refused: InlineValueArgs,
 }
 
 /// Hidden arguments that catch a secret value on the command line, so that it can be rejected with an explanation.
 #[derive(Debug, Default, Args)]
-pub(crate) struct Refused {
+pub(crate) struct InlineValueArgs {
     /// Value passed as a trailing positional argument.
     #[arg(hide = true, value_name = "VALUE")]
     refused_value: Option<String>,
@@ -507,9 +507,9 @@ pub(crate) struct Refused {
     refused_option: Option<String>,
 }
 
-impl Refused {
+impl InlineValueArgs {
     /// Returns whether a value was passed as an argument.
-    pub(crate) const fn is_there(&self) -> bool {
+    pub(crate) const fn is_present(&self) -> bool {
         self.refused_value.is_some() || self.refused_option.is_some()
     }
 }

@@ -11,12 +11,12 @@ use crate::error::with_hint;
 use crate::output::format::day;
 
 /// Maximum number of names to compare with the one given.
-const COMPARED: i32 = 100;
+const MAX_CANDIDATES: i32 = 100;
 /// Maximum number of names to suggest.
-const OFFERED: usize = 3;
+const MAX_SUGGESTIONS: usize = 3;
 
 /// Attaches a hint to `error` if one applies.
-pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection: &Connection) -> anyhow::Error {
+pub(crate) async fn add_secret_hint(error: anyhow::Error, secret_id: &str, connection: &Connection) -> anyhow::Error {
     let Some(failure) = error.downcast_ref::<client::Error>() else { return error };
     let text = failure.to_string();
     let hint = match failure.code() {
@@ -27,7 +27,7 @@ pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection:
             Some(not_found(secret_id, connection).await)
         }
         Some(ErrorCode::InvalidRequest) if text.contains("marked for deletion") => {
-            Some(in_deletion(secret_id, connection).await)
+            Some(pending_deletion_hint(secret_id, connection).await)
         }
         Some(ErrorCode::OutcomeUnknown) => {
             Some(format!("the request may have succeeded: check with `conclave secret describe {secret_id}`"))
@@ -43,7 +43,7 @@ pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection:
 async fn not_found(secret_id: &str, connection: &Connection) -> String {
     let region = connection.region.as_deref().unwrap_or("the cluster's default region");
     let near = match connect(connection) {
-        Ok(client) => near(secret_id, &client).await,
+        Ok(client) => similar_names(secret_id, &client).await,
         Err(_) => Vec::new(),
     };
     match near.is_empty() {
@@ -53,9 +53,9 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
 }
 
 /// Returns secret names similar to `typed`, closest first.
-async fn near(typed: &str, client: &Client) -> Vec<String> {
+async fn similar_names(typed: &str, client: &Client) -> Vec<String> {
     for prefix in prefixes(typed) {
-        let request = ListSecrets::default().sort_by("name").max_results(COMPARED).filter("name", [prefix]);
+        let request = ListSecrets::default().sort_by("name").max_results(MAX_CANDIDATES).filter("name", [prefix]);
         // The caller may not be allowed to list.
         let Ok(page) = client.list_secrets(request).await else { break };
         let near = nearest(typed, page.secrets.into_iter().map(|secret| secret.name));
@@ -77,15 +77,15 @@ fn nearest(typed: &str, names: impl Iterator<Item = String>) -> Vec<String> {
     let most = 1 + typed.chars().count() / 4;
     let distance = |name: &String| {
         let is_longer = name.starts_with(typed);
-        if is_longer { 1 } else { edit_distance::slips(&typed.to_lowercase(), &name.to_lowercase()) }
+        if is_longer { 1 } else { edit_distance::edit_distance(&typed.to_lowercase(), &name.to_lowercase()) }
     };
     let mut near: Vec<(usize, String)> =
         names.map(|name| (distance(&name), name)).filter(|(distance, _)| *distance <= most).collect();
     near.sort_unstable();
-    near.into_iter().take(OFFERED).map(|(_, name)| name).collect()
+    near.into_iter().take(MAX_SUGGESTIONS).map(|(_, name)| name).collect()
 }
 
-async fn in_deletion(secret_id: &str, connection: &Connection) -> String {
+async fn pending_deletion_hint(secret_id: &str, connection: &Connection) -> String {
     let described = match connect(connection) {
         Ok(client) => client.describe_secret(secret_id).await.ok(),
         Err(_) => None,

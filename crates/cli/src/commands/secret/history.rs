@@ -12,7 +12,7 @@ use types::report::Usage;
 use types::shell::quoted;
 
 use crate::error::Different;
-use crate::output::format::date_of_second;
+use crate::output::format::format_seconds;
 use crate::output::{Output, Table};
 
 const CURRENT: &str = "AWSCURRENT";
@@ -22,7 +22,11 @@ async fn versions(client: &Client, secret_id: &str) -> anyhow::Result<Vec<Number
     Ok(client.console().describe_secret_history(request).await?.versions)
 }
 
-fn numbered<'v>(versions: &'v [NumberedVersion], secret_id: &str, number: u64) -> anyhow::Result<&'v NumberedVersion> {
+fn find_by_number<'v>(
+    versions: &'v [NumberedVersion],
+    secret_id: &str,
+    number: u64,
+) -> anyhow::Result<&'v NumberedVersion> {
     let found = versions.iter().find(|version| version.number == number);
     found.with_context(|| {
         format!("{secret_id} has no version {number}: `conclave secret history {}` lists them", quoted(secret_id))
@@ -30,7 +34,7 @@ fn numbered<'v>(versions: &'v [NumberedVersion], secret_id: &str, number: u64) -
 }
 
 fn date(at: Option<Timestamp>) -> Option<String> {
-    SystemTime::try_from(at?).ok().map(date_of_second)
+    SystemTime::try_from(at?).ok().map(format_seconds)
 }
 
 pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
@@ -67,8 +71,9 @@ pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String])
                 text.parse().map_err(|_| Usage("specify two version numbers or one other secret".to_owned()))
             };
             let (from, to, versions) = (number(from)?, number(to)?, versions(client, secret_id).await?);
-            let version =
-                |number| numbered(&versions, secret_id, number).map(|version| own().version_id(&version.version_id));
+            let version = |number| {
+                find_by_number(&versions, secret_id, number).map(|version| own().version_id(&version.version_id))
+            };
             (version(from)?, version(to)?)
         }
     };
@@ -106,7 +111,7 @@ pub(crate) async fn roll_back(
     output: Output,
 ) -> anyhow::Result<()> {
     let versions = versions(client, secret_id).await?;
-    let wanted = numbered(&versions, secret_id, to)?;
+    let wanted = find_by_number(&versions, secret_id, to)?;
     let current = versions.iter().find(|version| version.version_stages.iter().any(|label| label == CURRENT));
     let mut request = UpdateSecretVersionStage::new(secret_id, CURRENT).move_to_version_id(&wanted.version_id);
     if let Some(current) = current.filter(|current| current.number != to) {

@@ -29,10 +29,10 @@ use self::json::{description_json, secret_json, version_json};
 use super::cluster::resume;
 use super::{block_on, connect, connect_for};
 use crate::input::value;
-use crate::output::format::{date, date_of_second, day};
+use crate::output::format::{date, day, format_seconds};
 use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
-use crate::parser::values::pair;
+use crate::parser::values::parse_key_value;
 use crate::prompt;
 
 const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms-key-id or --from-file";
@@ -41,14 +41,16 @@ const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms
 pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
     let secret = command.secret().map(|(secret_id, connection)| (secret_id.clone(), connection.clone()));
     block_on(async move {
-        match (answer(command, output).await, secret) {
-            (Err(error), Some((secret_id, connection))) => Err(hints::on_secret(error, &secret_id, &connection).await),
+        match (execute(command, output).await, secret) {
+            (Err(error), Some((secret_id, connection))) => {
+                Err(hints::add_secret_hint(error, &secret_id, &connection).await)
+            }
             (done, _) => done,
         }
     })
 }
 
-fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
+fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
     Box::pin(async move {
         match command {
             SecretCommand::Create {
@@ -70,7 +72,7 @@ fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output =
                     request = request.kms_key_id(kms_key_id);
                 }
                 for tag in &tags {
-                    let (key, value) = pair(tag)?;
+                    let (key, value) = parse_key_value(tag)?;
                     request = request.tag(key, value);
                 }
                 for region in replica_regions {
@@ -141,7 +143,7 @@ fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output =
             }
             SecretCommand::Unused { days, connection } => access::unused(&connect(&connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {
-                let wanted = watch::Wanted { secret_ids, prefixes, after, values, metadata };
+                let wanted = watch::WatchOptions { secret_ids, prefixes, after, values, metadata };
                 watch::watch(&connect(&connection)?, wanted, output).await
             }
             SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes, connection } => {
@@ -213,7 +215,7 @@ fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output =
                 recover(&connect(&connection)?, &secret_id, at.as_millis(), new_name, output).await
             }
             SecretCommand::Tag { secret_id, tags, connection } => {
-                let tags = tags.iter().map(|tag| pair(tag)).collect::<anyhow::Result<Vec<_>>>()?;
+                let tags = tags.iter().map(|tag| parse_key_value(tag)).collect::<anyhow::Result<Vec<_>>>()?;
                 connect(&connection)?.tag_resource(secret_id.as_str(), tags).await?;
                 output.print_done(&json!({}), &format!("{secret_id}: tagged"), "")
             }
@@ -265,7 +267,7 @@ async fn create(client: &Client, request: CreateSecret, output: Output) -> anyho
     if !created.replication_status.is_empty() {
         json["ReplicationStatus"] = replication::statuses_json(&created.replication_status);
     }
-    let is_for_a_person = output.is_for_a_person();
+    let is_for_a_person = output.is_human_readable();
     output.print(&json, |out| {
         if is_for_a_person {
             writeln!(out, "{}: created", created.name)?;
@@ -282,9 +284,9 @@ async fn create(client: &Client, request: CreateSecret, output: Output) -> anyho
 async fn get(client: &Client, request: GetSecretValue, field: Option<&str>, output: Output) -> anyhow::Result<()> {
     let secret = client.get_secret_value(request).await?;
     match (field, output) {
-        (Some(field), Output::Json) => output.print(&member(&secret, field)?, |_| Ok(())),
+        (Some(field), Output::Json) => output.print(&json_field(&secret, field)?, |_| Ok(())),
         (Some(field), _) => {
-            let raw = member(&secret, field)?.get();
+            let raw = json_field(&secret, field)?.get();
             print_value(&SecretValue::string(serde_json::from_str::<String>(raw).unwrap_or_else(|_| raw.to_owned())))
         }
         (None, Output::Json) => print_secret_json(&secret),
@@ -293,7 +295,7 @@ async fn get(client: &Client, request: GetSecretValue, field: Option<&str>, outp
 }
 
 /// Returns the raw JSON of one field of a secret value.
-fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
+fn json_field<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
     let text = secret.value.expose_str().unwrap_or_default();
     // Discard the parser's error, which could quote the secret.
     let Ok(mut members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
@@ -378,7 +380,7 @@ impl Listing {
             return Ok(());
         }
         let mut out = stdio::stdout();
-        if self.output.is_for_a_person() {
+        if self.output.is_human_readable() {
             self.table.clear();
             secrets.for_each(|secret| self.table.row(row(secret)));
             if std::mem::replace(&mut self.has_headings, true) {
@@ -411,7 +413,7 @@ fn row(secret: &SecretDescription) -> [String; 3] {
     if let Some(at) = secret.deleted_date {
         description = format!("(deleted on {}) {description}", day(at));
     }
-    [secret.name.clone(), date_of_second(secret.last_changed_date), description]
+    [secret.name.clone(), format_seconds(secret.last_changed_date), description]
 }
 
 async fn delete(client: &Client, request: DeleteSecret, forced: bool, output: Output) -> anyhow::Result<()> {
@@ -434,7 +436,7 @@ async fn recover(
     output: Output,
 ) -> anyhow::Result<()> {
     let recovered = client.recover_secret(secret_id, at_ms, new_name).await?;
-    let (at, version) = (resume::moment(recovered.backup_at_ms), &recovered.version_id);
+    let (at, version) = (resume::format_minute(recovered.backup_at_ms), &recovered.version_id);
     let json = json!({
         "ARN": recovered.arn,
         "Name": recovered.name,
@@ -489,7 +491,7 @@ async fn versions(client: &Client, secret_id: &str, deprecated: bool, output: Ou
     let json = versions.iter().map(version_json).collect::<Value>();
     let table = || {
         Table::new(["VERSION", "CREATED", "LABELS"]).with(versions.iter().map(|version| {
-            [version.version_id.clone(), date_of_second(version.created_date), version.version_stages.join(", ")]
+            [version.version_id.clone(), format_seconds(version.created_date), version.version_stages.join(", ")]
         }))
     };
     output.print_table(&json!({ "ARN": arn, "Name": name, "Versions": json }), table, |out| {

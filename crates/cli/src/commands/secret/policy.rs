@@ -8,7 +8,7 @@ use policy::Kind;
 use serde_json::{Value, json};
 
 use crate::commands::connect;
-use crate::commands::policy::warn_of;
+use crate::commands::policy::print_lint_warnings;
 use crate::connection::Connection;
 use crate::input::read_policy;
 use crate::output::{Output, stdio};
@@ -128,6 +128,6 @@ fn print_changed(changed: &ChangedSecret, output: Output) -> anyhow::Result<()> 
 /// Reads a resource policy for a secret or key, and prints its lint warnings.
 pub(crate) fn read(document: &DocumentArgs) -> anyhow::Result<String> {
     let text = read_policy(document.from_file.as_deref())?;
-    warn_of(&text, Kind::Resource);
+    print_lint_warnings(&text, Kind::Resource);
     Ok(text)
 }

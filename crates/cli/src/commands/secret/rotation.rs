@@ -82,7 +82,7 @@ pub(crate) async fn cancel(client: &Client, secret_id: String, output: Output) -
     print(&client.cancel_rotate_secret(secret_id).await?, output)
 }
 
-const NOT_AT_REST: &str = "rotation is disabled or unfinished for this secret, and a dry run would restart it; use `conclave rotator \
+const DRY_RUN_REFUSED: &str = "rotation is disabled or unfinished for this secret, and a dry run would restart it; use `conclave rotator \
      test` to test the value without side effects";
 
 /// Retries, cancels, rolls back or tests a rotation, or shows its status.
@@ -99,7 +99,7 @@ pub(crate) async fn progress(
         // Otherwise the request would re-enable rotation or resume an unfinished one.
         let report = client.describe_rotation(secret_id.as_str()).await?;
         let is_at_rest = report.enabled == Some(true) && report.pending_version_id.is_none();
-        anyhow::ensure!(is_at_rest, "{}", NOT_AT_REST);
+        anyhow::ensure!(is_at_rest, "{}", DRY_RUN_REFUSED);
         client.rotate_secret(RotateSecret::new(secret_id.as_str()).not_immediately()).await?;
     } else if args.retry {
         client.retry_rotation(secret_id.as_str()).await?;
@@ -154,11 +154,11 @@ fn show(out: &mut dyn Write, report: &RotationReport) -> io::Result<()> {
     for done in &progress.done {
         writeln!(out, "  {:<13} done {}", done.step, date(done.at))?;
     }
-    show_halt(out, report, progress)
+    write_state(out, report, progress)
 }
 
 /// Prints a rotation's current state and, if it is stuck, how to proceed.
-fn show_halt(out: &mut dyn Write, report: &RotationReport, progress: &RotationProgress) -> io::Result<()> {
+fn write_state(out: &mut dyn Write, report: &RotationReport, progress: &RotationProgress) -> io::Result<()> {
     if let Some(failure) = &progress.last_failure {
         writeln!(out, "  {:<13} failed {}: {}", failure.step, date(failure.at), failure.reason)?;
     }

@@ -10,10 +10,10 @@ use types::report::Usage;
 use super::json::{description_json, secret_json};
 use crate::output::{Output, note, stdio};
 
-const NOTHING: &str = "nothing to watch: specify secret names or --prefix; --prefix \"\" matches all secrets";
-const ONLY_IN_JSON: &str = "--values requires --output json";
+const NOTHING_TO_WATCH: &str = "nothing to watch: specify secret names or --prefix; --prefix \"\" matches all secrets";
+const VALUES_REQUIRE_JSON: &str = "--values requires --output json";
 
-pub(crate) struct Wanted {
+pub(crate) struct WatchOptions {
     pub(crate) secret_ids: Vec<String>,
     pub(crate) prefixes: Vec<String>,
     pub(crate) after: Option<u64>,
@@ -22,12 +22,12 @@ pub(crate) struct Wanted {
 }
 
 /// Prints changes until interrupted.
-pub(crate) async fn watch(client: &Client, wanted: Wanted, output: Output) -> anyhow::Result<()> {
+pub(crate) async fn watch(client: &Client, wanted: WatchOptions, output: Output) -> anyhow::Result<()> {
     if wanted.secret_ids.is_empty() && wanted.prefixes.is_empty() {
-        return Err(Usage(NOTHING.to_owned()).into());
+        return Err(Usage(NOTHING_TO_WATCH.to_owned()).into());
     }
     if wanted.values && output != Output::Json {
-        return Err(Usage(ONLY_IN_JSON.to_owned()).into());
+        return Err(Usage(VALUES_REQUIRE_JSON.to_owned()).into());
     }
     tokio::select! {
         ended = print(client, wanted, output) => ended,
@@ -35,7 +35,7 @@ pub(crate) async fn watch(client: &Client, wanted: Wanted, output: Output) -> an
     }
 }
 
-async fn print(client: &Client, wanted: Wanted, output: Output) -> anyhow::Result<()> {
+async fn print(client: &Client, wanted: WatchOptions, output: Output) -> anyhow::Result<()> {
     let mut watch = begin(client, &wanted).await?;
     while let Some(event) = next(&mut watch).await? {
         let index = watch.position().index;
@@ -67,7 +67,7 @@ async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
 
 /// Starts the watch. `--after` refers to an index in the cluster's current history, so a preliminary watch fetches the
 /// ID of that history.
-async fn begin(client: &Client, wanted: &Wanted) -> anyhow::Result<Watch> {
+async fn begin(client: &Client, wanted: &WatchOptions) -> anyhow::Result<Watch> {
     let mut request = WatchSecrets::default();
     for secret_id in &wanted.secret_ids {
         request = request.secret(secret_id);

@@ -79,7 +79,7 @@ impl Settings {
         let endpoint = sources.endpoint(&CLUSTER_ENDPOINT, "secrets_manager")?.as_deref().and_then(address);
         let (ca, region) = (sources.ca()?, sources.region()?);
         let access_key = if sources.profile.has_process() && !needs_key(endpoint.as_deref()) {
-            Ok(of_environment(environment))
+            Ok(access_key_from_env(environment))
         } else {
             sources.access_key()
         };
@@ -100,7 +100,7 @@ impl Settings {
 
 /// AWS settings for an S3-compatible store.
 #[derive(Debug, Default)]
-pub(crate) struct OfStore {
+pub(crate) struct S3Settings {
     /// `None` only if no source of credentials is configured at all.
     pub(crate) access_key: Option<AccessKey>,
     pub(crate) endpoint: Option<String>,
@@ -109,7 +109,7 @@ pub(crate) struct OfStore {
     pub(crate) addressing_style: AddressingStyle,
 }
 
-impl OfStore {
+impl S3Settings {
     /// Reads the settings that `aws s3` would use. If a profile is named explicitly, the environment is ignored.
     ///
     /// # Errors
@@ -131,13 +131,13 @@ impl OfStore {
 }
 
 /// Returns a profile's access key, failing if it has none.
-pub(crate) fn access_key_of(profile: &str, environment: Environment<'_>) -> Result<AccessKey, String> {
+pub(crate) fn profile_access_key(profile: &str, environment: Environment<'_>) -> Result<AccessKey, String> {
     let profile = Profile::read(profile, environment)?;
     profile.access_key()?.ok_or_else(|| profile.missing_key())
 }
 
 /// Returns the access key in the environment.
-pub(super) fn of_environment(environment: Environment<'_>) -> Option<AccessKey> {
+pub(super) fn access_key_from_env(environment: Environment<'_>) -> Option<AccessKey> {
     Some(AccessKey {
         id: environment.text(ACCESS_KEY_ID)?,
         secret: Some(Zeroizing::new(environment.text(SECRET_ACCESS_KEY)?)),
@@ -147,7 +147,7 @@ pub(super) fn of_environment(environment: Environment<'_>) -> Option<AccessKey> 
 }
 
 /// Returns the cluster's `host:port` from the endpoint variables.
-pub(super) fn endpoint_of_environment(environment: Environment<'_>) -> Option<String> {
+pub(super) fn endpoint_from_env(environment: Environment<'_>) -> Option<String> {
     address(&CLUSTER_ENDPOINT.iter().find_map(|name| environment.text(name))?)
 }
 
@@ -221,7 +221,7 @@ impl<'a> Sources<'a> {
         match self.environment.filter(|environment| environment.text(ACCESS_KEY_ID).is_some()) {
             Some(environment) => {
                 let incomplete = || format!("{ACCESS_KEY_ID} is set, but {SECRET_ACCESS_KEY} is not");
-                of_environment(environment).map(Some).ok_or_else(incomplete)
+                access_key_from_env(environment).map(Some).ok_or_else(incomplete)
             }
             None => self.profile.access_key(),
         }

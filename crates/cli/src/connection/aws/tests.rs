@@ -62,7 +62,7 @@ fn s3_settings_prefer_named_profile() {
     ]);
     home.file(".aws/credentials", CREDENTIALS);
     home.file(".aws/config", CONFIG);
-    let read = |named| home.with(|environment| OfStore::read(named, environment));
+    let read = |named| home.with(|environment| S3Settings::read(named, environment));
     let store = read(None).unwrap();
     assert_eq!((&*store.access_key.unwrap().id, store.endpoint.as_deref()), ("AKIAENV", Some("https://store")));
     let billing = read(Some("billing")).unwrap();
@@ -96,8 +96,8 @@ fn home(credentials: &str, config: &str, variables: &[(&'static str, &str)]) -> 
     home
 }
 
-fn store(credentials: &str, config: &str, profile: &str) -> Result<OfStore, String> {
-    home(credentials, config, &[("AWS_PROFILE", profile)]).with(|environment| OfStore::read(None, environment))
+fn store(credentials: &str, config: &str, profile: &str) -> Result<S3Settings, String> {
+    home(credentials, config, &[("AWS_PROFILE", profile)]).with(|environment| S3Settings::read(None, environment))
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn invalid_settings_never_fall_back_silently() {
         let home = home("[default]\nKEY\n", "", &[&cluster[..], &[variable]].concat());
         home.file(".config/conclave/clusters/other.toml", remembered);
         let connection = connection(&home);
-        assert_eq!(connection.place().unwrap().0, "cluster.test:1");
+        assert_eq!(connection.endpoints_and_ca().unwrap().0, "cluster.test:1");
         assert!(connection.caller().unwrap_err().to_string().contains(cause));
     }
     let home = home("", "endpoint_url = https://cluster.test\n", &[]);

@@ -21,17 +21,17 @@ use types::{ClusterId, NodeId};
 
 use super::*;
 use crate::connect::{client_channel, peer_channel};
-use crate::pki::{CertificateAuthority, Issued, LEAF_VALIDITY};
+use crate::pki::{CertificateAndKey, CertificateAuthority, LEAF_VALIDITY};
 use crate::serve::{ConnectionInfo, ListenerLimits, serve};
 use crate::tls::{PeerDialer, ServerTls, certified_key, client_config, client_port_server_config, peer_server_config};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const NOTICE: Duration = Duration::from_mins(1);
 /// Timeout for an event that must happen.
-const PATIENCE: Duration = Duration::from_secs(30);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a client certificate that expires `left` after `now`.
-fn ending_in(left: Duration, now: SystemTime) -> CertificateDer<'static> {
+fn expiring_in(left: Duration, now: SystemTime) -> CertificateDer<'static> {
     let issued = now + left - LEAF_VALIDITY;
     let authority = CertificateAuthority::create("clients", issued).unwrap();
     let client = authority.issue_client("spiffe://corp/billing", "billing", issued).unwrap();
@@ -42,45 +42,47 @@ fn ending_in(left: Duration, now: SystemTime) -> CertificateDer<'static> {
 fn drain_starts_at_notice_or_expiry() {
     let now = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
     for (left, leaves_after) in [(3_600, 3_540), (61, 1), (60, 60), (5, 5)] {
-        let stay = Stay::until(end_of(&ending_in(Duration::from_secs(left), now)), NOTICE, now);
+        let stay = ConnectionLifetime::until(not_after(&expiring_in(Duration::from_secs(left), now)), NOTICE, now);
         assert_eq!(stay.leave, Some(now + Duration::from_secs(leaves_after)), "{left} seconds left");
         assert_eq!(stay.end, Some(now + Duration::from_secs(left)));
     }
-    assert_eq!(Stay::until(None, NOTICE, now).leave, None);
+    assert_eq!(ConnectionLifetime::until(None, NOTICE, now).leave, None);
 }
 
 #[test]
 fn in_flight_calls_may_run_until_expiry() {
     let (now, drain) = (SystemTime::now(), Duration::from_secs(5));
-    let asked_to_leave = Stay { end: Some(now + NOTICE), leave: Some(now), refused: None };
+    let asked_to_leave = ConnectionLifetime { end: Some(now + NOTICE), leave: Some(now), refused: None };
     let left = asked_to_leave.drain_timeout(drain);
     assert!(left > drain && left <= NOTICE, "{left:?}");
     // A shutdown waits no longer for these connections than for others.
-    assert_eq!(Stay::until(Some(now + 2 * NOTICE), NOTICE, now).drain_timeout(drain), drain);
-    assert_eq!(Stay::until(Some(now), NOTICE, now).drain_timeout(drain), drain);
-    assert_eq!(Stay::until(None, NOTICE, now).drain_timeout(drain), drain);
+    assert_eq!(ConnectionLifetime::until(Some(now + 2 * NOTICE), NOTICE, now).drain_timeout(drain), drain);
+    assert_eq!(ConnectionLifetime::until(Some(now), NOTICE, now).drain_timeout(drain), drain);
+    assert_eq!(ConnectionLifetime::until(None, NOTICE, now).drain_timeout(drain), drain);
 }
 
 #[test]
 fn expired_rejection_matches_request_protocol() {
     let now = SystemTime::now();
-    let ended = Stay::until(Some(now), NOTICE, now);
+    let ended = ConnectionLifetime::until(Some(now), NOTICE, now);
     let call = Request::post("/").header(CONTENT_TYPE, "application/grpc+proto").body(()).unwrap();
-    let status = tonic::Status::from_header_map(ended.refusal(&call).unwrap().headers()).unwrap();
-    assert_eq!((status.code(), status.message()), (tonic::Code::Unauthenticated, ENDED));
-    let plain = ended.refusal(&Request::get("/healthz").body(()).unwrap()).unwrap();
+    let status = tonic::Status::from_header_map(ended.rejection(&call).unwrap().headers()).unwrap();
+    assert_eq!((status.code(), status.message()), (tonic::Code::Unauthenticated, EXPIRED_MESSAGE));
+    let plain = ended.rejection(&Request::get("/healthz").body(()).unwrap()).unwrap();
     assert_eq!(plain.status(), StatusCode::UNAUTHORIZED);
-    for good in [Stay::until(Some(now + NOTICE), NOTICE, now), Stay::until(None, NOTICE, now)] {
-        assert!(good.refusal(&call).is_none());
+    for good in
+        [ConnectionLifetime::until(Some(now + NOTICE), NOTICE, now), ConnectionLifetime::until(None, NOTICE, now)]
+    {
+        assert!(good.rejection(&call).is_none());
     }
 }
 
 #[test]
 fn resumed_session_expires_with_its_certificate() {
     let all = ServerSessionMemoryCache::new(8);
-    let connection = |notice| Sessions { all: all.clone(), end: Arc::default(), notice };
+    let connection = |notice| ExpiringSessionStore { all: all.clone(), end: Arc::default(), notice };
     let first = connection(NOTICE);
-    first.end.set(&ending_in(Duration::from_hours(1), SystemTime::now()));
+    first.end.set(&expiring_in(Duration::from_hours(1), SystemTime::now()));
     assert!(first.put(b"one".to_vec(), b"session".to_vec()));
 
     let resumed = connection(NOTICE);
@@ -95,7 +97,7 @@ fn resumed_session_expires_with_its_certificate() {
     assert!(connection(Duration::from_hours(2)).take(b"three").is_some());
 
     let refused = connection(NOTICE);
-    refused.end.begin_no_session();
+    refused.end.disable_resumption();
     assert!(!refused.put(b"four".to_vec(), b"session".to_vec()));
 }
 
@@ -104,7 +106,7 @@ fn authority() -> CertificateAuthority {
     CertificateAuthority::create("authority", SystemTime::now() - 2 * LEAF_VALIDITY).unwrap()
 }
 
-fn client(authority: &CertificateAuthority, name: &str, left: Duration) -> Issued {
+fn client(authority: &CertificateAuthority, name: &str, left: Duration) -> CertificateAndKey {
     let issued = SystemTime::now() + left - LEAF_VALIDITY;
     authority.issue_client(&format!("spiffe://corp/{name}"), name, issued).unwrap()
 }
@@ -129,7 +131,7 @@ async fn start(tls: ServerTls, limits: ListenerLimits) -> SocketAddr {
 
 async fn call(channel: Channel) -> Result<String, String> {
     let request = Request::post("/who").header(CONTENT_TYPE, "application/grpc").body(tonic::body::Body::empty());
-    let answer = timeout(PATIENCE, channel.oneshot(request.unwrap())).await.unwrap();
+    let answer = timeout(EVENT_TIMEOUT, channel.oneshot(request.unwrap())).await.unwrap();
     let answer = answer.map_err(|error| format!("{error:?}"))?;
     if let Some(status) = tonic::Status::from_header_map(answer.headers()) {
         return Err(status.to_string());
@@ -139,7 +141,7 @@ async fn call(channel: Channel) -> Result<String, String> {
 
 /// Retries until the call is sent. A call that races with the connection closing is not sent; gRPC libraries and the
 /// `client` crate retry it too.
-async fn call_for_sure(channel: &Channel) -> String {
+async fn call_until_sent(channel: &Channel) -> String {
     loop {
         match call(channel.clone()).await {
             Err(error) if error.contains("hyper::Error(Canceled") => {}
@@ -168,7 +170,7 @@ async fn certificate_renewal_fails_no_call() {
     let limits = ListenerLimits { certificate_notice: Duration::from_secs(8), ..ListenerLimits::client() };
     let address = start(client_port(&authority), limits).await;
 
-    let key = |issued: &Issued| Arc::new(certified_key(&issued.certificate, &issued.key).unwrap());
+    let key = |issued: &CertificateAndKey| Arc::new(certified_key(&issued.certificate, &issued.key).unwrap());
     let old = client(&authority, "old", Duration::from_secs(11));
     let own = Arc::new(Renewable(Mutex::new(key(&old))));
     let mut tls = ClientConfig::clone(&client_config(authority.to_pem().0, None).unwrap());
@@ -177,8 +179,8 @@ async fn certificate_renewal_fails_no_call() {
     assert_eq!(call(channel.clone()).await.unwrap(), "spiffe://corp/old");
 
     *own.0.lock().unwrap() = key(&client(&authority, "renewed", LEAF_VALIDITY));
-    let renewed = async { while call_for_sure(&channel).await != "spiffe://corp/renewed" {} };
-    timeout(PATIENCE, renewed).await.unwrap();
+    let renewed = async { while call_until_sent(&channel).await != "spiffe://corp/renewed" {} };
+    timeout(EVENT_TIMEOUT, renewed).await.unwrap();
 }
 
 #[tokio::test]
@@ -198,7 +200,7 @@ async fn expiry_closes_connection_and_rejects_reconnect() {
             }
         }
     };
-    timeout(PATIENCE, refused).await.unwrap();
+    timeout(EVENT_TIMEOUT, refused).await.unwrap();
 }
 
 #[tokio::test]
@@ -221,7 +223,7 @@ async fn session_near_expiry_is_not_resumed() {
             let request = b"POST /who HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
             tokio::io::AsyncWriteExt::write_all(&mut stream, request).await.unwrap();
             let mut answer = String::new();
-            _ = timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap();
+            _ = timeout(EVENT_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap();
             assert!(answer.ends_with("spiffe://corp/billing"), "{answer}");
         }
         // With post-quantum key exchange, a full handshake may take an extra round trip.

@@ -3,16 +3,16 @@
 use mysql_async::{Error, ServerError};
 use rotation::Failure;
 
-use crate::connection::reason;
+use crate::connection::error_chain;
 
 /// ER_MUST_CHANGE_PASSWORD.
 pub(super) const EXPIRED: u16 = 1820;
 /// ER_MISSING_CURRENT_PASSWORD: the user must supply the current password.
-pub(super) const WANTS_CURRENT_PASSWORD: u16 = 3892;
+pub(super) const MISSING_CURRENT_PASSWORD: u16 = 3892;
 
 /// Describes an error without the server's message. That message names users and hosts or echoes the statement, which
 /// callers who can see a rotation failure must not learn.
-pub(super) fn told(error: &ServerError) -> String {
+pub(super) fn describe_error(error: &ServerError) -> String {
     let ServerError { code, state, .. } = error;
     match meaning(*code) {
         Some(meaning) => format!("the server answers error {code} ({state}): {meaning}"),
@@ -22,8 +22,8 @@ pub(super) fn told(error: &ServerError) -> String {
 
 pub(super) fn failure(what: &str, error: &Error) -> Failure {
     match error {
-        Error::Server(said) => Failure::new(format_args!("{what}: {}", told(said))),
-        _ => Failure::new(format_args!("{what}: {}", reason(error))),
+        Error::Server(said) => Failure::new(format_args!("{what}: {}", describe_error(said))),
+        _ => Failure::new(format_args!("{what}: {}", error_chain(error))),
     }
 }
 
@@ -56,8 +56,8 @@ mod tests {
     #[test]
     fn errors_are_explained_without_server_message() {
         let error = |code| ServerError { code, message: "user 'app'@'db7'".to_owned(), state: "HY000".to_owned() };
-        let expired = told(&error(1862));
+        let expired = describe_error(&error(1862));
         assert!(expired.contains("error 1862 (HY000)") && expired.contains("has expired"), "{expired}");
-        assert_eq!(told(&error(9)), "the server answers error 9 (HY000)");
+        assert_eq!(describe_error(&error(9)), "the server answers error 9 (HY000)");
     }
 }

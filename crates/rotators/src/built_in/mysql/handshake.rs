@@ -14,28 +14,28 @@ use tokio::net::UnixStream;
 use types::TlsMode;
 use zeroize::Zeroizing;
 
-use crate::connection::{SHOWS_PASSWORD, Socket};
-use crate::relay::{Findings, Way};
+use crate::connection::{CLEARTEXT_PASSWORD_ERROR, Socket};
+use crate::relay::{SessionInfo, Upstream};
 
 /// Maximum packet size during login. A greeting is a few hundred bytes.
-const MOST_BYTES: usize = 16 << 10;
+const MAX_PACKET_BYTES: usize = 16 << 10;
 /// Maximum number of server packets during login. The longest exchange has five.
-const MOST_PACKETS: usize = 16;
-const HEAD_BYTES: usize = 4;
+const MAX_PACKETS: usize = 16;
+const HEADER_BYTES: usize = 4;
 /// CLIENT_SSL, in the second byte of the capability flags.
-const HAS_TLS: u8 = 0x08;
+const CLIENT_SSL: u8 = 0x08;
 /// Length of the client's handshake response before the user name. The same bytes form its TLS request.
 const REQUEST_BYTES: usize = 32;
 
 /// The first byte of a server packet gives its type.
 const OK: u8 = 0x00;
 const MORE_DATA: u8 = 0x01;
-const OTHER_METHOD: u8 = 0xfe;
+const AUTH_SWITCH: u8 = 0xfe;
 const ERROR: u8 = 0xff;
 /// Status bytes of `caching_sha2_password`: fast authentication succeeded, or the full password is required.
-const IS_KNOWN: u8 = 0x03;
-const TELL_ME: u8 = 0x04;
-/// Authentication plugins that the driver supports and that do not reveal the password, except after [`TELL_ME`].
+const FAST_AUTH_SUCCESS: u8 = 0x03;
+const PERFORM_FULL_AUTH: u8 = 0x04;
+/// Authentication plugins that the driver supports and that do not reveal the password, except after [`PERFORM_FULL_AUTH`].
 const METHODS: [&[u8]; 2] = [b"mysql_native_password", b"caching_sha2_password"];
 
 /// Proxies a login and returns the server connection once it has finished.
@@ -43,11 +43,11 @@ const METHODS: [&[u8]; 2] = [b"mysql_native_password", b"caching_sha2_password"]
 /// # Errors
 /// Fails if either side disconnects, or if TLS is required and the server lacks it. Returns `PermissionDenied` if the
 /// server requests a disallowed authentication method, such as a cleartext password on an insecure connection.
-pub(crate) async fn pass(
+pub(crate) async fn proxy_login(
     driver: &mut UnixStream,
     mut server: Box<dyn Socket>,
-    way: &Way,
-    findings: &Findings,
+    way: &Upstream,
+    findings: &SessionInfo,
 ) -> io::Result<Box<dyn Socket>> {
     let mut greeting = Packet::read(&mut server).await?;
     if greeting.first() == Some(ERROR) {
@@ -63,26 +63,26 @@ pub(crate) async fn pass(
     let is_encrypted = has_tls && way.tls.mode != TlsMode::Disable;
     let mut may_see_passwords = false;
     if is_encrypted {
-        let request = answer.ask_for_tls()?;
+        let request = answer.request_tls()?;
         request.write(&mut server).await?;
-        let (encrypted, acquaintance) = way.encrypt(server).await?;
-        findings.note(Some(&acquaintance));
-        may_see_passwords = acquaintance.may_see_passwords();
+        let (encrypted, acquaintance) = way.start_tls(server).await?;
+        findings.record_trust(Some(&acquaintance));
+        may_see_passwords = acquaintance.allows_cleartext_password();
         server = encrypted;
     }
     let shift = u8::from(is_encrypted);
     answer.renumbered(shift).write(&mut server).await?;
-    for _ in 0..MOST_PACKETS {
+    for _ in 0..MAX_PACKETS {
         let said = Packet::read(&mut server).await?;
         let next = said.next(may_see_passwords)?;
         said.renumbered(shift.wrapping_neg()).write(driver).await?;
         match next {
-            Next::Over => return Ok(server),
+            Next::Finished => return Ok(server),
             Next::Server => {}
             Next::Driver => Packet::read(driver).await?.renumbered(shift).write(&mut server).await?,
         }
     }
-    Err(no_mysql())
+    Err(protocol_error())
 }
 
 /// The side that sends the next packet.
@@ -91,7 +91,7 @@ enum Next {
     Server,
     Driver,
     /// The login has succeeded or failed.
-    Over,
+    Finished,
 }
 
 /// A packet, including its header: a three-byte length and a sequence number.
@@ -99,15 +99,15 @@ struct Packet(Zeroizing<Vec<u8>>);
 
 impl Packet {
     async fn read(from: &mut (impl AsyncReadExt + Unpin)) -> io::Result<Self> {
-        let mut head = [0; HEAD_BYTES];
+        let mut head = [0; HEADER_BYTES];
         from.read_exact(&mut head).await?;
         let [a, b, c, _] = head;
         let length = usize::try_from(u32::from_le_bytes([a, b, c, 0])).unwrap_or(usize::MAX);
-        if length == 0 || length > MOST_BYTES {
-            return Err(no_mysql());
+        if length == 0 || length > MAX_PACKET_BYTES {
+            return Err(protocol_error());
         }
-        let mut packet = Zeroizing::new(vec![0; HEAD_BYTES + length]);
-        let (start, body) = packet.split_at_mut(HEAD_BYTES);
+        let mut packet = Zeroizing::new(vec![0; HEADER_BYTES + length]);
+        let (start, body) = packet.split_at_mut(HEADER_BYTES);
         start.copy_from_slice(&head);
         from.read_exact(body).await?;
         Ok(Self(packet))
@@ -119,7 +119,7 @@ impl Packet {
     }
 
     fn body(&self) -> &[u8] {
-        self.0.get(HEAD_BYTES..).unwrap_or_default()
+        self.0.get(HEADER_BYTES..).unwrap_or_default()
     }
 
     fn first(&self) -> Option<u8> {
@@ -127,7 +127,7 @@ impl Packet {
     }
 
     fn renumbered(mut self, by: u8) -> Self {
-        if let Some(number) = self.0.get_mut(HEAD_BYTES - 1) {
+        if let Some(number) = self.0.get_mut(HEADER_BYTES - 1) {
             *number = number.wrapping_add(by);
         }
         self
@@ -137,20 +137,20 @@ impl Packet {
     fn take_tls(&mut self) -> io::Result<bool> {
         // Skip the protocol version, the NUL-terminated server version, the connection ID, eight challenge bytes and a
         // filler byte.
-        let version = self.body().iter().position(|byte| *byte == 0).ok_or_else(no_mysql)?;
-        let capabilities = HEAD_BYTES + version + 1 + 4 + 8 + 1;
-        let second = self.0.get_mut(capabilities + 1).ok_or_else(no_mysql)?;
-        let has_tls = *second & HAS_TLS != 0;
-        *second &= !HAS_TLS;
+        let version = self.body().iter().position(|byte| *byte == 0).ok_or_else(protocol_error)?;
+        let capabilities = HEADER_BYTES + version + 1 + 4 + 8 + 1;
+        let second = self.0.get_mut(capabilities + 1).ok_or_else(protocol_error)?;
+        let has_tls = *second & CLIENT_SSL != 0;
+        *second &= !CLIENT_SSL;
         Ok(has_tls)
     }
 
     /// Sets the TLS capability in a handshake response, and returns the matching TLS request, which is its prefix.
-    fn ask_for_tls(&mut self) -> io::Result<Self> {
-        *self.0.get_mut(HEAD_BYTES + 1).ok_or_else(no_mysql)? |= HAS_TLS;
-        let body = self.body().get(..REQUEST_BYTES).ok_or_else(no_mysql)?;
+    fn request_tls(&mut self) -> io::Result<Self> {
+        *self.0.get_mut(HEADER_BYTES + 1).ok_or_else(protocol_error)? |= CLIENT_SSL;
+        let body = self.body().get(..REQUEST_BYTES).ok_or_else(protocol_error)?;
         let length = u8::try_from(REQUEST_BYTES).unwrap_or_default();
-        let number = self.0.get(HEAD_BYTES - 1).copied().unwrap_or_default();
+        let number = self.0.get(HEADER_BYTES - 1).copied().unwrap_or_default();
         Ok(Self(Zeroizing::new([&[length, 0, 0, number], body].concat())))
     }
 
@@ -160,23 +160,23 @@ impl Packet {
     /// Fails if an untrusted server requests the cleartext password, or if the driver lacks the requested plugin.
     fn next(&self, may_see_passwords: bool) -> io::Result<Next> {
         match self.body() {
-            [OK | ERROR, ..] => Ok(Next::Over),
-            [MORE_DATA, IS_KNOWN] => Ok(Next::Server),
-            [MORE_DATA, TELL_ME] if may_see_passwords => Ok(Next::Driver),
-            [MORE_DATA, TELL_ME] => Err(refusal(SHOWS_PASSWORD)),
-            [OTHER_METHOD, method @ ..] => {
+            [OK | ERROR, ..] => Ok(Next::Finished),
+            [MORE_DATA, FAST_AUTH_SUCCESS] => Ok(Next::Server),
+            [MORE_DATA, PERFORM_FULL_AUTH] if may_see_passwords => Ok(Next::Driver),
+            [MORE_DATA, PERFORM_FULL_AUTH] => Err(refusal(CLEARTEXT_PASSWORD_ERROR)),
+            [AUTH_SWITCH, method @ ..] => {
                 let name = method.split(|byte| *byte == 0).next().unwrap_or_default();
                 if METHODS.contains(&name) {
                     return Ok(Next::Driver);
                 }
                 if name == b"mysql_clear_password" && !may_see_passwords {
-                    return Err(refusal(SHOWS_PASSWORD));
+                    return Err(refusal(CLEARTEXT_PASSWORD_ERROR));
                 }
                 let known = name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_') && name.len() <= 64;
                 let name = if known { String::from_utf8_lossy(name) } else { "another one".into() };
                 Err(refusal(&format!("the rotator does not have the user's method of authentication: {name}")))
             }
-            _ => Err(no_mysql()),
+            _ => Err(protocol_error()),
         }
     }
 }
@@ -185,7 +185,7 @@ fn refusal(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, why)
 }
 
-fn no_mysql() -> io::Error {
+fn protocol_error() -> io::Error {
     io::Error::other("the server does not speak MySQL's protocol")
 }
 
@@ -202,8 +202,8 @@ mod tests {
     fn cleartext_password_goes_only_to_trusted_server() {
         let next = |body: &[u8], may_see| packet(2, body).next(may_see).map_err(|error| error.to_string());
         for may_see in [false, true] {
-            assert_eq!(next(b"\x00\0\0", may_see), Ok(Next::Over));
-            assert_eq!(next(b"\xff\x15\x04", may_see), Ok(Next::Over));
+            assert_eq!(next(b"\x00\0\0", may_see), Ok(Next::Finished));
+            assert_eq!(next(b"\xff\x15\x04", may_see), Ok(Next::Finished));
             assert_eq!(next(b"\x01\x03", may_see), Ok(Next::Server));
             assert_eq!(next(b"\xfemysql_native_password\0challenge\0", may_see), Ok(Next::Driver));
             let unknown = next(b"\xfesha256_password\0challenge\0", may_see).unwrap_err();
@@ -212,7 +212,7 @@ mod tests {
         }
         assert_eq!(next(b"\x01\x04", true), Ok(Next::Driver));
         for asks in [&b"\x01\x04"[..], b"\xfemysql_clear_password\0"] {
-            assert_eq!(next(asks, false).unwrap_err(), SHOWS_PASSWORD);
+            assert_eq!(next(asks, false).unwrap_err(), CLEARTEXT_PASSWORD_ERROR);
         }
     }
 
@@ -224,9 +224,9 @@ mod tests {
         assert!(packet(0, b"\x0a11.8").take_tls().is_err());
 
         let mut answer = packet(1, &[[0; REQUEST_BYTES], [7; REQUEST_BYTES]].concat());
-        let request = answer.ask_for_tls().unwrap();
-        assert_eq!(request.0[..6], [32, 0, 0, 1, 0, HAS_TLS]);
-        assert_eq!((request.0.len(), answer.0[5]), (HEAD_BYTES + REQUEST_BYTES, HAS_TLS));
-        assert!(packet(1, b"short").ask_for_tls().is_err());
+        let request = answer.request_tls().unwrap();
+        assert_eq!(request.0[..6], [32, 0, 0, 1, 0, CLIENT_SSL]);
+        assert_eq!((request.0.len(), answer.0[5]), (HEADER_BYTES + REQUEST_BYTES, CLIENT_SSL));
+        assert!(packet(1, b"short").request_tls().is_err());
     }
 }

@@ -9,10 +9,10 @@ use super::quoting::{has_unquoted, split_unquoted};
 
 /// Keywords that can start the options in `SHOW CREATE USER`, after the authentication clause. MySQL always prints the
 /// first; MariaDB omits unset options.
-const BEGINNINGS: [&str; 4] = [" REQUIRE ", " WITH ", " ACCOUNT ", " PASSWORD EXPIRE"];
+const OPTION_KEYWORDS: [&str; 4] = [" REQUIRE ", " WITH ", " ACCOUNT ", " PASSWORD EXPIRE"];
 
 /// Options that the server prints only when set, with the clauses that reset them.
-const TAKEN_BACK: [(&str, &str); 9] = [
+const RESET_CLAUSES: [(&str, &str); 9] = [
     (" REQUIRE ", "REQUIRE NONE"),
     (" MAX_QUERIES_PER_HOUR ", "WITH MAX_QUERIES_PER_HOUR 0"),
     (" MAX_UPDATES_PER_HOUR ", "WITH MAX_UPDATES_PER_HOUR 0"),
@@ -45,10 +45,10 @@ impl Settings {
         let mut grants = Vec::new();
         let mut default_role = None;
         for grant in shown_grants {
-            let statement = passed_on(grant, to).ok_or_else(unknown)?;
+            let statement = rewrite_grant(grant, to).ok_or_else(unknown)?;
             if statement.starts_with("SET ") { default_role = Some(statement) } else { grants.push(statement) }
         }
-        let begin = BEGINNINGS.iter().find_map(|words| {
+        let begin = OPTION_KEYWORDS.iter().find_map(|words| {
             let (before, _) = split_unquoted(created, words)?;
             Some(before.len())
         });
@@ -60,7 +60,7 @@ impl Settings {
     }
 
     /// Returns whether an administrator has locked the account.
-    pub(super) fn are_locked(&self) -> bool {
+    pub(super) fn is_locked(&self) -> bool {
         has_unquoted(&self.options, " ACCOUNT LOCK")
     }
 
@@ -79,7 +79,7 @@ impl Settings {
             _ => {}
         }
         let is_lost = |words: &str| has_unquoted(&has.options, words) && !has_unquoted(&self.options, words);
-        let lost = TAKEN_BACK.into_iter().filter(|(words, _)| is_lost(words));
+        let lost = RESET_CLAUSES.into_iter().filter(|(words, _)| is_lost(words));
         changes.extend(lost.map(|(_, back)| format!("ALTER USER {to} {back}")));
         let options = if self.options.is_empty() { " REQUIRE NONE" } else { &self.options };
         changes.push(format!("ALTER USER {to}{options}"));
@@ -89,7 +89,7 @@ impl Settings {
 
 /// Rewrites a line of `SHOW GRANTS` for another user, without its password and connection options. Returns `None` if
 /// the line is not recognized.
-fn passed_on(grant: &str, user: &str) -> Option<String> {
+fn rewrite_grant(grant: &str, user: &str) -> Option<String> {
     let (word, between) = match grant.split(' ').next()? {
         "GRANT" => ("GRANT", " TO "),
         "REVOKE" => ("REVOKE", " FROM "),
@@ -155,9 +155,9 @@ mod tests {
             ("SET DEFAULT ROLE `role` FOR `app`@`%`", "SET DEFAULT ROLE `role` FOR 'b'@'%'"),
             ("REVOKE SELECT ON `m`.* FROM `app`@`%`", "REVOKE SELECT ON `m`.* FROM 'b'@'%'"),
         ] {
-            assert_eq!(passed_on(grant, B).as_deref(), Some(passed), "{grant}");
+            assert_eq!(rewrite_grant(grant, B).as_deref(), Some(passed), "{grant}");
         }
-        assert_eq!(passed_on("DROP USER x", B), None);
+        assert_eq!(rewrite_grant("DROP USER x", B), None);
     }
 
     /// The statement comes from MySQL 9.6.
@@ -174,7 +174,7 @@ mod tests {
             "CREATE USER `b`@`%` IDENTIFIED WITH 'caching_sha2_password' AS 'x' REQUIRE NONE PASSWORD EXPIRE DEFAULT \
              ACCOUNT UNLOCK PASSWORD HISTORY DEFAULT FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME 2",
         );
-        assert!(!user.are_locked());
+        assert!(!user.is_locked());
         assert_eq!(
             user.changes(&new, B),
             [
@@ -198,7 +198,7 @@ mod tests {
         );
         let new =
             read(&["GRANT USAGE ON *.* TO `b`@`%`"], "CREATE USER `b`@`%` REQUIRE SSL ACCOUNT LOCK PASSWORD EXPIRE");
-        assert!(new.are_locked());
+        assert!(new.is_locked());
         assert_eq!(
             user.changes(&new, B),
             [

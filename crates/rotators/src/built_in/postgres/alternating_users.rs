@@ -14,10 +14,10 @@ use rotation::Failure;
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
-use super::{PostgresSession, failure, refusal, text};
+use super::{PostgresSession, failure, failure_with_privilege_hint, text};
 
 /// Settings whose values are lists of quoted names. `ALTER ROLE` needs the separate elements, not a single string.
-const LISTS: [&str; 6] = [
+const LIST_SETTINGS: [&str; 6] = [
     "local_preload_libraries",
     "search_path",
     "session_preload_libraries",
@@ -26,29 +26,29 @@ const LISTS: [&str; 6] = [
     "unix_socket_directories",
 ];
 /// Versions that ignore `ALTER ROLE ... SET role`, a regression that lasted a week in November 2024.
-const IGNORE_ROLES: [&str; 6] = ["120021", "130017", "140014", "150009", "160005", "170001"];
+const BROKEN_SET_ROLE_VERSIONS: [&str; 6] = ["120021", "130017", "140014", "150009", "160005", "170001"];
 
-const OWNS: &str = "the user in force owns tables or other objects that the next one cannot use: in each of its databases, \
+const OWNERSHIP_ERROR: &str = "the user in force owns tables or other objects that the next one cannot use: in each of its databases, \
                     run REASSIGN OWNED BY \"PRESENT\" TO \"NEXT\", and once ALTER ROLE \"PRESENT\" SET role = 'NEXT'";
-const IGNORES_ROLES: &str = "this minor version of PostgreSQL ignores ALTER ROLE ... SET role, which two users that take \
+const BROKEN_SET_ROLE_ERROR: &str = "this minor version of PostgreSQL ignores ALTER ROLE ... SET role, which two users that take \
                              turns need: install a newer one";
 
 impl PostgresSession {
     /// Makes `user` equivalent to `like` for an application. Runs in the transaction that sets its password.
-    pub(super) async fn stand_in(&self, user: &str, like: &str) -> Result<(), Failure> {
+    pub(super) async fn prepare_alternate(&self, user: &str, like: &str) -> Result<(), Failure> {
         let (relation, version) = self.relation(user, like).await?;
         let is_new = relation == "new";
         if !is_new && relation != "member" {
-            return if relation == "owner" { Err(Failure::new(OWNS)) } else { Ok(()) };
+            return if relation == "owner" { Err(Failure::new(OWNERSHIP_ERROR)) } else { Ok(()) };
         }
-        if IGNORE_ROLES.contains(&version.as_str()) {
-            return Err(Failure::new(IGNORES_ROLES));
+        if BROKEN_SET_ROLE_VERSIONS.contains(&version.as_str()) {
+            return Err(Failure::new(BROKEN_SET_ROLE_ERROR));
         }
         if is_new {
             let (user, like) = (escape_identifier(user), escape_identifier(like));
             let made =
                 self.client.batch_execute(&format!("CREATE ROLE {user} WITH LOGIN; GRANT {like} TO {user}")).await;
-            made.map_err(|error| refusal("the other user was not made", &error))?;
+            made.map_err(|error| failure_with_privilege_hint("the other user was not made", &error))?;
         }
         self.copy_attributes(user, like).await?;
         self.copy_settings(user, like).await
@@ -141,7 +141,7 @@ fn setting(user: &str, base: &str, name: &str, value: Option<&str>) -> String {
     let role = format!("ALTER ROLE {}{base}", escape_identifier(user));
     let setting = escape_identifier(name);
     let Some(value) = value else { return format!("{role} RESET {setting}") };
-    let values = if LISTS.contains(&name) { elements(value) } else { vec![value.to_owned()] };
+    let values = if LIST_SETTINGS.contains(&name) { elements(value) } else { vec![value.to_owned()] };
     let values: Vec<String> = values.iter().map(|value| escape_literal(value)).collect();
     format!("{role} SET {setting} TO {}", values.join(", "))
 }

@@ -12,8 +12,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::connection::{Metered, SHOWS_PASSWORD};
-use crate::tls::Acquaintance;
+use crate::connection::{CLEARTEXT_PASSWORD_ERROR, Metered};
+use crate::tls::ServerTrust;
 
 /// The type byte of authentication messages, followed by the codes of AuthenticationOk and
 /// AuthenticationCleartextPassword.
@@ -21,13 +21,13 @@ const AUTHENTICATION: u8 = b'R';
 const OK: u32 = 0;
 const CLEARTEXT_PASSWORD: u32 = 3;
 /// The message type, the length and the authentication code.
-const HEAD_BYTES: usize = 9;
+const HEADER_BYTES: usize = 9;
 
 /// A stream that inspects the server's messages before passing them on.
 pub(super) struct Guard<S> {
     socket: S,
     /// `None` once no further inspection is needed.
-    login: Option<Login>,
+    login: Option<LoginParser>,
 }
 
 impl<S> Guard<S> {
@@ -35,24 +35,24 @@ impl<S> Guard<S> {
     pub(super) fn new(socket: S, asks_for_tls: bool) -> Self {
         // The response to an SSLRequest is a single byte without a header.
         let skipped = usize::from(asks_for_tls);
-        Self { socket, login: Some(Login { skipped, ..Login::default() }) }
+        Self { socket, login: Some(LoginParser { skipped, ..LoginParser::default() }) }
     }
 }
 
 /// The state of the login message parser.
 #[derive(Default)]
-struct Login {
+struct LoginParser {
     head: Vec<u8>,
     /// Bytes to skip before the next header.
     skipped: usize,
 }
 
-impl Login {
+impl LoginParser {
     /// Consumes bytes from the server, and returns whether the login is complete.
     ///
     /// # Errors
     /// Fails if the server requests a cleartext password.
-    fn hear(&mut self, mut said: &[u8]) -> io::Result<bool> {
+    fn feed(&mut self, mut said: &[u8]) -> io::Result<bool> {
         while let Some((byte, rest)) = said.split_first() {
             if self.skipped > 0 {
                 let skipped = self.skipped.min(said.len());
@@ -72,10 +72,10 @@ impl Login {
             if !is_authentication || body < 4 {
                 self.skipped = body;
                 self.head.clear();
-            } else if self.head.len() == HEAD_BYTES {
+            } else if self.head.len() == HEADER_BYTES {
                 match self.head.get(5..).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes) {
                     Some(OK) => return Ok(true),
-                    Some(CLEARTEXT_PASSWORD) => return Err(io::Error::other(SHOWS_PASSWORD)),
+                    Some(CLEARTEXT_PASSWORD) => return Err(io::Error::other(CLEARTEXT_PASSWORD_ERROR)),
                     _ => self.skipped = body - 4,
                 }
                 self.head.clear();
@@ -90,7 +90,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guard<S> {
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(cx, buf))?;
         if let Some(login) = &mut self.login
-            && login.hear(buf.filled().get(before..).unwrap_or_default())?
+            && login.feed(buf.filled().get(before..).unwrap_or_default())?
         {
             self.login = None;
         }
@@ -124,7 +124,7 @@ type Encrypted = <MakeRustlsConnect as MakeTlsConnect<Metered>>::Stream;
 /// A TLS connector that guards the encrypted stream.
 pub(super) struct Connector {
     pub(super) tls: Rustls,
-    pub(super) acquaintance: Acquaintance,
+    pub(super) acquaintance: ServerTrust,
 }
 
 impl TlsConnect<Guard<Metered>> for Connector {
@@ -136,7 +136,7 @@ impl TlsConnect<Guard<Metered>> for Connector {
         let connecting = self.tls.connect(guard.socket);
         Box::pin(async move {
             let socket = connecting.await?;
-            let login = (!self.acquaintance.may_see_passwords()).then(Login::default);
+            let login = (!self.acquaintance.allows_cleartext_password()).then(LoginParser::default);
             Ok(Guard { socket, login })
         })
     }
@@ -152,13 +152,13 @@ mod tests {
     }
 
     /// Feeds the input in every way that the network could fragment it.
-    fn hear(said: &[u8], skipped: usize) -> Vec<Result<bool, String>> {
+    fn feed(said: &[u8], skipped: usize) -> Vec<Result<bool, String>> {
         let mut heard = Vec::new();
         for pieces in 1..=said.len() {
-            let mut login = Login { skipped, ..Login::default() };
+            let mut login = LoginParser { skipped, ..LoginParser::default() };
             let mut is_over = Ok(false);
             for piece in said.chunks(pieces) {
-                is_over = login.hear(piece).map_err(|error| error.to_string());
+                is_over = login.feed(piece).map_err(|error| error.to_string());
                 if is_over != Ok(false) {
                     break;
                 }
@@ -175,12 +175,12 @@ mod tests {
         let cleartext = message(AUTHENTICATION, b"\0\0\0\x03");
         let ok = message(AUTHENTICATION, b"\0\0\0\0");
         let refused = |said: &[&[u8]], skipped| {
-            hear(&said.concat(), skipped).iter().all(|heard| *heard == Err(SHOWS_PASSWORD.to_owned()))
+            feed(&said.concat(), skipped).iter().all(|heard| *heard == Err(CLEARTEXT_PASSWORD_ERROR.to_owned()))
         };
         assert!(refused(&[&cleartext], 0));
         assert!(refused(&[b"N", &cleartext], 1));
         assert!(refused(&[&notice, &sasl, &cleartext], 0));
         let harmless = [&notice[..], &sasl, &ok].concat();
-        assert!(hear(&harmless, 0).iter().all(|heard| *heard == Ok(true)));
+        assert!(feed(&harmless, 0).iter().all(|heard| *heard == Ok(true)));
     }
 }

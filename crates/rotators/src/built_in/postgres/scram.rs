@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 /// The iteration count for servers without a `scram_iterations` setting.
 pub(super) const ITERATIONS: u32 = 4_096;
 /// The iteration limit, about half a second of work. The count comes from the server, which is untrusted.
-const MOST_ITERATIONS: u32 = 1_000_000;
+const MAX_ITERATIONS: u32 = 1_000_000;
 const SALT_BYTES: usize = 16;
 
 /// Computes a password's verifier with a random salt.
@@ -24,9 +24,9 @@ const SALT_BYTES: usize = 16;
 /// # Errors
 /// Fails if the iteration count is out of range.
 pub(super) fn verifier(password: &str, iterations: u32) -> Result<String, Failure> {
-    let iterations = NonZeroU32::new(iterations).filter(|iterations| iterations.get() <= MOST_ITERATIONS);
+    let iterations = NonZeroU32::new(iterations).filter(|iterations| iterations.get() <= MAX_ITERATIONS);
     let iterations = iterations
-        .ok_or_else(|| Failure::new(format_args!("scram_iterations on the server has to be 1 to {MOST_ITERATIONS}")))?;
+        .ok_or_else(|| Failure::new(format_args!("scram_iterations on the server has to be 1 to {MAX_ITERATIONS}")))?;
     let mut salt = [0; SALT_BYTES];
     rand::fill(&mut salt).map_err(|_| Failure::new("there are no random numbers"))?;
     Ok(salted(password, iterations, &salt))
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn iteration_count_is_bounded() {
-        assert!(verifier("secret", MOST_ITERATIONS + 1).is_err() && verifier("secret", 0).is_err());
+        assert!(verifier("secret", MAX_ITERATIONS + 1).is_err() && verifier("secret", 0).is_err());
         assert!(verifier("secret", 20_000).unwrap().starts_with("SCRAM-SHA-256$20000:"));
     }
 }

@@ -1,6 +1,6 @@
 //! An audit record in the form in which sinks send it.
 
-use audit::{Located, cloudtrail};
+use audit::{LocatedRecord, cloudtrail};
 use serde_json::{Map, Value};
 use types::Timestamp;
 
@@ -23,7 +23,7 @@ pub(super) struct Event {
 }
 
 impl Event {
-    pub(super) fn of(located: &Located) -> Self {
+    pub(super) fn of(located: &LocatedRecord) -> Self {
         let (place, id) = (&located.place, located.event_id.clone());
         Self { sequence: place.sequence, id, time: place.time, json: cloudtrail(located) }
     }

@@ -27,7 +27,7 @@ use self::feed::Feed;
 use self::file::FileSink;
 use self::https::HttpsSink;
 use self::syslog::SyslogSink;
-use super::trail::FOLDER;
+use super::trail::AUDIT_DIR;
 use crate::config::{Config, read_certificates};
 
 pub(crate) use self::feed::Progress;
@@ -76,7 +76,7 @@ impl Sinks {
         let (alive, exited) = mpsc::channel(1);
         for sink in self.0 {
             let name = sink.name();
-            let feed = Feed::open(name, trail.clone(), data_dir.join(FOLDER).join(format!("sent-{name}")));
+            let feed = Feed::open(name, trail.clone(), data_dir.join(AUDIT_DIR).join(format!("sent-{name}")));
             progress.push(feed.progress().clone());
             let (stop, alive) = (stop.clone(), alive.clone());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -19,20 +19,20 @@ use crate::clock::SystemClock;
 use crate::config::{Config, Durable};
 
 /// The audit trail's subdirectory in the data directory.
-pub const FOLDER: &str = "audit";
+pub const AUDIT_DIR: &str = "audit";
 /// Interval between polls for new records on peers. A search on any node finds records of at least this age.
-const COPY_EVERY: Duration = Duration::from_millis(400);
+const COPY_INTERVAL: Duration = Duration::from_millis(400);
 /// Interval between anchor proposals.
-const ANCHOR_EVERY: Duration = Duration::from_secs(1);
+const ANCHOR_INTERVAL: Duration = Duration::from_secs(1);
 /// Consecutive failures to anchor or to copy after which a warning is logged. A few are normal during an election.
 const WARN_AFTER_FAILURES: u64 = 60;
 /// Maximum number of responses fetched from one peer before moving on to the next.
-const ANSWERS_AT_ONCE: usize = 64;
+const MAX_RESPONSES_PER_ROUND: usize = 64;
 
 /// Time to wait for a few heartbeats during shutdown.
 const RELEASE_TIME: Duration = Duration::from_millis(500);
 /// The first cluster version whose audit trail contains intent records.
-const BEGINNINGS: Level = Level(2);
+const INTENT_RECORDS_LEVEL: Level = Level(2);
 
 /// Opens the audit trail. If the disk is full, the node still starts and reports why it rejects requests.
 pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
@@ -41,32 +41,32 @@ pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Resu
         now: || SystemClock.now(),
         ..config.audit.options(&config.storage)
     };
-    let (dir, node) = (config.node.data_dir.join(FOLDER), config.node.id);
+    let (dir, node) = (config.node.data_dir.join(AUDIT_DIR), config.node.id);
     let opened = tokio::task::spawn_blocking(move || NodeTrail::open(dir, node, barrier, options)).await??;
     Ok(Arc::new(opened))
 }
 
 /// Enables intent records whenever the cluster version guarantees that every member can read them.
-pub(crate) fn write_beginnings(replica: &Replica, trail: &NodeTrail) {
+pub(crate) fn enable_intent_records(replica: &Replica, trail: &NodeTrail) {
     // This handle does not keep the replica alive.
     let changes = replica.access_changes();
-    trail.write_beginnings(move || changes.current().state.level() >= BEGINNINGS);
+    trail.enable_intents(move || changes.current().state.level() >= INTENT_RECORDS_LEVEL);
 }
 
 /// Settles witness notes during shutdown, while peers are still reachable. Heartbeats release the node's own notes and
 /// those that it holds for others, and the remaining ones are persisted.
 pub(crate) async fn settle_notes(trail: Arc<NodeTrail>, durable: Durable) {
-    if trail.refuse_notes() || durable == Durable::TwoMachines {
+    if trail.stop_witnessing() || durable == Durable::TwoMachines {
         // The node's final flush reports any failure.
         let _flushed = trail.flush().durable().await;
         tokio::time::sleep(RELEASE_TIME).await;
     }
     // A panic in the task has already been reported.
-    let _written = tokio::task::spawn_blocking(move || trail.write_notes()).await;
+    let _written = tokio::task::spawn_blocking(move || trail.persist_notes()).await;
 }
 
 /// Exposes the audit trail to peers.
-pub(crate) struct OfPeers {
+pub(crate) struct PeerTrailSource {
     pub(crate) trail: Arc<NodeTrail>,
     pub(crate) durable: Durable,
 }
@@ -81,14 +81,14 @@ pub fn anchors(state: &State) -> Vec<Anchor> {
     state.trail_anchors().flat_map(of_node).collect()
 }
 
-impl TrailSource for OfPeers {
+impl TrailSource for PeerTrailSource {
     fn is_ready(&self) -> bool {
         self.trail.ready().is_ok()
     }
 
-    fn hasten(&self) {
+    fn flush_soon(&self) {
         if self.durable == Durable::Disk {
-            self.trail.hasten();
+            self.trail.flush_soon();
         }
     }
 
@@ -105,8 +105,8 @@ impl TrailSource for OfPeers {
         self.trail.witness(node, note)
     }
 
-    fn forget_above(&self, level: Level) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(async move { if level < BEGINNINGS { self.trail.forget_beginnings().await } else { Ok(()) } })
+    fn downgrade_to(&self, level: Level) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move { if level < INTENT_RECORDS_LEVEL { self.trail.purge_intents().await } else { Ok(()) } })
     }
 
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>> {
@@ -124,10 +124,10 @@ impl TrailSource for OfPeers {
 }
 
 /// Anchors the head of this node's hash chain in the replicated state once per second, if it has advanced.
-pub(crate) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
+pub(crate) async fn run_anchoring(replica: Replica, trail: Arc<NodeTrail>) {
     let (mut anchored, mut failures) = (None, 0);
     loop {
-        tokio::time::sleep(ANCHOR_EVERY).await;
+        tokio::time::sleep(ANCHOR_INTERVAL).await;
         let published = replica.local_state();
         let Some(head) = trail.head().filter(|head| anchored != Some(*head) && published.state.cluster().is_some())
         else {
@@ -151,7 +151,7 @@ pub(crate) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
 }
 
 /// Replicates the other members' audit records for as long as the node runs.
-pub(crate) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
+pub(crate) async fn run_replication(replica: Replica, trail: Arc<NodeTrail>) {
     // Nodes whose trails were modified after they were copied. The local copy is kept as evidence.
     let mut changed = BTreeSet::new();
     // Members that served their own records in the last round. Fetching those through a third node would force it to
@@ -159,7 +159,7 @@ pub(crate) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
     let mut answering = BTreeSet::new();
     let (mut has_merged, mut failures) = (false, BTreeMap::new());
     loop {
-        tokio::time::sleep(COPY_EVERY).await;
+        tokio::time::sleep(COPY_INTERVAL).await;
         let members: BTreeSet<NodeId> = replica.members().into_keys().collect();
         trail.begin_copy_round(members.clone());
         answering.retain(|peer| members.contains(peer));
@@ -197,21 +197,21 @@ async fn copy_from(
     left_out: &BTreeSet<NodeId>,
     changed: &mut BTreeSet<NodeId>,
 ) -> anyhow::Result<bool> {
-    for _ in 0..ANSWERS_AT_ONCE {
-        let mut known = trail.ends();
+    for _ in 0..MAX_RESPONSES_PER_ROUND {
+        let mut known = trail.last_sequences();
         known.extend(changed.iter().chain(left_out).chain([&replica.id()]).map(|node| (*node, u64::MAX)));
-        let parcels = replica.peer_trail(peer, &known, trail.keeps_packed()).await?;
+        let parcels = replica.peer_trail(peer, &known, trail.accepts_packed()).await?;
         if parcels.is_empty() {
             return Ok(false);
         }
         let parcel = |TrailParcel { node, first, sealed }| Parcel { node, first, sealed };
         let parcels: Vec<Parcel> = parcels.into_iter().map(parcel).collect();
-        let (taking, has_more) = (trail.clone(), Parcel::fill_an_answer(&parcels));
-        match tokio::task::spawn_blocking(move || taking.take(&parcels)).await? {
+        let (taking, has_more) = (trail.clone(), Parcel::is_full_response(&parcels));
+        match tokio::task::spawn_blocking(move || taking.import_parcels(&parcels)).await? {
             Ok(ticket) if has_more => ticket.durable().await?,
             // A busy peer always has a few new records. Leave them for the next round, which fetches them in one batch.
             Ok(ticket) => return Ok(ticket.durable().await.map(|()| false)?),
-            Err(unread) if !unread.is_proved() => return Err(unread.into()),
+            Err(unread) if !unread.is_tampering() => return Err(unread.into()),
             Err(contradiction) => {
                 tracing::error!(%peer, "{contradiction}: its audit trail was modified and will no longer be copied");
                 changed.insert(contradiction.node);

@@ -13,7 +13,7 @@ use audit::{NodeTrail, Trail};
 use tokio::task::spawn_blocking;
 use types::NodeId;
 
-use super::FOLDER;
+use super::AUDIT_DIR;
 
 const ASIDE_PREFIX: &str = "aside-";
 
@@ -41,7 +41,7 @@ fn former_trails(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
     let mut dirs = BTreeSet::new();
     for entry in fs::read_dir(data_dir)? {
         let entry = entry?;
-        let dir = entry.path().join(FOLDER);
+        let dir = entry.path().join(AUDIT_DIR);
         if entry.file_name().to_string_lossy().starts_with(ASIDE_PREFIX) && dir.try_exists()? {
             dirs.insert(dir);
         }
@@ -56,12 +56,12 @@ async fn merge(dir: &Path, trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) -
     let running = members.iter().filter(|member| **member != former.node()).copied();
     let running: Vec<(NodeId, u64)> = running.map(|member| (member, u64::MAX)).collect();
     loop {
-        let mut known = trail.ends();
+        let mut known = trail.last_sequences();
         known.extend(running.iter().copied());
         let (former, trail) = (former.clone(), trail.clone());
         let take = move || -> anyhow::Result<_> {
-            let parcels = former.parcels_after(&known, trail.keeps_packed())?;
-            Ok(if parcels.is_empty() { None } else { Some(trail.take(&parcels)?) })
+            let parcels = former.parcels_after(&known, trail.accepts_packed())?;
+            Ok(if parcels.is_empty() { None } else { Some(trail.import_parcels(&parcels)?) })
         };
         let Some(ticket) = spawn_blocking(take).await?? else { return Ok(()) };
         ticket.durable().await?;

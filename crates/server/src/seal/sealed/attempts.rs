@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use net::ClientIdentity;
 
 /// The maximum number of clients with an attempt in progress.
-const CLIENTS: usize = 64;
+const MAX_CLIENTS: usize = 64;
 
 /// Tracks the attempts in progress and serializes passphrase checks.
 #[derive(Default)]
@@ -32,7 +32,7 @@ impl Attempts {
         if clients.contains(client) {
             return Err("this client already has an unseal attempt in progress".to_owned());
         }
-        if clients.len() >= CLIENTS {
+        if clients.len() >= MAX_CLIENTS {
             return Err("too many clients are trying to unseal the node".to_owned());
         }
         clients.insert(client.clone());
@@ -88,9 +88,9 @@ mod tests {
     #[test]
     fn attempt_slots_are_bounded_and_released() {
         let attempts = Arc::new(Attempts::default());
-        let mut held: Vec<Attempt> = (0..CLIENTS).map(|number| attempts.begin(&client(number)).unwrap()).collect();
-        assert!(attempts.begin(&client(CLIENTS)).is_err());
+        let mut held: Vec<Attempt> = (0..MAX_CLIENTS).map(|number| attempts.begin(&client(number)).unwrap()).collect();
+        assert!(attempts.begin(&client(MAX_CLIENTS)).is_err());
         held.pop();
-        attempts.begin(&client(CLIENTS)).unwrap();
+        attempts.begin(&client(MAX_CLIENTS)).unwrap();
     }
 }

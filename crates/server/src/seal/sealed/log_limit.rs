@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The maximum number of lines per [`WINDOW`].
-const LINES: u32 = 20;
+const MAX_LINES: u32 = 20;
 const WINDOW: Duration = Duration::from_mins(1);
 
 /// A fixed-window rate limiter for log lines.
 #[derive(Default)]
-pub(super) struct LogLines {
+pub(super) struct LogRateLimiter {
     window: Mutex<Option<Window>>,
 }
 
@@ -21,14 +21,14 @@ struct Window {
     left_out: u64,
 }
 
-impl LogLines {
+impl LogRateLimiter {
     /// Returns `Some` if another line may be logged. For the first line of a window, the value is the number of lines
     /// suppressed in the previous one.
     pub(super) fn admit(&self) -> Option<u64> {
         let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
         let begun = Instant::now();
         if let Some(window) = window.as_mut().filter(|window| begun < window.begun + WINDOW) {
-            if window.written < LINES {
+            if window.written < MAX_LINES {
                 window.written += 1;
                 return Some(0);
             }
@@ -46,7 +46,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn excess_lines_are_suppressed_and_counted() {
-        let lines = LogLines::default();
+        let lines = LogRateLimiter::default();
         let admitted = || (0..1_000).filter_map(|_| lines.admit()).collect::<Vec<u64>>();
         assert_eq!(admitted(), [0; 20]);
         tokio::time::advance(WINDOW).await;

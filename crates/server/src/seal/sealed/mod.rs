@@ -41,24 +41,24 @@ use version::VERSION;
 use zeroize::Zeroizing;
 
 use self::attempts::{Attempt, Attempts};
-use self::log_limit::LogLines;
-use self::shares::Shares;
-use super::providers::{self, AtHand};
+use self::log_limit::LogRateLimiter;
+use self::shares::ShareCollector;
+use super::providers::{self, AvailableProviders};
 use super::{keyring, known_peers, root_certificates, term_usage};
 use crate::config::Config;
 use crate::listeners::client::{SEAL_SERVICE, is_grpc};
-use crate::listeners::unavailable::refused;
+use crate::listeners::unavailable::error_response;
 use crate::listeners::{Port, client_limits, serve_on, serve_peers_on, stop_serving};
 use crate::signals::Signals;
 use crate::tls::Tls;
 
 /// The interval between automatic unseal attempts.
-const ATTEMPT_EVERY: Duration = Duration::from_secs(2);
+const AUTO_UNSEAL_INTERVAL: Duration = Duration::from_secs(2);
 /// The minimum duration of a failed unseal request, to slow down guessing.
-const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
+const MIN_FAILURE_DURATION: Duration = Duration::from_secs(1);
 
 const SEALED: &str = "The node is sealed.";
-const BY_AN_OPERATOR: &str = "an operator has sealed the node";
+const SEALED_BY_OPERATOR: &str = "an operator has sealed the node";
 const NO_PEER: &str =
     "no peers are known yet: unseal the node manually once, and it will ask its peers on later starts";
 
@@ -73,7 +73,7 @@ pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result
     }
     providers::must_be_private(&config.keys)?;
     if keyring::marker(&config.node.data_dir).exists() {
-        return Ok(Err(BY_AN_OPERATOR.to_owned()));
+        return Ok(Err(SEALED_BY_OPERATOR.to_owned()));
     }
     if let Some(why) = replaces {
         return Ok(Err(why));
@@ -82,12 +82,12 @@ pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result
 }
 
 /// Rejects a keyring that is unusable or older than the data, unless the peers can supply a newer one.
-pub(crate) fn keyring_must_fit(config: &Config) -> anyhow::Result<()> {
+pub(crate) fn ensure_keyring_is_current(config: &Config) -> anyhow::Result<()> {
     if keyring::peers_should_replace(&config.keys).is_some() {
         return Ok(());
     }
     let newest_term = keyring(config)?.newest_term();
-    term_usage::must_have_terms(&config.node.data_dir, &config.keys.keyring, newest_term)
+    term_usage::ensure_required_terms(&config.node.data_dir, &config.keys.keyring, newest_term)
 }
 
 /// Returns whether only an operator can unseal the keyring. Such a node is expected to start sealed.
@@ -125,7 +125,7 @@ pub(crate) async fn wait(
         why: Mutex::new(why),
         attempts: Arc::default(),
         shares: Mutex::default(),
-        refusals: LogLines::default(),
+        refusals: LogRateLimiter::default(),
         opened,
     });
     let (stop, stop_peers) = (CancellationToken::new(), CancellationToken::new());
@@ -137,8 +137,8 @@ pub(crate) async fn wait(
     let peers = serve_peers_on(ports.1.listener()?, tls.peer.clone(), peer_app, peer, &stop_peers);
     let barrier = tokio::select! {
         barrier = unsealed.recv() => barrier,
-        barrier = by_itself(&node, &tls.dialer) => Some(barrier),
-        () = signals.come() => None,
+        barrier = auto_unseal(&node, &tls.dialer) => Some(barrier),
+        () = signals.wait() => None,
     };
     stop_serving(&stop, clients).await;
     stop_serving(&stop_peers, peers).await;
@@ -149,12 +149,12 @@ pub(crate) async fn wait(
 }
 
 /// Retries automatic unsealing until it succeeds.
-async fn by_itself(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
+async fn auto_unseal(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
     let config = &node.config;
     loop {
-        tokio::time::sleep(ATTEMPT_EVERY).await;
+        tokio::time::sleep(AUTO_UNSEAL_INTERVAL).await;
         if keyring::marker(&config.node.data_dir).exists() {
-            node.say(BY_AN_OPERATOR.to_owned());
+            node.set_reason(SEALED_BY_OPERATOR.to_owned());
             continue;
         }
         let attempt = match keyring::peers_should_replace(&config.keys) {
@@ -177,7 +177,7 @@ async fn by_itself(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
             // An operator may have sealed the node in the meantime.
             Ok(_) if keyring::marker(&config.node.data_dir).exists() => {}
             Ok(barrier) => return barrier,
-            Err(why) => node.say(why),
+            Err(why) => node.set_reason(why),
         }
     }
 }
@@ -186,7 +186,7 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
     let config = config.clone();
     let opened = tokio::task::spawn_blocking(move || {
         let keyring = keyring(&config).map_err(|error| format!("{error:#}"))?;
-        let at_hand = AtHand::unattended(&config.keys);
+        let at_hand = AvailableProviders::unattended(&config.keys);
         match keyring.unseal(&at_hand.refs()) {
             Ok(unsealed) => {
                 // Unsealing succeeded, but some configured providers may have failed.
@@ -197,9 +197,13 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
                 Ok(unsealed.barrier)
             }
             Err(error) => {
-                let why = providers::why_closed(&keyring, &error, &at_hand.failures);
+                let why = providers::explain_unseal_failure(&keyring, &error, &at_hand.failures);
                 let path = &config.keys.keyring;
-                Err(if keyring::is_put_back(path, &keyring) { format!("{why}. {}", put_back(path)) } else { why })
+                Err(if keyring::is_stale_copy(path, &keyring) {
+                    format!("{why}. {}", stale_keyring_advice(path))
+                } else {
+                    why
+                })
             }
         }
     });
@@ -207,7 +211,7 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
 }
 
 /// Returns the advice for a keyring that is not the one that the node last wrote.
-fn put_back(keyring: &Path) -> String {
+fn stale_keyring_advice(keyring: &Path) -> String {
     let keyring = keyring.display();
     format!(
         "The keyring is not the one that this node last wrote. If it is an older copy, the cluster's current \
@@ -220,9 +224,9 @@ async fn from_peers(config: &Config, dialer: &PeerDialer) -> Result<Barrier, Str
     if peers.members.keys().all(|peer| *peer == config.node.id) {
         return Err(NO_PEER.to_owned());
     }
-    let given = consensus::ask_for_terms(dialer, config.cluster.id, &peers).await;
+    let given = consensus::request_terms(dialer, config.cluster.id, &peers).await;
     let (peer, barrier, keyring) = given.map_err(|error| error.to_string())?;
-    keyring::keep_given(config.cluster.id, &config.keys.keyring, keyring.as_ref(), &barrier)?;
+    keyring::persist_peer_keyring(config.cluster.id, &config.keys.keyring, keyring.as_ref(), &barrier)?;
     tracing::warn!(%peer, "received the barrier key terms from a peer");
     Ok(barrier)
 }
@@ -234,14 +238,14 @@ struct SealedNode {
     why: Mutex<String>,
     attempts: Arc<Attempts>,
     /// The verified shares submitted so far.
-    shares: Mutex<Shares>,
+    shares: Mutex<ShareCollector>,
     /// Limits the log lines about rejected clients.
-    refusals: LogLines,
+    refusals: LogRateLimiter,
     opened: mpsc::Sender<Barrier>,
 }
 
 impl SealedNode {
-    fn say(&self, why: String) {
+    fn set_reason(&self, why: String) {
         let mut said = lock(&self.why);
         if *said != why {
             tracing::warn!(why, "the node is still sealed");
@@ -265,7 +269,7 @@ impl SealedNode {
                 (providers.collect(), keyring.newest_term())
             }
             Err(error) => {
-                self.say(format!("{error:#}"));
+                self.set_reason(format!("{error:#}"));
                 (Vec::new(), 0)
             }
         };
@@ -288,15 +292,19 @@ impl SealedNode {
     fn is_root(&self, client: &ClientIdentity) -> bool {
         let config = &self.config;
         root_certificates::is_root(&config.keys.keyring, config.cluster.id, client).unwrap_or_else(|error| {
-            self.say(format!("no client can be recognized as root: {error:#}"));
+            self.set_reason(format!("no client can be recognized as root: {error:#}"));
             false
         })
     }
 
     /// Processes an operator's credential and returns whether the node is now unsealed. Failures are delayed.
-    async fn take(&self, attempt: Attempt, credential: Option<pb::credential::Credential>) -> Result<bool, String> {
+    async fn submit_credential(
+        &self,
+        attempt: Attempt,
+        credential: Option<pb::credential::Credential>,
+    ) -> Result<bool, String> {
         let begun = Instant::now();
-        let tried = self.tried(&attempt, credential).await;
+        let tried = self.try_credential(&attempt, credential).await;
         let taken = tried.and_then(|barrier| match barrier {
             Some(barrier) => {
                 self.unmark()?;
@@ -307,12 +315,12 @@ impl SealedNode {
             None => Ok(false),
         });
         if taken.is_err() {
-            tokio::time::sleep(FAILED_ATTEMPT.saturating_sub(begun.elapsed())).await;
+            tokio::time::sleep(MIN_FAILURE_DURATION.saturating_sub(begun.elapsed())).await;
         }
         taken
     }
 
-    async fn tried(
+    async fn try_credential(
         &self,
         attempt: &Attempt,
         credential: Option<pb::credential::Credential>,
@@ -325,7 +333,7 @@ impl SealedNode {
                 let _turn = attempt.turn().await;
                 self.open(vec![Given::Passphrase(passphrase)]).await.map(Some)
             }
-            Some(Credential::Share(share)) => match self.take_share(&Zeroizing::new(share))? {
+            Some(Credential::Share(share)) => match self.add_share(&Zeroizing::new(share))? {
                 Some(enough) => {
                     let given = enough.iter().map(|share| Given::Share(share.to_text())).collect();
                     self.open(given).await.map(Some)
@@ -341,11 +349,11 @@ impl SealedNode {
     /// # Correctness
     /// Shares are verified before they are stored, so a client without a genuine share can neither consume nor block
     /// the shares of others.
-    fn take_share(&self, text: &str) -> Result<Option<Vec<Share>>, String> {
+    fn add_share(&self, text: &str) -> Result<Option<Vec<Share>>, String> {
         let share = Share::parse(text).map_err(|error| format!("the share {error}"))?;
         let keyring = keyring(&self.config).map_err(|error| format!("{error:#}"))?;
         share.check(&keyring).map_err(|error| error.to_string())?;
-        lock(&self.shares).take(share, &keyring)
+        lock(&self.shares).add(share, &keyring)
     }
 
     fn warn_of_refusal(&self, client: &ClientIdentity, why: &str) {
@@ -354,7 +362,7 @@ impl SealedNode {
         }
     }
 
-    fn only_root(&self, client: &ClientIdentity, why: &'static str) -> Status {
+    fn deny_non_root(&self, client: &ClientIdentity, why: &'static str) -> Status {
         self.warn_of_refusal(client, why);
         failed(&ApiError::new(ErrorCode::AccessDenied, why))
     }
@@ -363,7 +371,7 @@ impl SealedNode {
         let config = self.config.clone();
         let opened = tokio::task::spawn_blocking(move || {
             let keyring = keyring(&config).map_err(|error| format!("{error:#}"))?;
-            let at_hand = AtHand::given(&keyring, &given)?;
+            let at_hand = AvailableProviders::from_credentials(&keyring, &given)?;
             let opened = keyring.unseal(&at_hand.refs()).map_err(|error| with_causes(&error))?;
             Ok(opened.barrier)
         });
@@ -396,7 +404,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-struct Front(Arc<SealedNode>);
+struct SealedService(Arc<SealedNode>);
 
 fn failed(error: &ApiError) -> Status {
     proto::to_wire_error(error, &Uuid::new_v4().to_string())
@@ -408,19 +416,19 @@ fn sealed<T>() -> Result<T, Status> {
 
 /// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, which
 /// is its own authorization.
-fn must_be_known<T>(request: &tonic::Request<T>) -> Result<&ClientIdentity, Status> {
+fn require_client_identity<T>(request: &tonic::Request<T>) -> Result<&ClientIdentity, Status> {
     let connection = request.extensions().get::<ConnectionInfo>();
     let client = connection.and_then(|connection| connection.client_identity.as_ref());
     client.ok_or_else(|| failed(&ErrorCode::MissingAuthenticationToken.into()))
 }
 
 #[tonic::async_trait]
-impl Seal for Front {
+impl Seal for SealedService {
     async fn seal_status(
         &self,
         request: tonic::Request<pb::SealStatusRequest>,
     ) -> Result<Response<pb::SealStatusResponse>, Status> {
-        let client = must_be_known(&request)?;
+        let client = require_client_identity(&request)?;
         Ok(Response::new(self.0.status(client, true)))
     }
 
@@ -428,19 +436,19 @@ impl Seal for Front {
         &self,
         request: tonic::Request<pb::UnsealRequest>,
     ) -> Result<Response<pb::SealStatusResponse>, Status> {
-        let client = must_be_known(&request)?.clone();
+        let client = require_client_identity(&request)?.clone();
         let credential = request.into_inner().credential;
         let credential = credential.and_then(|mut message| message.credential.take());
         // An attempt without a credential uses the node's own keyfile or token, which could override an operator's
         // decision to seal the node.
         if credential.is_none() && !self.0.is_root(&client) {
-            return Err(self.0.only_root(&client, "without a passphrase or shares, only root may unseal a node"));
+            return Err(self.0.deny_non_root(&client, "without a passphrase or shares, only root may unseal a node"));
         }
         let refused = |why: String| failed(&ApiError::new(ErrorCode::InvalidRequest, why));
         let attempt = self.0.attempts.begin(&client).map_err(refused)?;
         // Spawned so that the attempt keeps its slot and its failure delay even if the client disconnects.
         let node = self.0.clone();
-        let taken = tokio::spawn(async move { node.take(attempt, credential).await }).await;
+        let taken = tokio::spawn(async move { node.submit_credential(attempt, credential).await }).await;
         match taken.map_err(|error| error.to_string()).flatten() {
             Ok(unsealed) => {
                 if unsealed {
@@ -457,15 +465,17 @@ impl Seal for Front {
 
     /// Marks the already sealed node as sealed by an operator.
     async fn seal(&self, request: tonic::Request<pb::SealRequest>) -> Result<Response<pb::SealResponse>, Status> {
-        let client = must_be_known(&request)?.clone();
+        let client = require_client_identity(&request)?.clone();
         if !self.0.is_root(&client) {
-            return Err(self.0.only_root(&client, "the node is already sealed, and only root may make it stay sealed"));
+            return Err(self
+                .0
+                .deny_non_root(&client, "the node is already sealed, and only root may make it stay sealed"));
         }
         let data_dir = self.0.config.node.data_dir.clone();
         let marked = tokio::task::spawn_blocking(move || keyring::mark(&data_dir)).await.map_err(io::Error::other);
         let error = marked.flatten().err().map(|error| format!("cannot persist the seal: {error}"));
         if error.is_none() {
-            self.0.say(BY_AN_OPERATOR.to_owned());
+            self.0.set_reason(SEALED_BY_OPERATOR.to_owned());
         }
         let node = pb::NodeSealed { id: self.0.config.node.id.0, error: error.unwrap_or_default() };
         Ok(Response::new(pb::SealResponse { nodes: vec![node] }))
@@ -487,7 +497,7 @@ impl Seal for Front {
 }
 
 fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
-    let seal = SealServer::new(Front(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
+    let seal = SealServer::new(SealedService(node.clone())).max_decoding_message_size(limits::REQUEST_BODY_BYTES);
     let seal = tonic::service::Routes::new(seal).into_axum_router();
     Router::new()
         .route("/healthz", get(|| async { "ok\nsealed\n" }))
@@ -501,7 +511,7 @@ fn app(node: &Arc<SealedNode>, stopping: &CancellationToken) -> Router {
                 if is_grpc && request.uri().path().starts_with(SEAL_SERVICE) {
                     return seal.oneshot(request).await.into_response();
                 }
-                refused(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED), is_grpc)
+                error_response(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED), is_grpc)
             }
         })
 }
@@ -516,14 +526,14 @@ mod tests {
 
     const PASSPHRASE: &[u8] = b"correct horse battery";
 
-    struct World {
-        front: Front,
+    struct Fixture {
+        front: SealedService,
         opened: mpsc::Receiver<Barrier>,
         cluster: ClusterId,
         _dir: tempfile::TempDir,
     }
 
-    impl World {
+    impl Fixture {
         /// Creates a sealed node whose keyring uses `provider`.
         fn of(provider: &dyn RootKeyProvider) -> Self {
             let dir = tempfile::tempdir().unwrap();
@@ -537,10 +547,10 @@ mod tests {
                 why: Mutex::new("nobody has come".to_owned()),
                 attempts: Arc::default(),
                 shares: Mutex::default(),
-                refusals: LogLines::default(),
+                refusals: LogRateLimiter::default(),
                 opened: sender,
             };
-            Self { front: Front(Arc::new(node)), opened, cluster, _dir: dir }
+            Self { front: SealedService(Arc::new(node)), opened, cluster, _dir: dir }
         }
 
         fn root(&self) -> ClientIdentity {
@@ -558,7 +568,7 @@ mod tests {
 
         /// Starts an unseal attempt and disconnects.
         async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
-            let (front, request) = (Front(self.front.0.clone()), by(client, asked(credential)));
+            let (front, request) = (SealedService(self.front.0.clone()), by(client, asked(credential)));
             let left = tokio::spawn(async move { front.unseal(request).await });
             tokio::task::yield_now().await;
             left.abort();
@@ -574,7 +584,7 @@ mod tests {
             client_identity: Some(client.clone()),
             leaf: None,
             tls: None,
-            leaving: net::Leaving::default(),
+            leaving: net::DrainSignal::default(),
         });
         request
     }
@@ -595,14 +605,14 @@ mod tests {
         Some(pb::credential::Credential::Share(share.to_text().to_string()))
     }
 
-    fn world_with_passphrase() -> World {
+    fn fixture_with_passphrase() -> Fixture {
         let bytes = Zeroizing::new(PASSPHRASE.to_vec());
-        World::of(&Passphrase::new(Passphrase::draw_id(), bytes, PassphraseCost::FLOOR).unwrap())
+        Fixture::of(&Passphrase::new(Passphrase::generate_id(), bytes, PassphraseCost::FLOOR).unwrap())
     }
 
     #[tokio::test(start_paused = true)]
     async fn abandoned_attempt_keeps_slot_and_delay() {
-        let mut world = world_with_passphrase();
+        let mut world = fixture_with_passphrase();
         let begun = Instant::now();
         world.unseal_and_leave(&nobody(), passphrase(b"incorrect horse")).await;
         let refused = world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap_err();
@@ -612,7 +622,7 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         // The clock is virtual and does not advance while the passphrase is being tried.
-        assert!(begun.elapsed() >= FAILED_ATTEMPT, "{:?}", begun.elapsed());
+        assert!(begun.elapsed() >= MIN_FAILURE_DURATION, "{:?}", begun.elapsed());
         // Other clients are not blocked.
         let opened = world.unseal(&world.root(), passphrase(PASSPHRASE)).await.unwrap();
         assert!(!opened.sealed && world.opened.try_recv().is_ok());
@@ -620,16 +630,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn abandoned_valid_attempt_still_unseals() {
-        let mut world = world_with_passphrase();
+        let mut world = fixture_with_passphrase();
         world.unseal_and_leave(&nobody(), passphrase(PASSPHRASE)).await;
         assert!(world.opened.recv().await.is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn foreign_share_does_not_affect_progress() {
-        let (shamir, shares) = Shamir::deal(3, 5).unwrap();
-        let mut world = World::of(&shamir);
-        let (_, foreign) = Shamir::deal(3, 5).unwrap();
+        let (shamir, shares) = Shamir::generate(3, 5).unwrap();
+        let mut world = Fixture::of(&shamir);
+        let (_, foreign) = Shamir::generate(3, 5).unwrap();
         let given = |status: pb::SealStatusResponse| (status.sealed, status.shares_given, status.shares_needed);
         assert_eq!(given(world.unseal(&world.root(), share(&shares[0])).await.unwrap()), (true, 1, 3));
         for foreign in &foreign {
@@ -645,7 +655,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_root_sees_details_and_can_seal() {
-        let world = world_with_passphrase();
+        let world = fixture_with_passphrase();
         let peers = world.front.0.config.node.data_dir.join("peers.json");
         std::fs::write(peers, r#"{"members":{"2":"n2:7401"},"clients":{"2":"n2:7400"},"terms":{}}"#).unwrap();
         let status = async |client: &ClientIdentity| {
@@ -669,7 +679,7 @@ mod tests {
         let sealed = world.front.seal(by(&world.root(), pb::SealRequest {})).await.unwrap().into_inner();
         assert_eq!(sealed.nodes, [pb::NodeSealed { id: 1, error: String::new() }]);
         assert!(marker.exists());
-        assert_eq!(status(&world.root()).await.why, BY_AN_OPERATOR);
+        assert_eq!(status(&world.root()).await.why, SEALED_BY_OPERATOR);
         // Unsealing with the passphrase clears the operator's seal.
         world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap();
         assert!(!marker.exists());

@@ -6,22 +6,22 @@ use key_service::{Keyring, ProviderKind, Share, ShareSet};
 
 /// The submitted shares, grouped by set. Each has already been verified against the keyring.
 #[derive(Default)]
-pub(super) struct Shares {
+pub(super) struct ShareCollector {
     /// No set is empty, and the most recently updated one is last.
     sets: Vec<Vec<Share>>,
 }
 
-impl Shares {
+impl ShareCollector {
     /// Adds a share. Once its set reaches the threshold, removes and returns that set's shares. Other sets are
     /// unaffected.
     ///
     /// # Errors
     /// Fails if the share has already been submitted.
-    pub(super) fn take(&mut self, share: Share, keyring: &Keyring) -> Result<Option<Vec<Share>>, String> {
+    pub(super) fn add(&mut self, share: Share, keyring: &Keyring) -> Result<Option<Vec<Share>>, String> {
         // A peer may replace the keyring while the node is sealed. Dropping sets that are no longer in the keyring
         // bounds the number of stored shares.
         let dealt = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
-        let dealt: Vec<ShareSet> = dealt.filter_map(|name| ShareSet::of_provider_id(&name.id)).collect();
+        let dealt: Vec<ShareSet> = dealt.filter_map(|name| ShareSet::from_provider_id(&name.id)).collect();
         self.sets.retain(|shares| shares.iter().all(|share| dealt.contains(&share.set())));
 
         let of_set = |shares: &Vec<Share>| shares.iter().any(|held| held.set() == share.set());
@@ -54,12 +54,13 @@ mod tests {
 
     #[test]
     fn share_sets_are_independent() {
-        let ((first, of_first), (second, of_second)) = (Shamir::deal(3, 5).unwrap(), Shamir::deal(2, 3).unwrap());
+        let ((first, of_first), (second, of_second)) =
+            (Shamir::generate(3, 5).unwrap(), Shamir::generate(2, 3).unwrap());
         let now = Timestamp::from_millis(1);
         let (keyring, _) = Keyring::create(ClusterId([7; 16]), &[&first, &second], now).unwrap();
-        let mut shares = Shares::default();
+        let mut shares = ShareCollector::default();
         let mut take = |share: &Share, keyring: &Keyring| {
-            let enough = shares.take(Share::parse(&share.to_text()).unwrap(), keyring);
+            let enough = shares.add(Share::parse(&share.to_text()).unwrap(), keyring);
             (enough.map(|enough| enough.map(|shares| shares.len())), shares.count())
         };
         assert_eq!(take(&of_first[0], &keyring), (Ok(None), (1, 3)));

@@ -19,12 +19,12 @@ use crate::audit::sinks::Sinks;
 use crate::config::{Config, host_and_port};
 use crate::options::Options;
 use crate::seal::sealed;
-use crate::tls::renewal::Keeper;
+use crate::tls::renewal::CertificateRenewer;
 
 /// A validated configuration, with the contents of the files that it references.
 pub(crate) struct Prepared {
     pub(crate) config: Arc<Config>,
-    pub(crate) keeper: Keeper,
+    pub(crate) keeper: CertificateRenewer,
     pub(crate) services: Services,
     pub(crate) defects: Vec<anyhow::Error>,
     pub(crate) warnings: Vec<String>,
@@ -42,22 +42,22 @@ pub(crate) struct Services {
 
 impl Prepared {
     pub(crate) fn load(config: Config, args: &Options) -> anyhow::Result<Self> {
-        let warnings = preflight::look(&config, args)?;
+        let warnings = preflight::check(&config, args)?;
         let mut defects = Vec::new();
         // A rejoining node moves its old data aside, so that data need not be valid.
         if !args.rejoin {
             let (node, cluster) = (&config.node, config.cluster.id);
             consensus::check_data_dir(&node.data_dir, cluster, node.id, args.levels)
                 .context("the node cannot start")?;
-            sealed::keyring_must_fit(&config)?;
-            defects.extend(preflight::trail_must_be_usable(&node.data_dir).err());
+            sealed::ensure_keyring_is_current(&config)?;
+            defects.extend(preflight::check_trail_access(&node.data_dir).err());
         }
         if config.keys.keyfile.as_ref().is_some_and(|path| path.as_os_str().is_empty()) {
             defects.push(anyhow!("[keys] keyfile is empty: set it to a path, or remove it"));
         }
         let config = Arc::new(config);
-        let keeper = Keeper::read(&config)?;
-        defects.extend(keeper.certificates().must_be_valid(SystemTime::now()).err());
+        let keeper = CertificateRenewer::read(&config)?;
+        defects.extend(keeper.certificates().ensure_valid(SystemTime::now()).err());
         let services = Services::load(&config, &mut defects)?;
         Ok(Self { config, keeper, services, defects, warnings })
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ::backup_store::{Place, PlaceError};
+use ::backup_store::{BackupDestination, DestinationError};
 use audit::Trail;
 use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Position, Series, obsolete};
 use key_service::Barrier;
@@ -16,7 +16,7 @@ const MAX_REPORTED_FAULTS: usize = 3;
 
 /// Parameters for one copy of the audit trail.
 pub(super) struct Request<'a> {
-    pub(super) place: &'a Place,
+    pub(super) place: &'a BackupDestination,
     pub(super) trail: &'a dyn Trail,
     /// The barrier key terms of the accompanying backup.
     pub(super) barrier: &'a Barrier,
@@ -76,10 +76,10 @@ impl AuditCopier {
 
     async fn resume(
         &mut self,
-        place: &Place,
+        place: &BackupDestination,
         barrier: &Barrier,
         newest: Option<ManifestName>,
-    ) -> Result<Option<Series>, PlaceError> {
+    ) -> Result<Option<Series>, DestinationError> {
         if let Some((_, series)) = self.current.take().filter(|(base, _)| *base == newest) {
             return Ok(Some(series));
         }
@@ -105,7 +105,7 @@ fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportS
 }
 
 /// Uploads segments until the remaining records fit in the manifest. Returns the export even after a failure.
-async fn store_segments(place: &Place, mut export: Export) -> Result<(Export, Result<(), String>), String> {
+async fn store_segments(place: &BackupDestination, mut export: Export) -> Result<(Export, Result<(), String>), String> {
     loop {
         let read = tasks::blocking(move || {
             let next = export.next_segment();
@@ -125,7 +125,7 @@ async fn store_segments(place: &Place, mut export: Export) -> Result<(Export, Re
     }
 }
 
-async fn delete(place: &Place, names: Vec<String>) -> Result<(), String> {
+async fn delete(place: &BackupDestination, names: Vec<String>) -> Result<(), String> {
     for name in names {
         match place.delete_audit_file(&name).await {
             Ok(()) => {}
@@ -160,7 +160,7 @@ mod tests {
     struct Leader {
         trail: NodeTrail,
         barrier: Arc<Barrier>,
-        place: Place,
+        place: BackupDestination,
         dir: TempDir,
         copier: AuditCopier,
         index: u64,
@@ -183,7 +183,7 @@ mod tests {
             };
             prepare(&dir.path().join("node"));
             let trail = NodeTrail::open(dir.path().join("node"), NodeId(1), barrier.clone(), options).unwrap();
-            let place = Place::Directory(dir.path().to_owned());
+            let place = BackupDestination::Directory(dir.path().to_owned());
             Self { trail, barrier, place, dir, copier: AuditCopier::default(), index: 0 }
         }
 

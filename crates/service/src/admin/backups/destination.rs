@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ::backup_store::{Bucket, Credentials, Place, PlaceError, Store};
+use ::backup_store::{BackupDestination, Bucket, Credentials, DestinationError, S3ClientOptions};
 use consensus::Replica;
 use serde::Deserialize;
 use state::BackupTerms;
@@ -31,9 +31,12 @@ struct AccessKey {
 ///
 /// # Errors
 /// Returns why it cannot be used. The message never includes credentials.
-pub(super) async fn of(pipeline: &Pipeline<Replica>, terms: &BackupTerms) -> Result<Place, String> {
-    if !Place::is_bucket(&terms.to) {
-        return Ok(Place::Directory(terms.to.as_ref().into()));
+pub(super) async fn open_destination(
+    pipeline: &Pipeline<Replica>,
+    terms: &BackupTerms,
+) -> Result<BackupDestination, String> {
+    if !BackupDestination::is_bucket(&terms.to) {
+        return Ok(BackupDestination::Directory(terms.to.as_ref().into()));
     }
     let credentials = match &terms.credentials {
         Some(secret) => Some(credentials(pipeline, secret).await?),
@@ -43,16 +46,16 @@ pub(super) async fn of(pipeline: &Pipeline<Replica>, terms: &BackupTerms) -> Res
     let nodes = reach.nodes().await;
     let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
     // A proxy belongs to the network of each node, so it is not part of the replicated schedule.
-    let store = Store { proxies: net::Proxies::from_env(), ..store(terms) };
+    let store = S3ClientOptions { proxies: net::Proxies::from_env(), ..store(terms) };
     let bucket = Bucket::new(&terms.to, &store, credentials, may_reach);
-    bucket.map(|bucket| Place::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())
+    bucket.map(|bucket| BackupDestination::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())
 }
 
 /// Returns why a listing of the destination may miss backups that survive as old object versions.
-pub(super) async fn unlisted_versions(place: &Place) -> Result<Option<&'static str>, PlaceError> {
+pub(super) async fn unlisted_versions(place: &BackupDestination) -> Result<Option<&'static str>, DestinationError> {
     match place {
-        Place::Bucket(bucket) => bucket.unlisted_versions().await,
-        Place::Directory(_) => Ok(None),
+        BackupDestination::Bucket(bucket) => bucket.unlisted_versions().await,
+        BackupDestination::Directory(_) => Ok(None),
     }
 }
 
@@ -64,8 +67,8 @@ async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Cr
     let secret = published.state.secret_by_arn(arn).filter(|secret| !secret.is_scheduled_for_deletion());
     let secret = secret.ok_or_else(gone)?;
     let caller = Caller::cluster(secret.namespace.region.clone());
-    let ctx = pipeline.own_view(&caller, published.clone(), secret.namespace.clone());
-    let value = match secret.holder(&StagingLabel::Current) {
+    let ctx = pipeline.system_view(&caller, published.clone(), secret.namespace.clone());
+    let value = match secret.version_with_label(&StagingLabel::Current) {
         Some(current) => secrets::value_of(secret, current, &ctx).map_err(|error| error.to_string())?,
         None => None,
     };

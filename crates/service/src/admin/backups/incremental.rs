@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use ::backup_store::{BackupName, Found, Stored};
-use consensus::{MadeBy, Series};
+use ::backup_store::{BackupInfo, BackupName, StoredBackup};
+use consensus::{BackupBase, Series};
 use state::BackupSchedule;
 use types::{NodeId, Timestamp};
 
@@ -30,7 +30,7 @@ pub(super) struct LastFull {
 
 impl LastFull {
     /// Returns whether `found` is a complete copy of this backup.
-    pub(super) fn is(&self, found: &Found) -> bool {
+    pub(super) fn is(&self, found: &BackupInfo) -> bool {
         found.name == self.name && found.is_whole
     }
 
@@ -40,7 +40,7 @@ impl LastFull {
     /// and the node that creates them holds all those changes in memory.
     pub(super) fn after(
         before: Option<Self>,
-        stored: &Stored,
+        stored: &StoredBackup,
         maker: NodeId,
         schedule: &BackupSchedule,
         at: Timestamp,
@@ -56,11 +56,11 @@ impl LastFull {
 /// Decides whether the next backup is full or incremental, and how long its base must be remembered.
 pub(super) fn series(schedule: &BackupSchedule, full: Option<&LastFull>, now: Timestamp) -> Series {
     let Ok(times) = Times::of(&schedule.terms) else { return Series::default() };
-    let Some(every) = times.of_increments() else { return Series::default() };
+    let Some(every) = times.incremental_interval() else { return Series::default() };
     let is_current = |full: &&LastFull| {
         full.schedule == schedule.since && times.next_full(full.at.min(now)).is_none_or(|next| now < next)
     };
-    let since = full.filter(is_current).map(|full| MadeBy { node: full.maker, index: full.name.index });
+    let since = full.filter(is_current).map(|full| BackupBase { node: full.maker, index: full.name.index });
     Series { since, remember: every.saturating_mul(2).saturating_add(GRACE) }
 }
 
@@ -76,7 +76,7 @@ mod tests {
         let name = BackupName::parse("conclave-7f0c1c9e-e1-i7.backup").unwrap();
         let full = LastFull { name, maker: NodeId(2), at: before(10), bytes: 1, schedule: both.since };
         let since = |full: &LastFull| series(&both, Some(full), NOW).since;
-        assert_eq!(since(&full), Some(MadeBy { node: NodeId(2), index: 7 }));
+        assert_eq!(since(&full), Some(BackupBase { node: NodeId(2), index: 7 }));
         assert_eq!(since(&LastFull { at: before(15), ..full.clone() }), None);
         assert_eq!(since(&LastFull { schedule: both.since + 1, ..full.clone() }), None);
         assert_eq!(series(&both, None, NOW), Series { since: None, remember: Duration::from_mins(20) });

@@ -16,7 +16,7 @@ mod scheduler;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ::backup_store::{AddressingStyle, Bucket, Found, Place, Problem, Store};
+use ::backup_store::{AddressingStyle, BackupDestination, BackupInfo, Bucket, Problem, S3ClientOptions};
 use api::backups::{
     BackupScheduleInput, DescribeBackupsInput, ListBackupsInput, RemoveBackupScheduleInput, RewrapBackupInput,
     SetBackupScheduleInput,
@@ -35,12 +35,12 @@ use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
 pub use self::recover::RecoverSecretOutput;
 use self::schedule::{Times, is_overdue};
-use super::cluster::OfCluster;
-use super::use_case::{Administration, in_no_cluster};
+use super::cluster::ClusterWide;
+use super::use_case::{Administration, not_in_cluster};
 use crate::pipeline::audit::{OpenRecord, administration};
 use crate::pipeline::authorize::{Action, Authorized, authorize};
 use crate::pipeline::caller::Caller;
-use crate::pipeline::egress::{Destinations, Reach};
+use crate::pipeline::egress::{Destinations, EgressPolicy};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write, deadline};
@@ -52,20 +52,20 @@ const EVERY_SECONDS: std::ops::RangeInclusive<u64> = 60..=30 * 24 * 60 * 60;
 /// Allowed retention periods.
 const KEEP_SECONDS: std::ops::RangeInclusive<u64> = 60 * 60..=10 * 365 * 24 * 60 * 60;
 /// Maximum length of a destination path, address or URL.
-const PLACE_CHARS: usize = 1_024;
+const MAX_DESTINATION_CHARS: usize = 1_024;
 /// Maximum size of an object store's CA bundle.
 const AUTHORITIES_BYTES: usize = 64 << 10;
 const NOT_READABLE: &str = "Invalid backup header";
 
 /// A backup that is being streamed to a client.
-pub struct BackupPieces {
+pub struct BackupDownload {
     /// Number of secrets in the backup.
     pub secrets: u64,
     /// The backup is complete if the stream ends without an error.
     pub pieces: BoxStream<'static, Result<Bytes, ApiError>>,
 }
 
-impl std::fmt::Debug for BackupPieces {
+impl std::fmt::Debug for BackupDownload {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "BackupDownload({} secrets)", self.secrets)
     }
@@ -77,7 +77,7 @@ const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50,
 /// The runtime state of backups.
 pub(crate) struct BackupState {
     /// Egress rules for backup destinations. Set when the backup scheduler starts.
-    reach: OnceLock<Arc<Reach>>,
+    reach: OnceLock<Arc<EgressPolicy>>,
     /// Keyed by principal, because only one account may read backups.
     pub(crate) searches: FairPool<Option<String>>,
 }
@@ -93,30 +93,30 @@ impl Service {
     ///
     /// # Errors
     /// Authentication and authorization errors; ServiceUnavailable without a quorum or while other backups are running.
-    pub async fn create_backup(&self, caller: Caller) -> Result<BackupPieces, ApiError> {
+    pub async fn create_backup(&self, caller: Caller) -> Result<BackupDownload, ApiError> {
         let mut record = self.pipeline.open_record(Action::CreateBackup, &caller).for_administration();
         let begun = self.begin_backup(&caller, &mut record).await;
         record.end(begun).await
     }
 
-    async fn begin_backup(&self, caller: &Caller, record: &mut OpenRecord<'_>) -> Result<BackupPieces, ApiError> {
+    async fn begin_backup(&self, caller: &Caller, record: &mut OpenRecord<'_>) -> Result<BackupDownload, ApiError> {
         let replica = self.replica();
         if replica.members().is_empty() {
-            return Err(in_no_cluster(replica.id()));
+            return Err(not_in_cluster(replica.id()));
         }
         let _turn = self.pipeline.enter(caller)?;
-        let ctx = self.pipeline.view_past_barrier(caller, record).await?;
-        authorize(&ctx, Action::CreateBackup, &OfCluster, &mut record.decision)?;
-        let failed = |error: consensus::BackupFailed| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string());
+        let ctx = self.pipeline.linearizable_view(caller, record).await?;
+        authorize(&ctx, Action::CreateBackup, &ClusterWide, &mut record.decision)?;
+        let failed = |error: consensus::BackupError| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string());
         let backup = Box::pin(replica.backup(consensus::Series::default(), deadline(caller))).await.map_err(failed)?;
         administration(Action::CreateBackup, &ctx, "encrypted backup of all data");
         let secrets = backup.secrets();
-        Ok(BackupPieces { secrets, pieces: backup.into_pieces().map(move |piece| piece.map_err(failed)).boxed() })
+        Ok(BackupDownload { secrets, pieces: backup.into_chunks().map(move |piece| piece.map_err(failed)).boxed() })
     }
 
     /// Spawns the task that runs scheduled backups whenever this node leads, until the service is dropped. `ports`
     /// lists the node's ports that are not part of its membership entry.
-    pub fn keep_backups(&self, ports: Vec<u16>) {
+    pub fn spawn_backup_scheduler(&self, ports: Vec<u16>) {
         self.pipeline
             .extension::<BackupState>()
             .reach
@@ -169,7 +169,7 @@ pub struct DescribeBackupsOutput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListBackupsOutput {
     /// This cluster's backups, oldest first.
-    pub backups: Vec<Found>,
+    pub backups: Vec<BackupInfo>,
     /// Unreadable files, which may be backups of this cluster.
     pub problems: Vec<Problem>,
     /// If set, explains why old object versions in the bucket may hold further backups.
@@ -183,18 +183,18 @@ pub struct RewrapBackupOutput {
 }
 
 /// Wire representations of the schedule and its backups.
-struct Terms<'a>(&'a BackupTerms);
-struct Made<'a>(&'a MadeBackup);
-struct Listed<'a>(Result<&'a Found, &'a Problem>);
-pub(crate) struct Kept<'a>(pub(crate) &'a KeptBackups);
+struct ScheduleFields<'a>(&'a BackupTerms);
+struct LastBackupFields<'a>(&'a MadeBackup);
+struct BackupListEntry<'a>(Result<&'a BackupInfo, &'a Problem>);
+pub(crate) struct RetainedBackupFields<'a>(pub(crate) &'a KeptBackups);
 
 answers! {
     DescribeBackupsOutput: |told| {
-        "Schedule": told.schedule.as_ref().map(|schedule| Terms(&schedule.terms)),
+        "Schedule": told.schedule.as_ref().map(|schedule| ScheduleFields(&schedule.terms)),
         "Status": told.status,
-        "Kept": Entries(&told.kept, |kept, to| to(Value::Object(&Kept(kept)))),
+        "Kept": Entries(&told.kept, |kept, to| to(Value::Object(&RetainedBackupFields(kept)))),
     }
-    Terms<'_>: |terms| {
+    ScheduleFields<'_>: |terms| {
         "Place": terms.0.to,
         "EndpointUrl": terms.0.endpoint,
         "Region": terms.0.region,
@@ -206,26 +206,26 @@ answers! {
         "VirtualHosted": terms.0.virtual_hosted,
     }
     BackupStatus: |status| {
-        "Last": status.last.as_ref().map(Made),
+        "Last": status.last.as_ref().map(LastBackupFields),
         "Failure": status.failure,
         "Overdue": status.overdue,
     }
-    Made<'_>: |made| {
+    LastBackupFields<'_>: |made| {
         "Name": made.0.name,
         "Index": made.0.index,
         "AtMs": made.0.at.as_millis(),
         "Secrets": made.0.secrets,
         "Bytes": made.0.bytes,
     }
-    Kept<'_>: |kept| {
+    RetainedBackupFields<'_>: |kept| {
         "Count": kept.0.count,
         "OpensWith": kept.0.opens_with,
     }
     ListBackupsOutput: |listed| {
-        "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err)).map(Listed).collect::<Vec<_>>(),
+        "Backups": listed.backups.iter().map(Ok).chain(listed.problems.iter().map(Err)).map(BackupListEntry).collect::<Vec<_>>(),
         "UnlistedVersions": listed.unlisted_versions,
     }
-    Listed<'_>: |listed| {
+    BackupListEntry<'_>: |listed| {
         "Name": listed.0.map_or_else(|problem| &problem.file, |found| &found.file).display().to_string(),
         "Bytes": listed.0.map_or(0, |found| found.bytes),
         "AtMs": listed.0.map_or(0, |found| found.at.as_millis()),
@@ -240,7 +240,7 @@ answers! {
 
 use_case! {
     /// Returns the backup schedule and its status.
-    DescribeBackups(DescribeBackupsInput => OfCluster) -> DescribeBackupsOutput = |_, _| Ok(OfCluster);
+    DescribeBackups(DescribeBackupsInput => ClusterWide) -> DescribeBackupsOutput = |_, _| Ok(ClusterWide);
 }
 
 impl Read for DescribeBackups {
@@ -255,19 +255,19 @@ impl Read for DescribeBackups {
 
 use_case! {
     /// Lists the backups in the schedule's destination.
-    ListBackups(ListBackupsInput => OfCluster) -> ListBackupsOutput = |_, _| Ok(OfCluster), action = DescribeBackups;
+    ListBackups(ListBackupsInput => ClusterWide) -> ListBackupsOutput = |_, _| Ok(ClusterWide), action = DescribeBackups;
 }
 
 impl Administration for ListBackups {
     async fn perform(
-        _: Authorized<'_, OfCluster>,
+        _: Authorized<'_, ClusterWide>,
         service: &Service,
         _: &Principal,
     ) -> Result<ListBackupsOutput, ApiError> {
         let failed = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
         let schedule = service.replica().local_state().state.backup_schedule().cloned();
         let schedule = schedule.ok_or_else(|| failed("No backup schedule is configured.".to_owned()))?;
-        let place = destination::of(&service.pipeline, &schedule.terms).await.map_err(failed)?;
+        let place = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
         let listed = try_join(place.list_of(service.replica().cluster()), destination::unlisted_versions(&place));
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
         let slow = format!("Listing the backups in {} timed out.", schedule.terms.to);
@@ -303,7 +303,7 @@ impl Administration for RewrapBackup {
         let backup = BackupReader::begin(&request.front[..]);
         let backup = backup.map_err(|error| refused(format!("{NOT_READABLE}: {error}.")))?;
         // Another keyring of the same cluster could have different barrier keys under the same term numbers.
-        let sealed = backup.must_be_sealed_by(service.pipeline.barrier());
+        let sealed = backup.ensure_sealed_by(service.pipeline.barrier());
         sealed.map_err(|_| {
             refused(
                 "The backup was not encrypted by this cluster, or its barrier key term has been retired.".to_owned(),
@@ -312,7 +312,7 @@ impl Administration for RewrapBackup {
         let (replica, header) = (service.replica().clone(), backup.header().clone());
         let keyring = tasks::blocking(move || replica.keyring()).await;
         let keyring = keyring.ok().and_then(Result::ok).ok_or(ErrorCode::InternalService)?;
-        header.must_take(&keyring).map_err(|error| refused(format!("{error}.")))?;
+        header.ensure_compatible_keyring(&keyring).map_err(|error| refused(format!("{error}.")))?;
         Ok(RewrapBackupOutput { keyring: keyring.encode() })
     }
 }
@@ -339,7 +339,7 @@ fn parse_put_backup_schedule(
     let mut input = input.schedule.unwrap_or_default();
     let credentials =
         input.credentials_secret.take().map(|id| crate::pipeline::resource_id::secret_target(Some(id), namespace));
-    Ok(SetBackupScheduleRequest { terms: terms(input)?, credentials: credentials.transpose()? })
+    Ok(SetBackupScheduleRequest { terms: parse_schedule(input)?, credentials: credentials.transpose()? })
 }
 
 impl Write for PutBackupSchedule {
@@ -364,14 +364,14 @@ impl Write for PutBackupSchedule {
 
 use_case! {
     /// Disables scheduled backups.
-    RemoveBackupSchedule(RemoveBackupScheduleInput => OfCluster) -> () = |_, _| Ok(OfCluster);
+    RemoveBackupSchedule(RemoveBackupScheduleInput => ClusterWide) -> () = |_, _| Ok(ClusterWide);
 }
 
 impl Write for RemoveBackupSchedule {
     fn plan(_: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         Ok(match ctx.state().backup_schedule() {
             Some(_) => Plan::Propose(Command::SetBackupSchedule(SetBackupSchedule { terms: None })),
-            None => Plan::Answer(()),
+            None => Plan::Respond(()),
         })
     }
 
@@ -382,7 +382,7 @@ impl Write for RemoveBackupSchedule {
 }
 
 /// Validates a schedule's settings, excluding its credentials.
-fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
+fn parse_schedule(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     let given = |text: Option<String>| text.filter(|text| !text.is_empty()).map(Arc::<str>::from);
     let number = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
     let mut terms = BackupTerms {
@@ -399,7 +399,7 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     };
     let refused = |why: &str| Err(ApiError::validation(why));
     let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
-    if texts.into_iter().flatten().any(|text| text.chars().count() > PLACE_CHARS) {
+    if texts.into_iter().flatten().any(|text| text.chars().count() > MAX_DESTINATION_CHARS) {
         return refused("schedule: a field is too long");
     }
     let times = Times::of(&terms).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
@@ -413,12 +413,12 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     if !KEEP_SECONDS.contains(&terms.keep_seconds) {
         return refused("keep_seconds: the retention period must be between 1 hour and 10 years");
     }
-    check_place(&terms)?;
+    check_destination(&terms)?;
     Ok(terms)
 }
 
-fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
-    if !Place::is_bucket(&terms.to) {
+fn check_destination(terms: &BackupTerms) -> Result<(), ApiError> {
+    if !BackupDestination::is_bucket(&terms.to) {
         if terms.virtual_hosted {
             return Err(ApiError::validation("virtual_hosted: applies only to s3://bucket/prefix"));
         }
@@ -437,19 +437,19 @@ fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
 }
 
 /// Returns the connection settings for a schedule's object store.
-fn store(terms: &BackupTerms) -> Store {
+fn store(terms: &BackupTerms) -> S3ClientOptions {
     let text = |text: &Option<Arc<str>>| text.as_ref().map(|text| text.as_ref().to_owned());
-    Store {
+    S3ClientOptions {
         endpoint: text(&terms.endpoint),
         region: text(&terms.region),
         authorities: text(&terms.authorities),
         addressing_style: if terms.virtual_hosted { AddressingStyle::Virtual } else { AddressingStyle::Path },
-        ..Store::default()
+        ..S3ClientOptions::default()
     }
 }
 
 /// Returns a schedule's retention period.
-const fn keep(terms: &BackupTerms) -> Duration {
+const fn retention_period(terms: &BackupTerms) -> Duration {
     Duration::from_secs(terms.keep_seconds)
 }
 
@@ -470,13 +470,18 @@ mod tests {
     fn schedule_requires_destination_and_times() {
         let text = |text: &str| Some(text.to_owned());
         let taken =
-            terms(BackupScheduleInput { full: text("cron(0 2 * * ? *)"), ..input("s3://backup/prod") }).unwrap();
+            parse_schedule(BackupScheduleInput { full: text("cron(0 2 * * ? *)"), ..input("s3://backup/prod") })
+                .unwrap();
         assert_eq!((&*taken.to, taken.every_seconds, taken.full.is_some()), ("s3://backup/prod", Some(300), true));
         assert!(!taken.extended_cron);
         for expression in ["cron(30 2 * * ? *)", "cron(0 2,14 * * ? *)", "cron(0 */6 * * ? *)", "0 2 * * *"] {
-            assert!(terms(BackupScheduleInput { full: text(expression), ..input("/backup") }).unwrap().extended_cron);
+            assert!(
+                parse_schedule(BackupScheduleInput { full: text(expression), ..input("/backup") })
+                    .unwrap()
+                    .extended_cron
+            );
         }
-        terms(input("/backup")).unwrap();
+        parse_schedule(input("/backup")).unwrap();
         for (refused, why) in [
             (input("backup"), "place"),
             (input(""), "place"),
@@ -489,7 +494,7 @@ mod tests {
             (BackupScheduleInput { keep_seconds: Some(-1), ..input("/backup") }, "keep_seconds"),
             (BackupScheduleInput { full: text("cron(* * * * * *)"), ..input("/backup") }, "full"),
         ] {
-            let error = terms(refused).unwrap_err();
+            let error = parse_schedule(refused).unwrap_err();
             assert_eq!(error.code, ErrorCode::Validation);
             assert!(error.message.contains(why), "{error}");
         }

@@ -12,7 +12,7 @@ use state::{BackupProgress, BackupSchedule, BackupTerms, State};
 use types::Timestamp;
 
 /// How far ahead a former leader's clock may be and still be trusted.
-const AHEAD: Duration = Duration::from_mins(5);
+const MAX_CLOCK_SKEW: Duration = Duration::from_mins(5);
 /// Delay before a failed backup is retried.
 const RETRY_AFTER: Duration = Duration::from_mins(1);
 
@@ -52,7 +52,7 @@ impl Times {
     }
 
     /// Returns the interval between incremental backups, if the schedule has any.
-    pub(super) fn of_increments(&self) -> Option<Duration> {
+    pub(super) fn incremental_interval(&self) -> Option<Duration> {
         self.every.filter(|_| self.full.is_some())
     }
 
@@ -77,7 +77,7 @@ pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress
         return false;
     }
     match progress.and_then(|progress| progress.last.as_ref()) {
-        Some(last) if last.at.since(now) > AHEAD => true,
+        Some(last) if last.at.since(now) > MAX_CLOCK_SKEW => true,
         Some(last) => times.after(last.at).is_some_and(|next| next <= now),
         // Take the first backup immediately, so that the operator sees whether the schedule works.
         None => !times.is_never(),

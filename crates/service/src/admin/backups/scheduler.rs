@@ -12,29 +12,29 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use ::audit::backup::Position;
-use ::backup_store::{Place, SPARED, Stored, opens_with, provider_id};
+use ::backup_store::{BackupDestination, MIN_FULL_BACKUPS, StoredBackup, describe_providers, provider_id};
 use consensus::{Proposal, Replica};
 use futures_util::StreamExt;
 use key_service::Keyring;
 use state::{BackupFailure, BackupProgress, BackupSchedule, Command, KeptBackups, MadeBackup, NoteBackup};
-use storage::backup::Founding;
+use storage::backup::ClusterEpoch;
 use types::{Principal, ProposalId, Timestamp, limits};
 
 use super::audit_export::{AuditCopier, Request};
 use super::incremental::{LastFull, series};
 use super::schedule::{is_due, is_due_for_new_provider, is_overdue};
-use super::{destination, keep};
+use super::{destination, retention_period};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Interval between checks whether a backup is due.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to keep proposing a result. Allows for leader changes.
-const NOTE_TIME: Duration = Duration::from_secs(60);
+const RECORD_RESULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay before the result is proposed again.
-const NOTE_PAUSE: Duration = Duration::from_secs(1);
+const RECORD_RESULT_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of groups of retained backups to track.
-const MOST_GROUPS: usize = 50;
+const MAX_GROUPS: usize = 50;
 /// Maximum length of a stored failure reason.
 const REASON_CHARS: usize = 500;
 /// Prefix of the failure reason when everything except the audit trail was backed up.
@@ -46,7 +46,7 @@ const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let published = pipeline.replicated.local_state();
         let (schedule, progress) =
@@ -67,7 +67,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
         was_overdue = overdue;
         if has_new_provider || is_due(schedule, progress, now) {
             let before = progress.cloned().unwrap_or_default();
-            Box::pin(take_turn(&pipeline, schedule, before, &mut full, &mut copier, now)).await;
+            Box::pin(run_backup(&pipeline, schedule, before, &mut full, &mut copier, now)).await;
         } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
             Box::pin(retry_audit(&pipeline, schedule, progress.clone(), &mut copier, now)).await;
         }
@@ -75,7 +75,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
 }
 
 /// Creates a backup and records the result.
-async fn take_turn(
+async fn run_backup(
     pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     before: BackupProgress,
@@ -84,7 +84,7 @@ async fn take_turn(
     now: Timestamp,
 ) {
     let began = Instant::now();
-    let progress = match Box::pin(make(pipeline, schedule, &before, full, copier, now)).await {
+    let progress = match Box::pin(create_and_verify(pipeline, schedule, &before, full, copier, now)).await {
         Ok(progress) => {
             let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
             let (name, bytes) = made.unwrap_or_default();
@@ -96,10 +96,10 @@ async fn take_turn(
             BackupProgress { failure: Some(failure(&reason, now)), ..before }
         }
     };
-    note(pipeline, NoteBackup { since: schedule.since, progress }).await;
+    record_result(pipeline, NoteBackup { since: schedule.since, progress }).await;
 }
 
-async fn make(
+async fn create_and_verify(
     pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     before: &BackupProgress,
@@ -107,7 +107,7 @@ async fn make(
     copier: &mut AuditCopier,
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
-    let place = destination::of(pipeline, &schedule.terms).await?;
+    let place = destination::open_destination(pipeline, &schedule.terms).await?;
     // If the failure persists, the second copy reports it.
     let _failed = Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await;
     if let Some(last) = full
@@ -119,23 +119,23 @@ async fn make(
     let series = series(schedule, full.as_ref(), now);
     let backup = pipeline.replicated.backup(series, Instant::now() + limits::REQUEST_DEADLINE).await;
     let backup = backup.map_err(|error| error.to_string())?;
-    let (maker, secrets) = (backup.maker(), backup.secrets());
-    let pieces = backup.into_pieces().map(|piece| piece.map_err(|error| error.to_string())).boxed();
+    let (maker, secrets) = (backup.source_node(), backup.secrets());
+    let pieces = backup.into_chunks().map(|piece| piece.map_err(|error| error.to_string())).boxed();
     let stored = place.put(pieces, Some(pipeline.shared_barrier())).await.map_err(|error| error.with_causes())?;
     *full = LastFull::after(full.take(), &stored, maker, schedule, now);
-    let Stored { name, header, sum } = stored;
+    let StoredBackup { name, header, sum } = stored;
 
     let mut verified = before.verified.clone();
     verified.extend(name.since.is_none().then_some(name.index));
-    let verified = verified.split_off(verified.len().saturating_sub(SPARED));
-    let left = forget(&place, pipeline, schedule, &verified).await;
+    let verified = verified.split_off(verified.len().saturating_sub(MIN_FULL_BACKUPS));
+    let left = apply_retention(&place, pipeline, schedule, &verified).await;
     let retention_failure = left.as_ref().err().map(|error| {
         tracing::warn!(error, "backup retention failed");
         failure(&format!("the backup succeeded, but retention failed: {error}"), now)
     });
     let left = left.ok();
     let made = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
-    let kept = kept(&before.kept, left.as_deref(), name.index, &header.keyring);
+    let kept = retained_groups(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
     let copied = Box::pin(copy_audit(pipeline, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
     Ok(BackupProgress {
@@ -153,7 +153,7 @@ fn failure(reason: &str, at: Timestamp) -> BackupFailure {
 /// Copies the audit trail, encrypted under a barrier key term no newer than `newest_term`.
 async fn copy_audit(
     pipeline: &Pipeline<Replica>,
-    place: &Place,
+    place: &BackupDestination,
     copier: &mut AuditCopier,
     newest_term: u32,
     oldest_backup: Option<u64>,
@@ -162,7 +162,7 @@ async fn copy_audit(
     let barrier = barrier.up_to(newest_term.min(barrier.active_term())).map_err(|error| error.to_string())?;
     let position = {
         let published = pipeline.replicated.local_state();
-        let Founding { epoch, lineage } = Founding::of(&published.state, barrier.cluster());
+        let ClusterEpoch { epoch, lineage } = ClusterEpoch::of(&published.state, barrier.cluster());
         Position { epoch, lineage, index: published.applied_index, at: pipeline.clock.now() }
     };
     let (trail, agreed_time) = (&*pipeline.recording.trail, pipeline.replicated.agreed_time().await);
@@ -192,17 +192,17 @@ async fn retry_audit(
     copier: &mut AuditCopier,
     now: Timestamp,
 ) {
-    let copied = match destination::of(pipeline, &schedule.terms).await {
+    let copied = match destination::open_destination(pipeline, &schedule.terms).await {
         Ok(place) => Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await,
         Err(reason) => Err(reason),
     };
     let progress = BackupProgress { failure: audit_failure(copied, copier, now), ..before };
-    note(pipeline, NoteBackup { since: schedule.since, progress }).await;
+    record_result(pipeline, NoteBackup { since: schedule.since, progress }).await;
 }
 
 /// Deletes expired backups and returns the log indexes of the remaining ones.
-async fn forget(
-    place: &Place,
+async fn apply_retention(
+    place: &BackupDestination,
     pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
     verified: &[u64],
@@ -210,7 +210,7 @@ async fn forget(
     let cluster = pipeline.replicated.cluster();
     // Deletion is permanent, so do not trust a single node's clock.
     let left = match pipeline.replicated.agreed_time().await {
-        Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await,
+        Some(now) => place.prune(cluster, retention_period(&schedule.terms), verified, now).await,
         None => {
             tracing::warn!("skipping backup retention: too few nodes' clocks agree with the leader's");
             place.list_of(cluster).await
@@ -222,11 +222,11 @@ async fn forget(
 
 /// Updates the groups of retained backups, one per set of unseal providers, after a new backup under `keyring`. Backups
 /// that predate the schedule are not counted. `left` is `None` if the destination could not be listed.
-fn kept(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyring) -> Vec<KeptBackups> {
+fn retained_groups(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyring) -> Vec<KeptBackups> {
     let mut groups = before.to_vec();
     let providers: Vec<Arc<str>> = keyring.providers().map(|name| provider_id(name).into()).collect();
     if groups.last().is_none_or(|last| last.providers != providers) {
-        groups.push(KeptBackups { from: made, count: 0, providers, opens_with: opens_with(keyring).into() });
+        groups.push(KeptBackups { from: made, count: 0, providers, opens_with: describe_providers(keyring).into() });
     }
     if let Some(left) = left {
         let ends: Vec<u64> = groups.iter().skip(1).map(|group| group.from).chain([u64::MAX]).collect();
@@ -239,12 +239,12 @@ fn kept(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyri
         last.count += 1;
     }
     groups.retain(|group| group.count > 0);
-    groups.split_off(groups.len().saturating_sub(MOST_GROUPS))
+    groups.split_off(groups.len().saturating_sub(MAX_GROUPS))
 }
 
 /// Proposes the result until it is applied or rejected. It is rejected if the schedule has changed in the meantime.
-async fn note(pipeline: &Pipeline<Replica>, result: NoteBackup) {
-    let until = Instant::now() + NOTE_TIME;
+async fn record_result(pipeline: &Pipeline<Replica>, result: NoteBackup) {
+    let until = Instant::now() + RECORD_RESULT_TIMEOUT;
     let decided_at = pipeline.replicated.local_state().applied_index;
     let id = ProposalId::new(decided_at, key_service::random());
     loop {
@@ -255,7 +255,7 @@ async fn note(pipeline: &Pipeline<Replica>, result: NoteBackup) {
             Err(error) if Instant::now() >= until => {
                 return tracing::warn!(%error, "failed to record the result of the last backup");
             }
-            Err(_) => tokio::time::sleep(NOTE_PAUSE).await,
+            Err(_) => tokio::time::sleep(RECORD_RESULT_RETRY_DELAY).await,
         }
     }
 }
@@ -276,15 +276,15 @@ mod tests {
         };
         let (old, new) = (keyring("old"), keyring("new"));
         // The backup at index 5 predates the schedule.
-        let first = kept(&[], Some(&[5, 10]), 10, &old);
-        let second = kept(&first, Some(&[5, 10, 20]), 20, &old);
+        let first = retained_groups(&[], Some(&[5, 10]), 10, &old);
+        let second = retained_groups(&first, Some(&[5, 10, 20]), 20, &old);
         assert_eq!(second.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 2)]);
-        let third = kept(&second, Some(&[5, 20, 30]), 30, &new);
+        let third = retained_groups(&second, Some(&[5, 20, 30]), 30, &new);
         assert_eq!(third.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 1), (30, 1)]);
-        assert_eq!(*third[0].opens_with, *opens_with(&old));
-        let unseen = kept(&third, None, 35, &new);
+        assert_eq!(*third[0].opens_with, *describe_providers(&old));
+        let unseen = retained_groups(&third, None, 35, &new);
         assert_eq!(unseen.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 1), (30, 2)]);
-        let last = kept(&third, Some(&[30, 40]), 40, &new);
+        let last = retained_groups(&third, Some(&[30, 40]), 40, &new);
         assert_eq!(last.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(30, 2)]);
     }
 }

@@ -1,6 +1,6 @@
 //! Response types for MFA devices.
 
-use api::{Value, answers, filled};
+use api::{Value, answers, omit_if_empty};
 use types::{Plaintext, Tag, Timestamp, UserName};
 
 use super::UserDescription;
@@ -61,7 +61,7 @@ answers! {
         "SerialNumber": new.0.serial_number,
         "Base32StringSeed": Value::SecretBlob(&new.0.base32_string_seed),
         "QRCodePNG": Value::SecretBlob(&new.0.qr_code_png),
-        "Tags": filled(&new.0.tags),
+        "Tags": omit_if_empty(&new.0.tags),
     }
     MfaDeviceDescription: |device| {
         "UserName": device.user_name,

@@ -1,6 +1,6 @@
 //! Response types for OpenID Connect identity providers.
 
-use api::{Entries, Value, answers, filled};
+use api::{Entries, Value, answers, omit_if_empty};
 use types::{Tag, Timestamp};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,19 +38,19 @@ pub struct ListOpenIDConnectProvidersOutput {
 }
 
 /// A provider list entry in AWS's wire format.
-struct Listed<'a>(&'a str);
+struct ProviderListEntry<'a>(&'a str);
 
 answers! {
     CreateOpenIDConnectProviderOutput: |output| {
         "OpenIDConnectProviderArn": output.open_id_connect_provider_arn,
-        "Tags": filled(&output.tags),
+        "Tags": omit_if_empty(&output.tags),
     }
     GetOpenIDConnectProviderOutput: |output| {
         "Url": output.url,
         "ClientIDList": output.client_id_list,
         "ThumbprintList": output.thumbprint_list,
         "CreateDate": output.create_date,
-        "Tags": filled(&output.tags),
+        "Tags": omit_if_empty(&output.tags),
         ours "Keys": output.keys,
         ours "KeysUrl": output.keys_url,
         ours "Authorities": output.authorities,
@@ -59,10 +59,10 @@ answers! {
     }
     ListOpenIDConnectProvidersOutput: |output| {
         aws "OpenIDConnectProviderList":
-            Entries(&output.open_id_connect_provider_list, |arn, to| to(Value::Object(&Listed(arn)))),
+            Entries(&output.open_id_connect_provider_list, |arn, to| to(Value::Object(&ProviderListEntry(arn)))),
         ours "OpenIDConnectProviderList": output.open_id_connect_provider_list,
     }
-    Listed<'_>: |provider| {
+    ProviderListEntry<'_>: |provider| {
         "Arn": provider.0,
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::{Entries, Output, Told, Value, Writer, answers, filled};
+use api::{Entries, Output, ToValue, Value, Writer, answers, omit_if_empty};
 use types::{AccessKeyId, GroupName, Plaintext, PolicyName, RoleName, Tag, Timestamp, UniqueId, UserName};
 
 /// A user. Listings omit the permissions boundary and tags.
@@ -62,7 +62,7 @@ pub struct AccessKeyMetadata {
     /// `None` for the root user.
     pub user_name: Option<UserName>,
     pub access_key_id: AccessKeyId,
-    /// `Active` or `Inactive`.
+    /// `ActivePrincipals` or `Inactive`.
     pub status: &'static str,
     pub create_date: Timestamp,
 }
@@ -328,13 +328,13 @@ const NOT_APPLICABLE: &str = "N/A";
 struct Boundary<'a>(&'a str);
 
 /// The permissions boundary's part in a simulated decision, in AWS's wire format.
-struct Bounded(bool);
+struct BoundaryDecisionDetail(bool);
 
 /// An access key and its secret in AWS's wire format.
 struct NewAccessKey<'a>(&'a CreateAccessKeyOutput);
 
 /// The last use of an access key in AWS's wire format.
-struct Used<'a>(Option<&'a LastUsed>);
+struct AccessKeyLastUsed<'a>(Option<&'a LastUsed>);
 
 /// A role with an empty `RoleLastUsed`. Role use is not tracked, but AWS clients expect the field.
 struct WithLastUse<'a>(&'a RoleDescription);
@@ -348,7 +348,7 @@ answers! {
         "CreateDate": user.create_date,
         aws "PermissionsBoundary": user.permissions_boundary.as_deref().map(Boundary),
         ours "PermissionsBoundary": user.permissions_boundary,
-        "Tags": filled(&user.tags),
+        "Tags": omit_if_empty(&user.tags),
     }
     RootDescription: |root| {
         "UserId": root.user_id,
@@ -399,12 +399,12 @@ answers! {
     }
     GetAccessKeyLastUsedOutput: |output| {
         "UserName": output.user_name,
-        aws "AccessKeyLastUsed": Used(output.last_used.as_ref()),
+        aws "AccessKeyLastUsed": AccessKeyLastUsed(output.last_used.as_ref()),
         ours "LastUsedDate": output.last_used.as_ref().map(|used| used.date),
         ours "ServiceName": output.last_used.as_ref().map(|used| used.service_name.as_str()),
         ours "Region": output.last_used.as_ref().map(|used| used.region.as_str()),
     }
-    Used<'_>: |used| {
+    AccessKeyLastUsed<'_>: |used| {
         "LastUsedDate": used.0.map(|used| used.date),
         "ServiceName": used.0.map_or(NOT_APPLICABLE, |used| used.service_name.as_str()),
         "Region": used.0.map_or(NOT_APPLICABLE, |used| used.region.as_str()),
@@ -441,7 +441,7 @@ answers! {
         "MaxSessionDuration": role.max_session_duration,
         aws "PermissionsBoundary": role.permissions_boundary.as_deref().map(Boundary),
         ours "PermissionsBoundary": role.permissions_boundary,
-        "Tags": filled(&role.tags),
+        "Tags": omit_if_empty(&role.tags),
     }
     RoleOutput: |output| {
         "Role": output.role,
@@ -471,7 +471,7 @@ answers! {
         "Description": policy.description,
         "CreateDate": policy.create_date,
         "UpdateDate": policy.update_date,
-        "Tags": filled(&policy.tags),
+        "Tags": omit_if_empty(&policy.tags),
     }
     PolicyOutput: |output| {
         "Policy": output.policy,
@@ -520,10 +520,10 @@ answers! {
         "EvalDecision": result.decision,
         "MatchedStatements": result.matched_statements,
         "MissingContextValues": result.missing_context_values,
-        aws "PermissionsBoundaryDecisionDetail": result.allowed_by_permissions_boundary.map(Bounded),
+        aws "PermissionsBoundaryDecisionDetail": result.allowed_by_permissions_boundary.map(BoundaryDecisionDetail),
         ours "AllowedByPermissionsBoundary": result.allowed_by_permissions_boundary,
     }
-    Bounded: |bounded| {
+    BoundaryDecisionDetail: |bounded| {
         "AllowedByPermissionsBoundary": bounded.0,
     }
     SimulatePolicyOutput: |page| {
@@ -578,7 +578,7 @@ impl Output for UpdateRoleOutput {
 impl Output for InlinePolicyOutput {
     fn members(&self, to: &mut dyn Writer) {
         to.member(self.owner.members().0, Value::Text(self.owner.as_str()));
-        to.member("PolicyName", self.policy_name.told());
+        to.member("PolicyName", self.policy_name.to_value());
         to.member("PolicyDocument", Value::Document(&self.policy_document));
     }
 }
@@ -587,7 +587,7 @@ impl Output for PolicyHolder {
     fn members(&self, to: &mut dyn Writer) {
         let (name, id) = if to.is_aws() { self.name.members() } else { ("Name", "Id") };
         to.member(name, Value::Text(self.name.as_str()));
-        to.member(id, self.id.told());
+        to.member(id, self.id.to_value());
     }
 }
 
@@ -600,12 +600,12 @@ impl Output for ListEntitiesForPolicyOutput {
             {
                 let holders: Vec<&PolicyHolder> =
                     self.holders.iter().filter(|holder| holder.name.members().0 == kind).collect();
-                to.member(list, Entries(&holders, |holder, to| to(Value::Object(*holder))).told());
+                to.member(list, Entries(&holders, |holder, to| to(Value::Object(*holder))).to_value());
             }
-            to.member("IsTruncated", Value::Flag(self.marker.is_some()));
+            to.member("IsTruncated", Value::Bool(self.marker.is_some()));
         } else {
-            to.member("Holders", self.holders.told());
+            to.member("Holders", self.holders.to_value());
         }
-        to.member("Marker", self.marker.told());
+        to.member("Marker", self.marker.to_value());
     }
 }

@@ -21,7 +21,7 @@ pub(crate) const ID: Pattern =
 /// The prefix of long-term access key IDs.
 const PREFIX: &str = "AKIA";
 /// The number of random characters after the prefix.
-const DRAWN_CHARS: usize = 16;
+const RANDOM_ID_CHARS: usize = 16;
 /// The length of a secret access key. Each character carries six bits.
 const SECRET_CHARS: usize = 40;
 
@@ -39,7 +39,7 @@ impl std::fmt::Debug for NewAccessKey {
 
 /// An access key ID and its requested status.
 #[derive(Debug)]
-pub(crate) struct AccessKeyAsked {
+pub(crate) struct AccessKeyParams {
     pub(crate) id: String,
     pub(crate) active: bool,
 }
@@ -51,7 +51,7 @@ pub(crate) fn create_access_key(
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
     constraints.finish()?;
-    Ok(IdentityRequest::new(user_or_caller(name)?, NewAccessKey::draw()?))
+    Ok(IdentityRequest::new(user_or_caller(name)?, NewAccessKey::generate()?))
 }
 
 pub(crate) fn list_access_keys(input: ListAccessKeysInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
@@ -65,7 +65,7 @@ pub(crate) fn list_access_keys(input: ListAccessKeysInput, _: &Namespace) -> Res
 pub(crate) fn update_access_key(
     input: UpdateAccessKeyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<AccessKeyAsked>, ApiError> {
+) -> Result<IdentityRequest<AccessKeyParams>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
     let id = take_id(&mut constraints, input.access_key_id);
@@ -75,18 +75,18 @@ pub(crate) fn update_access_key(
     // AWS's third status, Expired, cannot be set on a key.
     let active = constraints.one_of("status", input.status.as_deref(), &[("Active", true), ("Inactive", false)]);
     constraints.finish()?;
-    Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyAsked { id, active: active.unwrap_or(false) }))
+    Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyParams { id, active: active.unwrap_or(false) }))
 }
 
 pub(crate) fn delete_access_key(
     input: DeleteAccessKeyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<AccessKeyAsked>, ApiError> {
+) -> Result<IdentityRequest<AccessKeyParams>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
     let id = take_id(&mut constraints, input.access_key_id);
     constraints.finish()?;
-    Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyAsked { id, active: false }))
+    Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyParams { id, active: false }))
 }
 
 pub(crate) fn get_access_key_last_used(
@@ -111,12 +111,12 @@ fn take_id(constraints: &mut Constraints, given: Option<String>) -> String {
 }
 
 impl NewAccessKey {
-    pub(crate) fn draw() -> Result<Self, ApiError> {
+    pub(crate) fn generate() -> Result<Self, ApiError> {
         const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-        let drawn = key_service::random::<DRAWN_CHARS>();
+        let drawn = key_service::random::<RANDOM_ID_CHARS>();
         let digits = drawn.into_iter().map(|byte| char::from(BASE32[usize::from(byte % 32)]));
         let id = AccessKeyId::parse(&PREFIX.chars().chain(digits).collect::<String>());
-        Ok(Self { id: id.ok_or(types::ErrorCode::InternalService)?, secret: draw_secret() })
+        Ok(Self { id: id.ok_or(types::ErrorCode::InternalService)?, secret: generate_secret_access_key() })
     }
 
     /// Encrypts the secret access key for storage in the state.
@@ -126,7 +126,7 @@ impl NewAccessKey {
 }
 
 /// Generates a secret access key, uniformly distributed over a 64-character alphabet.
-pub(crate) fn draw_secret() -> Plaintext {
+pub(crate) fn generate_secret_access_key() -> Plaintext {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let drawn = Zeroizing::new(key_service::random::<SECRET_CHARS>());
     let secret: Zeroizing<Vec<u8>> =
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn access_keys_are_well_formed_and_unique() {
-        let (one, other) = (NewAccessKey::draw().unwrap(), NewAccessKey::draw().unwrap());
+        let (one, other) = (NewAccessKey::generate().unwrap(), NewAccessKey::generate().unwrap());
         for key in [&one, &other] {
             assert!(key.id.as_str().starts_with("AKIA") && key.id.as_str().len() == 20, "{key:?}");
             let secret = key.secret.expose_secret();

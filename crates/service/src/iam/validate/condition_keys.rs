@@ -5,17 +5,17 @@ use std::sync::Arc;
 use types::{AccessKeyId, Tag};
 
 use super::managed_policies::Usage;
-use super::mfa_devices::{ListedMfaDevices, MfaDeviceAsked, NewMfaDeviceAsked, TwoCodes};
-use super::oidc_providers::{ApiServerAsked, ClientId, KeySource, NewProviderAsked, Thumbprints};
+use super::mfa_devices::{ListMfaDevicesParams, MfaDeviceSerial, NewMfaDeviceParams, TwoCodes};
+use super::oidc_providers::{ApiServerParams, ClientId, KeySource, NewProviderParams, Thumbprints};
 use super::{
-    AbsentAsked, AccessKeyAsked, AttachedAsked, BoundCertificate, ChangedRole, DecisionAsked, GivenPolicies,
-    InlineNamed, InlinePut, ListedAttachments, ListedHolders, ListedPolicies, ListedUnder, Membership, NewAccessKey,
-    NewGroupAsked, NewPolicyAsked, NewRoleAsked, NewUserAsked, NewVersion, Page, RenamedGroup, RenamedUser, Simulated,
-    VersionAsked,
+    AbsentResourceParams, AccessKeyParams, AttachmentParams, BoundCertificate, ContextKeysParams, ExplainParams,
+    InlinePolicyParams, ListAttachmentsParams, ListByPathParams, ListEntitiesParams, ListPoliciesParams, Membership,
+    NewAccessKey, NewGroupParams, NewPolicyParams, NewRoleParams, NewUserParams, NewVersion, Page, PolicyVersionParams,
+    PutInlinePolicyParams, RenamedGroup, RenamedUser, SimulationParams, UpdateRoleParams,
 };
 
 /// The request fields that map to condition keys.
-pub(crate) trait Facts {
+pub(crate) trait RequestConditionKeys {
     /// Returns the tags being set, for `aws:RequestTag/KEY` and `aws:TagKeys`.
     fn tags(&self) -> &[Tag] {
         &[]
@@ -39,45 +39,45 @@ pub(crate) trait Facts {
 
 macro_rules! none {
     ($($asked:ty),+ $(,)?) => {
-        $(impl Facts for $asked {})+
+        $(impl RequestConditionKeys for $asked {})+
     };
 }
 
 none!(
     (),
-    AbsentAsked,
-    AccessKeyAsked,
+    AbsentResourceParams,
+    AccessKeyParams,
     AccessKeyId,
     Arc<str>,
     BoundCertificate,
-    ChangedRole,
+    UpdateRoleParams,
     ClientId,
-    DecisionAsked,
-    GivenPolicies,
-    InlineNamed,
-    InlinePut,
+    ExplainParams,
+    ContextKeysParams,
+    InlinePolicyParams,
+    PutInlinePolicyParams,
     KeySource,
-    ListedAttachments,
-    ListedHolders,
-    ListedMfaDevices,
-    ListedPolicies,
-    ListedUnder,
+    ListAttachmentsParams,
+    ListEntitiesParams,
+    ListMfaDevicesParams,
+    ListPoliciesParams,
+    ListByPathParams,
     Membership,
-    MfaDeviceAsked,
+    MfaDeviceSerial,
     NewAccessKey,
-    NewGroupAsked,
+    NewGroupParams,
     NewVersion,
-    Option<ApiServerAsked>,
+    Option<ApiServerParams>,
     Page,
     RenamedGroup,
     RenamedUser,
-    Simulated,
+    SimulationParams,
     Thumbprints,
     TwoCodes,
-    VersionAsked,
+    PolicyVersionParams,
 );
 
-impl Facts for NewUserAsked {
+impl RequestConditionKeys for NewUserParams {
     fn tags(&self) -> &[Tag] {
         &self.tags
     }
@@ -87,7 +87,7 @@ impl Facts for NewUserAsked {
     }
 }
 
-impl Facts for NewRoleAsked {
+impl RequestConditionKeys for NewRoleParams {
     fn tags(&self) -> &[Tag] {
         &self.tags
     }
@@ -97,25 +97,25 @@ impl Facts for NewRoleAsked {
     }
 }
 
-impl Facts for NewPolicyAsked {
+impl RequestConditionKeys for NewPolicyParams {
     fn tags(&self) -> &[Tag] {
         &self.tags
     }
 }
 
-impl Facts for Vec<Tag> {
+impl RequestConditionKeys for Vec<Tag> {
     fn tags(&self) -> &[Tag] {
         self
     }
 }
 
-impl Facts for Vec<Arc<str>> {
+impl RequestConditionKeys for Vec<Arc<str>> {
     fn tag_keys(&self) -> &[Arc<str>] {
         self
     }
 }
 
-impl Facts for AttachedAsked {
+impl RequestConditionKeys for AttachmentParams {
     fn policy_arn(&self) -> Option<&str> {
         Some(self.policy_arn.as_str()).filter(|_| self.usage == Usage::Permissions)
     }
@@ -125,13 +125,13 @@ impl Facts for AttachedAsked {
     }
 }
 
-impl Facts for NewMfaDeviceAsked {
+impl RequestConditionKeys for NewMfaDeviceParams {
     fn tags(&self) -> &[Tag] {
         &self.tags
     }
 }
 
-impl Facts for NewProviderAsked {
+impl RequestConditionKeys for NewProviderParams {
     fn tags(&self) -> &[Tag] {
         &self.tags
     }

@@ -16,15 +16,16 @@ const RESOURCE_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
 const ENTRIES: usize = 200;
 const VALUES: usize = 200;
 /// The resource policy affects the decision, and only the owning account may see it.
-const OTHERS: &str = "The resource belongs to another account. Only that account can explain decisions about it.";
+const CROSS_ACCOUNT_RESOURCE: &str =
+    "The resource belongs to another account. Only that account can explain decisions about it.";
 
 /// A hypothetical request whose authorization decision is to be explained.
 #[derive(Debug)]
-pub(crate) struct DecisionAsked {
+pub(crate) struct ExplainParams {
     pub(crate) action: Action,
     /// The account and region of the request. The region comes from the resource's ARN, if that has one.
     pub(crate) namespace: Namespace,
-    pub(crate) object: AskedObject,
+    pub(crate) object: ExplainedResource,
     /// The resource as the request would name it.
     pub(crate) given: Option<String>,
     /// The request's condition keys and their values.
@@ -33,7 +34,7 @@ pub(crate) struct DecisionAsked {
 
 /// The resource that the request would act on.
 #[derive(Debug)]
-pub(crate) enum AskedObject {
+pub(crate) enum ExplainedResource {
     /// No specific resource.
     Any,
     Secret(SecretTarget),
@@ -49,7 +50,7 @@ pub(crate) enum AskedObject {
 pub(crate) fn explain_decision(
     input: ExplainDecisionInput,
     namespace: &Namespace,
-) -> Result<IdentityRequest<DecisionAsked>, ApiError> {
+) -> Result<IdentityRequest<ExplainParams>, ApiError> {
     let mut constraints = Constraints::default();
     let principal = constraints.required("principalArn", input.principal_arn, ARN_CHARS);
     let name = constraints.required("actionName", input.action_name, ACTION_CHARS);
@@ -57,33 +58,33 @@ pub(crate) fn explain_decision(
     let entries = take_entries(&mut constraints, input.context_entries.unwrap_or_default());
     constraints.finish()?;
 
-    let action = Action::named(&name).ok_or_else(|| invalid(format!("There is no action {name}.")))?;
+    let action = Action::from_name(&name).ok_or_else(|| invalid(format!("There is no action {name}.")))?;
     let given = resource.filter(|resource| resource != "*");
     if given.is_some() && !has_resource(action) {
         return Err(invalid(format!("{} does not apply to a specific resource. Omit the resource.", action.name())));
     }
     if given.as_deref().and_then(account_of).is_some_and(|owner| owner != namespace.account.to_string()) {
-        return Err(invalid(OTHERS.to_owned()));
+        return Err(invalid(CROSS_ACCOUNT_RESOURCE.to_owned()));
     }
     let namespace = Namespace {
         region: given.as_deref().and_then(region_of).unwrap_or_else(|| namespace.region.clone()),
         account: namespace.account,
     };
     let object = match &given {
-        None => AskedObject::Any,
+        None => ExplainedResource::Any,
         Some(given) => object(action, given, &namespace)?,
     };
-    Ok(IdentityRequest::new(Entity::Source(principal), DecisionAsked { action, namespace, object, given, entries }))
+    Ok(IdentityRequest::new(Entity::Source(principal), ExplainParams { action, namespace, object, given, entries }))
 }
 
 fn take_entries(constraints: &mut Constraints, given: Vec<ContextEntryInput>) -> Vec<(String, Vec<String>)> {
-    constraints.members("contextEntries", Some(given.len()), 0..=ENTRIES);
+    constraints.list_length("contextEntries", Some(given.len()), 0..=ENTRIES);
     let mut entries = Vec::new();
     for (position, entry) in given.into_iter().take(ENTRIES).enumerate() {
         let member = format!("contextEntries.{}.member", position + 1);
         let key = constraints.required(&format!("{member}.contextKeyName"), entry.context_key_name, 5..=256);
         let values = entry.context_key_values.unwrap_or_default();
-        constraints.members(&format!("{member}.contextKeyValues"), Some(values.len()), 0..=VALUES);
+        constraints.list_length(&format!("{member}.contextKeyValues"), Some(values.len()), 0..=VALUES);
         entries.push((key, values));
     }
     entries
@@ -91,33 +92,35 @@ fn take_entries(constraints: &mut Constraints, given: Vec<ContextEntryInput>) ->
 
 /// Returns whether the action supports resource-level permissions.
 fn has_resource(action: Action) -> bool {
-    let is_of_cluster = action.name().starts_with("conclave:") && !is_of_secrets(action);
+    let is_of_cluster = action.name().starts_with("conclave:") && !is_secret_action(action);
     !is_of_cluster && policy::has_resource(action.name())
 }
 
 /// Returns whether the action applies to a secret. Lease reads and stale reads are authorized alongside the read,
 /// against the same secret.
-fn is_of_secrets(action: Action) -> bool {
+fn is_secret_action(action: Action) -> bool {
     action.name().starts_with("secretsmanager:") || matches!(action, Action::LeaseRead | Action::StaleRead)
 }
 
-fn object(action: Action, given: &str, namespace: &Namespace) -> Result<AskedObject, ApiError> {
+fn object(action: Action, given: &str, namespace: &Namespace) -> Result<ExplainedResource, ApiError> {
     let is_arn = given.starts_with("arn:");
     Ok(match action {
         Action::CreateSecret if !is_arn => {
             let name = SecretName::parse(given).map_err(|error| invalid(error.to_string()))?;
-            AskedObject::NewSecret(new_arn(namespace, &name))
+            ExplainedResource::NewSecret(new_arn(namespace, &name))
         }
         Action::CreateAlias | Action::UpdateAlias | Action::DeleteAlias if !is_arn => {
-            AskedObject::Arn(alias_arn(namespace, given))
+            ExplainedResource::Arn(alias_arn(namespace, given))
         }
-        Action::CreateAlias | Action::UpdateAlias | Action::DeleteAlias => AskedObject::Arn(given.to_owned()),
-        _ if is_of_secrets(action) => AskedObject::Secret(target(given.to_owned(), namespace)?),
-        _ if action.name().starts_with("kms:") => AskedObject::Key(KeyTarget::parse(given.to_owned(), namespace)?),
+        Action::CreateAlias | Action::UpdateAlias | Action::DeleteAlias => ExplainedResource::Arn(given.to_owned()),
+        _ if is_secret_action(action) => ExplainedResource::Secret(target(given.to_owned(), namespace)?),
+        _ if action.name().starts_with("kms:") => {
+            ExplainedResource::Key(KeyTarget::parse(given.to_owned(), namespace)?)
+        }
         Action::AssumeRole | Action::AssumeRoleWithWebIdentity | Action::TagSession | Action::SetSourceIdentity => {
-            AskedObject::Role(given.to_owned())
+            ExplainedResource::Role(given.to_owned())
         }
-        _ => AskedObject::Arn(given.to_owned()),
+        _ => ExplainedResource::Arn(given.to_owned()),
     })
 }
 

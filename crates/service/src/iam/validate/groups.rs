@@ -4,14 +4,17 @@ use types::{ApiError, GroupName, IamPath, IdentityKind, Namespace, UniqueId, Use
 
 use super::target::{Entity, IdentityRequest};
 use super::users::take_user;
-use super::{Constraints, ListedUnder, Page, drawn, new_name, path, take_name, take_page, take_path, take_under};
+use super::{
+    Constraints, ListByPathParams, Page, new_name, path, random_id_bytes, take_list_by_path, take_name, take_page,
+    take_path,
+};
 use crate::iam::messages::{
     AddUserToGroupInput, CreateGroupInput, DeleteGroupInput, GetGroupInput, ListGroupsForUserInput, ListGroupsInput,
     RemoveUserFromGroupInput, UpdateGroupInput,
 };
 
 #[derive(Debug)]
-pub(crate) struct NewGroupAsked {
+pub(crate) struct NewGroupParams {
     pub(crate) id: UniqueId,
     pub(crate) name: GroupName,
     pub(crate) path: IamPath,
@@ -30,14 +33,20 @@ pub(crate) struct Membership {
     pub(crate) user: UserName,
 }
 
-pub(crate) fn create_group(input: CreateGroupInput, _: &Namespace) -> Result<IdentityRequest<NewGroupAsked>, ApiError> {
+pub(crate) fn create_group(
+    input: CreateGroupInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<NewGroupParams>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
     let name = take_group(&mut constraints, input.group_name);
     constraints.finish()?;
     let (name, path) = (new_name(&name, GroupName::parse)?, path(input.path.as_ref())?);
     let entity = Entity::NewGroup(path.clone(), name.clone());
-    Ok(IdentityRequest::new(entity, NewGroupAsked { id: UniqueId::new(IdentityKind::Group, drawn()), name, path }))
+    Ok(IdentityRequest::new(
+        entity,
+        NewGroupParams { id: UniqueId::new(IdentityKind::Group, random_id_bytes()), name, path },
+    ))
 }
 
 pub(crate) fn get_group(input: GetGroupInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
@@ -48,9 +57,12 @@ pub(crate) fn get_group(input: GetGroupInput, _: &Namespace) -> Result<IdentityR
     Ok(IdentityRequest::new(group(&name)?, page))
 }
 
-pub(crate) fn list_groups(input: ListGroupsInput, _: &Namespace) -> Result<IdentityRequest<ListedUnder>, ApiError> {
+pub(crate) fn list_groups(
+    input: ListGroupsInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<ListByPathParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let asked = take_under(&mut constraints, input.path_prefix, input.max_items, input.marker);
+    let asked = take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
     constraints.finish()?;
     Ok(IdentityRequest::new(Entity::Account, asked))
 }

@@ -18,14 +18,14 @@ use crate::iam::messages::{
 
 /// An inline policy to create or replace.
 #[derive(Debug)]
-pub(crate) struct InlinePut {
+pub(crate) struct PutInlinePolicyParams {
     pub(crate) name: PolicyName,
     pub(crate) document: Arc<str>,
 }
 
 /// The name of an inline policy.
 #[derive(Debug)]
-pub(crate) struct InlineNamed {
+pub(crate) struct InlinePolicyParams {
     pub(crate) name: PolicyName,
 }
 
@@ -37,32 +37,32 @@ macro_rules! inline {
     ($($take:ident, $entity:ident, $named:ident: $put:ident($put_input:ty), $get:ident($get_input:ty), $delete:ident($delete_input:ty), $list:ident($list_input:ty);)+) => {
         $(
             #[doc = concat!("Parses ", stringify!($put), ".")]
-            pub(crate) fn $put(input: $put_input, _: &Namespace) -> Result<IdentityRequest<InlinePut>, ApiError> {
+            pub(crate) fn $put(input: $put_input, _: &Namespace) -> Result<IdentityRequest<PutInlinePolicyParams>, ApiError> {
                 let mut constraints = Constraints::default();
                 let owner = $take(&mut constraints, input.$named);
                 let name = take_policy_name(&mut constraints, input.policy_name);
                 let text = take_document(&mut constraints, "policyDocument", input.policy_document);
                 constraints.finish()?;
-                let asked = InlinePut { name: policy_name(&name)?, document: document(text, Kind::Identity)? };
+                let asked = PutInlinePolicyParams { name: policy_name(&name)?, document: document(text, Kind::Identity)? };
                 Ok(IdentityRequest::new($entity(&owner)?, asked))
             }
 
             #[doc = concat!("Parses ", stringify!($get), ".")]
-            pub(crate) fn $get(input: $get_input, _: &Namespace) -> Result<IdentityRequest<InlineNamed>, ApiError> {
+            pub(crate) fn $get(input: $get_input, _: &Namespace) -> Result<IdentityRequest<InlinePolicyParams>, ApiError> {
                 let mut constraints = Constraints::default();
                 let owner = $take(&mut constraints, input.$named);
                 let name = take_policy_name(&mut constraints, input.policy_name);
                 constraints.finish()?;
-                Ok(IdentityRequest::new($entity(&owner)?, InlineNamed { name: policy_name(&name)? }))
+                Ok(IdentityRequest::new($entity(&owner)?, InlinePolicyParams { name: policy_name(&name)? }))
             }
 
             #[doc = concat!("Parses ", stringify!($delete), ".")]
-            pub(crate) fn $delete(input: $delete_input, _: &Namespace) -> Result<IdentityRequest<InlineNamed>, ApiError> {
+            pub(crate) fn $delete(input: $delete_input, _: &Namespace) -> Result<IdentityRequest<InlinePolicyParams>, ApiError> {
                 let mut constraints = Constraints::default();
                 let owner = $take(&mut constraints, input.$named);
                 let name = take_policy_name(&mut constraints, input.policy_name);
                 constraints.finish()?;
-                Ok(IdentityRequest::new($entity(&owner)?, InlineNamed { name: policy_name(&name)? }))
+                Ok(IdentityRequest::new($entity(&owner)?, InlinePolicyParams { name: policy_name(&name)? }))
             }
 
             #[doc = concat!("Parses ", stringify!($list), ".")]

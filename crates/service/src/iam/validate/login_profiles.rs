@@ -17,10 +17,10 @@ pub(crate) fn on_login_profile<T>(user_name: Option<String>, asked: T) -> Result
 
 /// The fields of a request that sets a password.
 #[derive(Default)]
-pub(crate) struct PasswordAsked {
+pub(crate) struct PasswordParams {
     /// The hash of the new password.
     pub(crate) hash: Option<std::sync::Arc<[u8]>>,
     pub(crate) must_change: Option<bool>,
 }
 
-impl super::condition_keys::Facts for PasswordAsked {}
+impl super::condition_keys::RequestConditionKeys for PasswordParams {}

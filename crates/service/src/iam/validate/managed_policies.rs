@@ -10,7 +10,7 @@ use super::roles::{role, take_role};
 use super::target::{Entity, IdentityRequest};
 use super::users::{take_user, user};
 use super::{
-    Constraints, DESCRIPTION_CHARS, Page, drawn, is_arn, path, policy_name, read_document, tags, take_arn,
+    Constraints, DESCRIPTION_CHARS, Page, is_arn, path, policy_name, random_id_bytes, read_document, tags, take_arn,
     take_document, take_name, take_page, take_path_prefix,
 };
 use crate::iam::messages::{
@@ -31,7 +31,7 @@ const POLICY_PATH: Pattern = Pattern { shown: r"((/[A-Za-z0-9\.,\+@=_-]+)*)/", m
 const VERSION: Pattern = Pattern { shown: r"v[1-9][0-9]*(\.[A-Za-z0-9-]*)?", matches: is_version };
 
 fn is_policy_path(text: &str) -> bool {
-    let is_part = |part: &str| !part.is_empty() && super::is_of_names(part);
+    let is_part = |part: &str| !part.is_empty() && super::has_only_name_chars(part);
     text == "/"
         || text
             .strip_prefix('/')
@@ -48,7 +48,7 @@ fn is_version(text: &str) -> bool {
 }
 
 #[derive(Debug)]
-pub(crate) struct NewPolicyAsked {
+pub(crate) struct NewPolicyParams {
     pub(crate) id: UniqueId,
     pub(crate) name: PolicyName,
     pub(crate) path: IamPath,
@@ -64,7 +64,7 @@ pub(crate) struct NewVersion {
 }
 
 #[derive(Debug)]
-pub(crate) struct VersionAsked {
+pub(crate) struct PolicyVersionParams {
     /// The version ID as given in the request.
     pub(crate) given: String,
     /// `None` if the ID is not a possible version number.
@@ -73,7 +73,7 @@ pub(crate) struct VersionAsked {
 
 /// The parameters of ListPolicies.
 #[derive(Debug)]
-pub(crate) struct ListedPolicies {
+pub(crate) struct ListPoliciesParams {
     pub(crate) page: Page,
     pub(crate) path_prefix: String,
     pub(crate) built_in: bool,
@@ -91,7 +91,7 @@ pub(crate) enum Usage {
 
 /// The parameters of ListEntitiesForPolicy.
 #[derive(Debug)]
-pub(crate) struct ListedHolders {
+pub(crate) struct ListEntitiesParams {
     pub(crate) page: Page,
     pub(crate) path_prefix: String,
     /// Restricts the listing to one kind of identity.
@@ -101,14 +101,14 @@ pub(crate) struct ListedHolders {
 
 /// The parameters for listing the policies attached to an identity.
 #[derive(Debug)]
-pub(crate) struct ListedAttachments {
+pub(crate) struct ListAttachmentsParams {
     pub(crate) page: Page,
     pub(crate) path_prefix: String,
 }
 
 /// A managed policy to attach to or detach from an identity.
 #[derive(Debug)]
-pub(crate) struct AttachedAsked {
+pub(crate) struct AttachmentParams {
     pub(crate) policy_arn: String,
     pub(crate) usage: Usage,
 }
@@ -118,7 +118,7 @@ const USAGES: &[(&str, Usage)] = &[("PermissionsPolicy", Usage::Permissions), ("
 pub(crate) fn create_policy(
     input: CreatePolicyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<NewPolicyAsked>, ApiError> {
+) -> Result<IdentityRequest<NewPolicyParams>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_name(&mut constraints, "policyName", input.policy_name, 1..=128);
     if let Some(path) = &input.path {
@@ -132,8 +132,8 @@ pub(crate) fn create_policy(
     tags::check(&tags)?;
     let (name, path) = (policy_name(&name)?, path(input.path.as_ref())?);
     let entity = Entity::NewPolicy(path.clone(), name.clone());
-    let asked = NewPolicyAsked {
-        id: UniqueId::new(IdentityKind::Policy, drawn()),
+    let asked = NewPolicyParams {
+        id: UniqueId::new(IdentityKind::Policy, random_id_bytes()),
         document: managed_document(text)?,
         description: input.description.filter(|text| !text.is_empty()).map(Arc::from),
         name,
@@ -172,7 +172,7 @@ named_policies! {
 macro_rules! named_versions {
     ($($function:ident($input:ty);)+) => {$(
         #[doc = concat!("Parses ", stringify!($function), ".")]
-        pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<VersionAsked>, ApiError> {
+        pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<PolicyVersionParams>, ApiError> {
             let mut constraints = Constraints::default();
             let arn = take_policy(&mut constraints, input.policy_arn);
             match &input.version_id {
@@ -182,7 +182,7 @@ macro_rules! named_versions {
             constraints.finish()?;
             let given = input.version_id.unwrap_or_default();
             let number = given.strip_prefix('v').and_then(|number| number.parse().ok());
-            Ok(IdentityRequest::new(policy(&arn), VersionAsked { given, number }))
+            Ok(IdentityRequest::new(policy(&arn), PolicyVersionParams { given, number }))
         }
     )+};
 }
@@ -196,7 +196,7 @@ named_versions! {
 pub(crate) fn list_policies(
     input: ListPoliciesInput,
     _: &Namespace,
-) -> Result<IdentityRequest<ListedPolicies>, ApiError> {
+) -> Result<IdentityRequest<ListPoliciesParams>, ApiError> {
     let mut constraints = Constraints::default();
     let scopes = [("All", (true, true)), ("AWS", (true, false)), ("Local", (false, true))];
     let scope = constraints.one_of("scope", input.scope.as_deref(), &scopes);
@@ -206,7 +206,7 @@ pub(crate) fn list_policies(
     constraints.finish()?;
     let (built_in, customer) = scope.unwrap_or((true, true));
     let only_attached = input.only_attached.unwrap_or(false);
-    let asked = ListedPolicies { page, path_prefix, built_in, customer, only_attached, usage };
+    let asked = ListPoliciesParams { page, path_prefix, built_in, customer, only_attached, usage };
     Ok(IdentityRequest::new(Entity::Account, asked))
 }
 
@@ -244,7 +244,7 @@ pub(crate) fn list_policy_versions(
 pub(crate) fn list_entities_for_policy(
     input: ListEntitiesForPolicyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<ListedHolders>, ApiError> {
+) -> Result<IdentityRequest<ListEntitiesParams>, ApiError> {
     /// AWS's entity types. The last two never hold a policy here, so they match nothing.
     const KINDS: &[(&str, IdentityKind)] = &[
         ("User", IdentityKind::User),
@@ -260,13 +260,13 @@ pub(crate) fn list_entities_for_policy(
     let usage = constraints.one_of("policyUsageFilter", input.policy_usage_filter.as_deref(), USAGES);
     let page = take_page(&mut constraints, input.max_items, input.marker);
     constraints.finish()?;
-    Ok(IdentityRequest::new(policy(&arn), ListedHolders { page, path_prefix, kind, usage }))
+    Ok(IdentityRequest::new(policy(&arn), ListEntitiesParams { page, path_prefix, kind, usage }))
 }
 
 macro_rules! attached {
     ($($take:ident, $entity:ident, $named:ident, $member:ident, $usage:ident: $($function:ident($input:ty)),+;)+) => {$($(
         #[doc = concat!("Parses ", stringify!($function), ".")]
-        pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<AttachedAsked>, ApiError> {
+        pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<AttachmentParams>, ApiError> {
             let mut constraints = Constraints::default();
             let owner = $take(&mut constraints, input.$named);
             let policy_arn = $member(&mut constraints, input.$member);
@@ -274,7 +274,7 @@ macro_rules! attached {
             if !is_arn(&policy_arn) {
                 return Err(ApiError::new(ErrorCode::Validation, NO_ARN));
             }
-            Ok(IdentityRequest::new($entity(&owner)?, AttachedAsked { policy_arn, usage: Usage::$usage }))
+            Ok(IdentityRequest::new($entity(&owner)?, AttachmentParams { policy_arn, usage: Usage::$usage }))
         }
     )+)+};
 }
@@ -303,13 +303,13 @@ attached! {
 macro_rules! attachments {
     ($($take:ident, $entity:ident, $named:ident: $list:ident($input:ty);)+) => {$(
         #[doc = concat!("Parses ", stringify!($list), ".")]
-        pub(crate) fn $list(input: $input, _: &Namespace) -> Result<IdentityRequest<ListedAttachments>, ApiError> {
+        pub(crate) fn $list(input: $input, _: &Namespace) -> Result<IdentityRequest<ListAttachmentsParams>, ApiError> {
             let mut constraints = Constraints::default();
             let owner = $take(&mut constraints, input.$named);
             let path_prefix = take_policy_path_prefix(&mut constraints, input.path_prefix);
             let page = take_page(&mut constraints, input.max_items, input.marker);
             constraints.finish()?;
-            Ok(IdentityRequest::new($entity(&owner)?, ListedAttachments { page, path_prefix }))
+            Ok(IdentityRequest::new($entity(&owner)?, ListAttachmentsParams { page, path_prefix }))
         }
     )+};
 }

@@ -13,22 +13,22 @@ use crate::iam::messages::{
     ListMFADeviceTagsInput, ListMFADevicesInput, ListVirtualMFADevicesInput, ResyncMFADeviceInput, TagMFADeviceInput,
     UntagMFADeviceInput,
 };
-use crate::sts::mfa::draw_seed;
+use crate::sts::mfa::generate_seed;
 use crate::sts::validate::{SERIAL, SERIAL_CHARS, take_digits};
 
 /// The allowed length of a device name, limited so that its ARN fits.
 const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=128;
 
-pub(crate) struct NewMfaDeviceAsked {
+pub(crate) struct NewMfaDeviceParams {
     pub(crate) name: String,
     pub(crate) serial: Arc<str>,
     pub(crate) seed: Plaintext,
     pub(crate) tags: Vec<Tag>,
 }
 
-impl fmt::Debug for NewMfaDeviceAsked {
+impl fmt::Debug for NewMfaDeviceParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("NewMfaDeviceAsked")
+        f.write_str("NewMfaDeviceParams")
     }
 }
 
@@ -47,11 +47,11 @@ impl fmt::Debug for TwoCodes {
 
 /// A device's serial number.
 #[derive(Debug)]
-pub(crate) struct MfaDeviceAsked(pub(crate) Arc<str>);
+pub(crate) struct MfaDeviceSerial(pub(crate) Arc<str>);
 
 /// The parameters of ListVirtualMFADevices.
 #[derive(Debug)]
-pub(crate) struct ListedMfaDevices {
+pub(crate) struct ListMfaDevicesParams {
     pub(crate) page: Page,
     /// If set, lists only assigned devices (`true`) or only unassigned ones (`false`).
     pub(crate) assigned: Option<bool>,
@@ -64,7 +64,7 @@ pub(crate) fn no_such_device(serial: &str) -> ApiError {
 pub(crate) fn create_virtual_mfa_device(
     input: CreateVirtualMFADeviceInput,
     namespace: &Namespace,
-) -> Result<IdentityRequest<NewMfaDeviceAsked>, ApiError> {
+) -> Result<IdentityRequest<NewMfaDeviceParams>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
     let name = take_name(&mut constraints, "virtualMFADeviceName", input.virtual_mfa_device_name, NAME_CHARS);
@@ -75,18 +75,18 @@ pub(crate) fn create_virtual_mfa_device(
     if !SERIAL_CHARS.contains(&serial.len()) {
         return Err(ApiError::new(ErrorCode::InvalidInput, "The combined path and name of the device are too long."));
     }
-    let asked = NewMfaDeviceAsked { name, serial: serial.as_str().into(), seed: draw_seed(), tags };
+    let asked = NewMfaDeviceParams { name, serial: serial.as_str().into(), seed: generate_seed(), tags };
     Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))
 }
 
 pub(crate) fn delete_virtual_mfa_device(
     input: DeleteVirtualMFADeviceInput,
     _: &Namespace,
-) -> Result<IdentityRequest<MfaDeviceAsked>, ApiError> {
+) -> Result<IdentityRequest<MfaDeviceSerial>, ApiError> {
     let mut constraints = Constraints::default();
     let serial = take_serial(&mut constraints, input.serial_number);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::MfaDevice(serial.clone()), MfaDeviceAsked(serial.into())))
+    Ok(IdentityRequest::new(Entity::MfaDevice(serial.clone()), MfaDeviceSerial(serial.into())))
 }
 
 pub(crate) fn enable_mfa_device(
@@ -121,12 +121,12 @@ fn two_codes(
 pub(crate) fn deactivate_mfa_device(
     input: DeactivateMFADeviceInput,
     _: &Namespace,
-) -> Result<IdentityRequest<MfaDeviceAsked>, ApiError> {
+) -> Result<IdentityRequest<MfaDeviceSerial>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
     let serial = take_serial(&mut constraints, input.serial_number);
     constraints.finish()?;
-    Ok(IdentityRequest::new(user_or_caller(name)?, MfaDeviceAsked(serial.into())))
+    Ok(IdentityRequest::new(user_or_caller(name)?, MfaDeviceSerial(serial.into())))
 }
 
 pub(crate) fn list_mfa_devices(input: ListMFADevicesInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
@@ -140,17 +140,17 @@ pub(crate) fn list_mfa_devices(input: ListMFADevicesInput, _: &Namespace) -> Res
 pub(crate) fn list_virtual_mfa_devices(
     input: ListVirtualMFADevicesInput,
     _: &Namespace,
-) -> Result<IdentityRequest<ListedMfaDevices>, ApiError> {
+) -> Result<IdentityRequest<ListMfaDevicesParams>, ApiError> {
     let mut constraints = Constraints::default();
     let known = [("Assigned", Some(true)), ("Unassigned", Some(false)), ("Any", None)];
     let assigned = constraints.one_of("assignmentStatus", input.assignment_status.as_deref(), &known);
     let page = take_page(&mut constraints, input.max_items, input.marker);
     constraints.finish()?;
-    Ok(IdentityRequest::new(Entity::Account, ListedMfaDevices { page, assigned: assigned.flatten() }))
+    Ok(IdentityRequest::new(Entity::Account, ListMfaDevicesParams { page, assigned: assigned.flatten() }))
 }
 
 pub(crate) fn tag_mfa_device(input: TagMFADeviceInput, _: &Namespace) -> Result<IdentityRequest<Vec<Tag>>, ApiError> {
-    let request = about(input.serial_number, |constraints| tags::take(constraints, input.tags))?;
+    let request = device_request(input.serial_number, |constraints| tags::take(constraints, input.tags))?;
     tags::check(&request)?;
     Ok(request)
 }
@@ -159,18 +159,21 @@ pub(crate) fn untag_mfa_device(
     input: UntagMFADeviceInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Vec<Arc<str>>>, ApiError> {
-    about(input.serial_number, |constraints| tags::take_keys(constraints, input.tag_keys))
+    device_request(input.serial_number, |constraints| tags::take_keys(constraints, input.tag_keys))
 }
 
 pub(crate) fn list_mfa_device_tags(
     input: ListMFADeviceTagsInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Page>, ApiError> {
-    about(input.serial_number, |constraints| take_page(constraints, input.max_items, input.marker))
+    device_request(input.serial_number, |constraints| take_page(constraints, input.max_items, input.marker))
 }
 
 /// Parses a request that targets a device.
-fn about<T>(serial: Option<String>, take: impl FnOnce(&mut Constraints) -> T) -> Result<IdentityRequest<T>, ApiError> {
+fn device_request<T>(
+    serial: Option<String>,
+    take: impl FnOnce(&mut Constraints) -> T,
+) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let serial = take_serial(&mut constraints, serial);
     let asked = take(&mut constraints);

@@ -30,38 +30,38 @@ use types::{ApiError, ErrorCode, GroupName, IamPath, PolicyName, RoleName, UserN
 use crate::pipeline::validate::{Constraints, Pattern};
 
 pub(crate) use access_keys::{
-    AccessKeyAsked, NewAccessKey, create_access_key, delete_access_key, draw_secret, get_access_key_last_used,
-    list_access_keys, no_such_key, update_access_key,
+    AccessKeyParams, NewAccessKey, create_access_key, delete_access_key, generate_secret_access_key,
+    get_access_key_last_used, list_access_keys, no_such_key, update_access_key,
 };
 pub(crate) use certificates::{BoundCertificate, bind_certificate, list_certificate_bindings, unbind_certificate};
-pub(crate) use condition_keys::Facts;
-pub(crate) use explain::{AskedObject, DecisionAsked, explain_decision};
+pub(crate) use condition_keys::RequestConditionKeys;
+pub(crate) use explain::{ExplainParams, ExplainedResource, explain_decision};
 pub(crate) use groups::{
-    Membership, NewGroupAsked, RenamedGroup, add_user_to_group, create_group, delete_group, get_group, list_groups,
+    Membership, NewGroupParams, RenamedGroup, add_user_to_group, create_group, delete_group, get_group, list_groups,
     list_groups_for_user, remove_user_from_group, update_group,
 };
 pub(crate) use inline_policies::{
-    InlineNamed, InlinePut, delete_group_policy, delete_role_policy, delete_user_policy, get_group_policy,
-    get_role_policy, get_user_policy, list_group_policies, list_role_policies, list_user_policies, put_group_policy,
-    put_role_policy, put_user_policy,
+    InlinePolicyParams, PutInlinePolicyParams, delete_group_policy, delete_role_policy, delete_user_policy,
+    get_group_policy, get_role_policy, get_user_policy, list_group_policies, list_role_policies, list_user_policies,
+    put_group_policy, put_role_policy, put_user_policy,
 };
-pub(crate) use login_profiles::{PasswordAsked, on_login_profile};
+pub(crate) use login_profiles::{PasswordParams, on_login_profile};
 pub(crate) use managed_policies::{
-    AttachedAsked, ListedAttachments, ListedHolders, ListedPolicies, NewPolicyAsked, NewVersion, Usage, VersionAsked,
-    attach_group_policy, attach_role_policy, attach_user_policy, create_policy, create_policy_version, delete_policy,
-    delete_policy_version, delete_role_permissions_boundary, delete_user_permissions_boundary, detach_group_policy,
-    detach_role_policy, detach_user_policy, get_policy, get_policy_version, list_attached_group_policies,
-    list_attached_role_policies, list_attached_user_policies, list_entities_for_policy, list_policies,
-    list_policy_versions, no_such_version, put_role_permissions_boundary, put_user_permissions_boundary,
-    set_default_policy_version,
+    AttachmentParams, ListAttachmentsParams, ListEntitiesParams, ListPoliciesParams, NewPolicyParams, NewVersion,
+    PolicyVersionParams, Usage, attach_group_policy, attach_role_policy, attach_user_policy, create_policy,
+    create_policy_version, delete_policy, delete_policy_version, delete_role_permissions_boundary,
+    delete_user_permissions_boundary, detach_group_policy, detach_role_policy, detach_user_policy, get_policy,
+    get_policy_version, list_attached_group_policies, list_attached_role_policies, list_attached_user_policies,
+    list_entities_for_policy, list_policies, list_policy_versions, no_such_version, put_role_permissions_boundary,
+    put_user_permissions_boundary, set_default_policy_version,
 };
 pub(crate) use mfa_devices::{
-    ListedMfaDevices, MfaDeviceAsked, NewMfaDeviceAsked, TwoCodes, create_virtual_mfa_device, deactivate_mfa_device,
-    delete_virtual_mfa_device, enable_mfa_device, list_mfa_device_tags, list_mfa_devices, list_virtual_mfa_devices,
-    no_such_device, resync_mfa_device, tag_mfa_device, untag_mfa_device,
+    ListMfaDevicesParams, MfaDeviceSerial, NewMfaDeviceParams, TwoCodes, create_virtual_mfa_device,
+    deactivate_mfa_device, delete_virtual_mfa_device, enable_mfa_device, list_mfa_device_tags, list_mfa_devices,
+    list_virtual_mfa_devices, no_such_device, resync_mfa_device, tag_mfa_device, untag_mfa_device,
 };
 pub(crate) use oidc_providers::{
-    ApiServerAsked, ClientId, KeySource, NewProviderAsked, Thumbprints, add_client_id_to_open_id_connect_provider,
+    ApiServerParams, ClientId, KeySource, NewProviderParams, Thumbprints, add_client_id_to_open_id_connect_provider,
     create_open_id_connect_provider, delete_open_id_connect_provider, get_open_id_connect_provider,
     list_open_id_connect_provider_tags, list_open_id_connect_providers, no_such_provider,
     remove_client_id_from_open_id_connect_provider, tag_open_id_connect_provider, untag_open_id_connect_provider,
@@ -70,20 +70,20 @@ pub(crate) use oidc_providers::{
 };
 pub(crate) use revoke_sessions::{revoke_role_sessions, revoke_user_sessions};
 pub(crate) use roles::{
-    ChangedRole, NewRoleAsked, create_role, delete_role, get_role, list_roles, update_assume_role_policy, update_role,
-    update_role_description,
+    NewRoleParams, UpdateRoleParams, create_role, delete_role, get_role, list_roles, update_assume_role_policy,
+    update_role, update_role_description,
 };
 pub(crate) use simulate::{
-    GivenPolicies, Simulated, get_account_summary, get_context_keys_for_custom_policy,
-    get_context_keys_for_principal_policy, read_simulated, simulate_custom_policy, simulate_principal_policy,
+    ContextKeysParams, SimulationParams, get_account_summary, get_context_keys_for_custom_policy,
+    get_context_keys_for_principal_policy, parse_simulated_policy, simulate_custom_policy, simulate_principal_policy,
 };
-pub(crate) use stubs::{AbsentAsked, on_absent};
+pub(crate) use stubs::{AbsentResourceParams, absent_resource};
 pub(crate) use tags::{
     list_policy_tags, list_role_tags, list_user_tags, tag_policy, tag_role, tag_user, untag_policy, untag_role,
     untag_user,
 };
 pub(crate) use target::{Entity, IdentityRequest};
-pub(crate) use users::{NewUserAsked, RenamedUser, create_user, delete_user, get_user, list_users, update_user};
+pub(crate) use users::{NewUserParams, RenamedUser, create_user, delete_user, get_user, list_users, update_user};
 
 /// The allowed range and the default of a role's maximum session duration, in seconds.
 const SESSION_SECS: std::ops::RangeInclusive<i64> = 3_600..=43_200;
@@ -97,7 +97,7 @@ const MARKER_CHARS: std::ops::RangeInclusive<usize> = 1..=320;
 const PAGE_ENTRIES: std::ops::RangeInclusive<i64> = 1..=1_000;
 const DEFAULT_PAGE_ENTRIES: usize = 100;
 
-const NAME: Pattern = Pattern { shown: r"[\w+=,.@-]+", matches: is_of_names };
+const NAME: Pattern = Pattern { shown: r"[\w+=,.@-]+", matches: has_only_name_chars };
 const PATH: Pattern =
     Pattern { shown: r"(\u002F)|(\u002F[\u0021-\u007E]+\u002F)", matches: |text| IamPath::parse(text).is_ok() };
 const PATH_PREFIX: Pattern = Pattern {
@@ -115,7 +115,7 @@ const DESCRIPTION: Pattern = Pattern {
 const MARKER: Pattern =
     Pattern { shown: r"[\u0020-\u00FF]+", matches: |text| text.chars().all(|c| ('\u{20}'..='\u{ff}').contains(&c)) };
 
-pub(crate) fn is_of_names(text: &str) -> bool {
+pub(crate) fn has_only_name_chars(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte))
 }
 
@@ -130,7 +130,7 @@ pub(crate) struct Page {
 
 /// Pagination parameters with a path prefix filter.
 #[derive(Debug)]
-pub(crate) struct ListedUnder {
+pub(crate) struct ListByPathParams {
     pub(crate) page: Page,
     pub(crate) path_prefix: String,
 }
@@ -144,13 +144,13 @@ fn take_page(constraints: &mut Constraints, max_items: Option<i64>, marker: Opti
     Page { limit: limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(DEFAULT_PAGE_ENTRIES), marker }
 }
 
-fn take_under(
+fn take_list_by_path(
     constraints: &mut Constraints,
     path_prefix: Option<String>,
     max_items: Option<i64>,
     marker: Option<String>,
-) -> ListedUnder {
-    ListedUnder {
+) -> ListByPathParams {
+    ListByPathParams {
         path_prefix: take_path_prefix(constraints, path_prefix),
         page: take_page(constraints, max_items, marker),
     }
@@ -280,6 +280,6 @@ fn read_document(text: String, kind: Kind) -> Result<(Arc<str>, Policy), ApiErro
 }
 
 /// Returns random bytes for a unique ID.
-fn drawn() -> [u8; 17] {
+fn random_id_bytes() -> [u8; 17] {
     key_service::random()
 }

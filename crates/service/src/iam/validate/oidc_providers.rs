@@ -31,7 +31,7 @@ pub(crate) struct KeySource {
 
 /// The Kubernetes API server that reviews a provider's tokens.
 #[derive(Debug)]
-pub(crate) struct ApiServerAsked {
+pub(crate) struct ApiServerParams {
     /// The URL, without a trailing slash.
     pub(crate) server: Arc<str>,
     pub(crate) credential: Plaintext,
@@ -39,7 +39,7 @@ pub(crate) struct ApiServerAsked {
 }
 
 #[derive(Debug)]
-pub(crate) struct NewProviderAsked {
+pub(crate) struct NewProviderParams {
     pub(crate) arn: Arc<str>,
     pub(crate) url: Arc<str>,
     pub(crate) token_issuer: Option<Arc<str>>,
@@ -64,11 +64,11 @@ pub(crate) fn no_such_provider(arn: &str) -> ApiError {
 pub(crate) fn create_open_id_connect_provider(
     input: CreateOpenIDConnectProviderInput,
     namespace: &Namespace,
-) -> Result<IdentityRequest<NewProviderAsked>, ApiError> {
+) -> Result<IdentityRequest<NewProviderParams>, ApiError> {
     let mut constraints = Constraints::default();
     let url = constraints.required("url", input.url, URL_CHARS);
     let client_ids = input.client_id_list.unwrap_or_default();
-    constraints.members("clientIDList", Some(client_ids.len()), 0..=limits::CLIENT_IDS_PER_PROVIDER);
+    constraints.list_length("clientIDList", Some(client_ids.len()), 0..=limits::CLIENT_IDS_PER_PROVIDER);
     constraints.each("clientIDList", &client_ids, URL_CHARS, None);
     let thumbprints = take_thumbprints(&mut constraints, input.thumbprint_list.unwrap_or_default());
     let tags = tags::take(&mut constraints, Some(input.tags.unwrap_or_default()));
@@ -96,7 +96,7 @@ pub(crate) fn create_open_id_connect_provider(
             unique.push(id.into());
         }
     }
-    let asked = NewProviderAsked {
+    let asked = NewProviderParams {
         arn: arn.as_str().into(),
         source: key_source(input.keys, input.keys_url, input.authorities)?,
         // Normalize: an issuer equal to the URL is the same as none.
@@ -113,14 +113,14 @@ pub(crate) fn get_open_id_connect_provider(
     input: GetOpenIDConnectProviderInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<()>, ApiError> {
-    about(input.open_id_connect_provider_arn, |_| ())
+    provider_request(input.open_id_connect_provider_arn, |_| ())
 }
 
 pub(crate) fn delete_open_id_connect_provider(
     input: DeleteOpenIDConnectProviderInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<()>, ApiError> {
-    about(input.open_id_connect_provider_arn, |_| ())
+    provider_request(input.open_id_connect_provider_arn, |_| ())
 }
 
 pub(crate) fn list_open_id_connect_providers(
@@ -134,21 +134,21 @@ pub(crate) fn add_client_id_to_open_id_connect_provider(
     input: AddClientIDToOpenIDConnectProviderInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<ClientId>, ApiError> {
-    about(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
+    provider_request(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
 }
 
 pub(crate) fn remove_client_id_from_open_id_connect_provider(
     input: RemoveClientIDFromOpenIDConnectProviderInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<ClientId>, ApiError> {
-    about(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
+    provider_request(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
 }
 
 pub(crate) fn update_open_id_connect_provider_thumbprint(
     input: UpdateOpenIDConnectProviderThumbprintInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Thumbprints>, ApiError> {
-    about(input.open_id_connect_provider_arn, |constraints| {
+    provider_request(input.open_id_connect_provider_arn, |constraints| {
         if input.thumbprint_list.is_none() {
             constraints.null("thumbprintList");
         }
@@ -161,15 +161,15 @@ pub(crate) fn update_open_id_connect_provider_keys(
     _: &Namespace,
 ) -> Result<IdentityRequest<KeySource>, ApiError> {
     let source = key_source(input.keys, input.keys_url, input.authorities);
-    let request = about(input.open_id_connect_provider_arn, |_| ())?;
+    let request = provider_request(input.open_id_connect_provider_arn, |_| ())?;
     Ok(IdentityRequest::new(request.entity, source?))
 }
 
 pub(crate) fn update_open_id_connect_provider_token_review(
     input: UpdateOpenIDConnectProviderTokenReviewInput,
     _: &Namespace,
-) -> Result<IdentityRequest<Option<ApiServerAsked>>, ApiError> {
-    let request = about(input.open_id_connect_provider_arn, |_| ())?;
+) -> Result<IdentityRequest<Option<ApiServerParams>>, ApiError> {
+    let request = provider_request(input.open_id_connect_provider_arn, |_| ())?;
     let Some(server) = input.server else {
         return match (input.server_credential, input.authorities) {
             (None, None) => Ok(IdentityRequest::new(request.entity, None)),
@@ -188,7 +188,7 @@ pub(crate) fn update_open_id_connect_provider_token_review(
     let credential = credential.filter(is_token).ok_or_else(|| {
         invalid("The API server credential must be a service account token of 4 to 20,000 characters.")
     })?;
-    let asked = ApiServerAsked {
+    let asked = ApiServerParams {
         server: server.trim_end_matches('/').into(),
         credential,
         authorities: authorities(input.authorities)?,
@@ -200,7 +200,8 @@ pub(crate) fn tag_open_id_connect_provider(
     input: TagOpenIDConnectProviderInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Vec<Tag>>, ApiError> {
-    let request = about(input.open_id_connect_provider_arn, |constraints| tags::take(constraints, input.tags))?;
+    let request =
+        provider_request(input.open_id_connect_provider_arn, |constraints| tags::take(constraints, input.tags))?;
     tags::check(&request)?;
     Ok(request)
 }
@@ -209,18 +210,23 @@ pub(crate) fn untag_open_id_connect_provider(
     input: UntagOpenIDConnectProviderInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Vec<Arc<str>>>, ApiError> {
-    about(input.open_id_connect_provider_arn, |constraints| tags::take_keys(constraints, input.tag_keys))
+    provider_request(input.open_id_connect_provider_arn, |constraints| tags::take_keys(constraints, input.tag_keys))
 }
 
 pub(crate) fn list_open_id_connect_provider_tags(
     input: ListOpenIDConnectProviderTagsInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<Page>, ApiError> {
-    about(input.open_id_connect_provider_arn, |constraints| take_page(constraints, input.max_items, input.marker))
+    provider_request(input.open_id_connect_provider_arn, |constraints| {
+        take_page(constraints, input.max_items, input.marker)
+    })
 }
 
 /// Parses a request that targets an existing provider.
-fn about<T>(arn: Option<String>, take: impl FnOnce(&mut Constraints) -> T) -> Result<IdentityRequest<T>, ApiError> {
+fn provider_request<T>(
+    arn: Option<String>,
+    take: impl FnOnce(&mut Constraints) -> T,
+) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let arn = take_arn(&mut constraints, "openIDConnectProviderArn", arn);
     let asked = take(&mut constraints);
@@ -233,7 +239,7 @@ fn take_client_id(constraints: &mut Constraints, given: Option<String>) -> Clien
 }
 
 fn take_thumbprints(constraints: &mut Constraints, given: Vec<String>) -> Vec<Arc<str>> {
-    constraints.members("thumbprintList", Some(given.len()), 0..=limits::THUMBPRINTS_PER_PROVIDER);
+    constraints.list_length("thumbprintList", Some(given.len()), 0..=limits::THUMBPRINTS_PER_PROVIDER);
     constraints.each("thumbprintList", &given, THUMBPRINT_CHARS, None);
     given.into_iter().map(Arc::from).collect()
 }

@@ -7,8 +7,8 @@ use types::{ApiError, IamPath, IdentityKind, Namespace, RoleName, Tag, UniqueId}
 
 use super::target::{Entity, IdentityRequest};
 use super::{
-    Constraints, DEFAULT_SESSION_SECS, ListedUnder, SESSION_SECS, document, drawn, new_name, path, tags, take_arn,
-    take_description, take_document, take_name, take_path, take_under,
+    Constraints, DEFAULT_SESSION_SECS, ListByPathParams, SESSION_SECS, document, new_name, path, random_id_bytes, tags,
+    take_arn, take_description, take_document, take_list_by_path, take_name, take_path,
 };
 use crate::iam::messages::{
     CreateRoleInput, DeleteRoleInput, GetRoleInput, ListRolesInput, UpdateAssumeRolePolicyInput,
@@ -16,7 +16,7 @@ use crate::iam::messages::{
 };
 
 #[derive(Debug)]
-pub(crate) struct NewRoleAsked {
+pub(crate) struct NewRoleParams {
     pub(crate) id: UniqueId,
     pub(crate) name: RoleName,
     pub(crate) path: IamPath,
@@ -29,13 +29,13 @@ pub(crate) struct NewRoleAsked {
 }
 
 #[derive(Debug)]
-pub(crate) struct ChangedRole {
+pub(crate) struct UpdateRoleParams {
     /// An empty string removes the description.
     pub(crate) description: Option<Arc<str>>,
     pub(crate) max_session_secs: Option<u32>,
 }
 
-pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<IdentityRequest<NewRoleAsked>, ApiError> {
+pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<IdentityRequest<NewRoleParams>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
     let name = take_role(&mut constraints, input.role_name);
@@ -47,8 +47,8 @@ pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<Ident
     constraints.finish()?;
     tags::check(&tags)?;
     let (name, path) = (new_name(&name, RoleName::parse)?, path(input.path.as_ref())?);
-    let asked = NewRoleAsked {
-        id: UniqueId::new(IdentityKind::Role, drawn()),
+    let asked = NewRoleParams {
+        id: UniqueId::new(IdentityKind::Role, random_id_bytes()),
         trust: document(trust, Kind::Trust)?,
         description: input.description.filter(|text| !text.is_empty()).map(Arc::from),
         max_session_secs: max_session_secs.unwrap_or(DEFAULT_SESSION_SECS),
@@ -75,27 +75,30 @@ fn named(name: Option<String>) -> Result<IdentityRequest<()>, ApiError> {
     Ok(IdentityRequest::new(role(&name)?, ()))
 }
 
-pub(crate) fn list_roles(input: ListRolesInput, _: &Namespace) -> Result<IdentityRequest<ListedUnder>, ApiError> {
+pub(crate) fn list_roles(input: ListRolesInput, _: &Namespace) -> Result<IdentityRequest<ListByPathParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let asked = take_under(&mut constraints, input.path_prefix, input.max_items, input.marker);
+    let asked = take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
     constraints.finish()?;
     Ok(IdentityRequest::new(Entity::Account, asked))
 }
 
-pub(crate) fn update_role(input: UpdateRoleInput, _: &Namespace) -> Result<IdentityRequest<ChangedRole>, ApiError> {
+pub(crate) fn update_role(
+    input: UpdateRoleInput,
+    _: &Namespace,
+) -> Result<IdentityRequest<UpdateRoleParams>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_role(&mut constraints, input.role_name);
     take_description(&mut constraints, input.description.as_ref());
     let max_session_secs = take_session_secs(&mut constraints, input.max_session_duration);
     constraints.finish()?;
-    let asked = ChangedRole { description: input.description.map(Arc::from), max_session_secs };
+    let asked = UpdateRoleParams { description: input.description.map(Arc::from), max_session_secs };
     Ok(IdentityRequest::new(role(&name)?, asked))
 }
 
 pub(crate) fn update_role_description(
     input: UpdateRoleDescriptionInput,
     _: &Namespace,
-) -> Result<IdentityRequest<ChangedRole>, ApiError> {
+) -> Result<IdentityRequest<UpdateRoleParams>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_role(&mut constraints, input.role_name);
     match &input.description {
@@ -103,7 +106,7 @@ pub(crate) fn update_role_description(
         None => constraints.null("description"),
     }
     constraints.finish()?;
-    let asked = ChangedRole { description: input.description.map(Arc::from), max_session_secs: None };
+    let asked = UpdateRoleParams { description: input.description.map(Arc::from), max_session_secs: None };
     Ok(IdentityRequest::new(role(&name)?, asked))
 }
 

@@ -30,7 +30,7 @@ const TOO_MANY: &str =
 /// The parameters of a simulation. Policies are not parsed yet, because parsing as many as fit in a request takes many
 /// time slices.
 #[derive(Debug)]
-pub(crate) struct Simulated {
+pub(crate) struct SimulationParams {
     /// The policies supplied in the request.
     pub(crate) policies: Vec<String>,
     pub(crate) boundary: Option<String>,
@@ -44,14 +44,14 @@ pub(crate) struct Simulated {
     pub(crate) page: Page,
 }
 
-/// The policies whose condition keys are requested. As in [`Simulated`], they are not parsed yet.
+/// The policies whose condition keys are requested. As in [`SimulationParams`], they are not parsed yet.
 #[derive(Debug)]
-pub(crate) struct GivenPolicies {
+pub(crate) struct ContextKeysParams {
     pub(crate) policies: Vec<String>,
 }
 
 /// The fields shared by both simulation operations.
-struct Common {
+struct SimulationFields {
     policies: Option<Vec<String>>,
     boundaries: Option<Vec<String>>,
     actions: Option<Vec<String>>,
@@ -68,13 +68,13 @@ struct Common {
 pub(crate) fn simulate_custom_policy(
     input: SimulateCustomPolicyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<Simulated>, ApiError> {
+) -> Result<IdentityRequest<SimulationParams>, ApiError> {
     let mut constraints = Constraints::default();
     if input.policy_input_list.is_none() {
         constraints.null("policyInputList");
     }
     let has_organization = input.ordered_organization_policy_input_list.is_some_and(|list| !list.is_empty());
-    let simulated = Common {
+    let simulated = SimulationFields {
         policies: input.policy_input_list,
         boundaries: input.permissions_boundary_policy_input_list,
         actions: input.action_names,
@@ -97,11 +97,11 @@ pub(crate) fn simulate_custom_policy(
 pub(crate) fn simulate_principal_policy(
     input: SimulatePrincipalPolicyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<Simulated>, ApiError> {
+) -> Result<IdentityRequest<SimulationParams>, ApiError> {
     let mut constraints = Constraints::default();
     let source = constraints.required("policySourceArn", input.policy_source_arn, ARN_CHARS);
     let excludes = input.policy_exclusion_list.is_some_and(|list| !list.is_empty());
-    let simulated = Common {
+    let simulated = SimulationFields {
         policies: input.policy_input_list,
         boundaries: input.permissions_boundary_policy_input_list,
         actions: input.action_names,
@@ -124,7 +124,7 @@ pub(crate) fn simulate_principal_policy(
 pub(crate) fn get_context_keys_for_custom_policy(
     input: GetContextKeysForCustomPolicyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<GivenPolicies>, ApiError> {
+) -> Result<IdentityRequest<ContextKeysParams>, ApiError> {
     let mut constraints = Constraints::default();
     if input.policy_input_list.is_none() {
         constraints.null("policyInputList");
@@ -137,7 +137,7 @@ pub(crate) fn get_context_keys_for_custom_policy(
 pub(crate) fn get_context_keys_for_principal_policy(
     input: GetContextKeysForPrincipalPolicyInput,
     _: &Namespace,
-) -> Result<IdentityRequest<GivenPolicies>, ApiError> {
+) -> Result<IdentityRequest<ContextKeysParams>, ApiError> {
     let mut constraints = Constraints::default();
     let source = constraints.required("policySourceArn", input.policy_source_arn, ARN_CHARS);
     let given = take_given(&mut constraints, input.policy_input_list);
@@ -145,14 +145,14 @@ pub(crate) fn get_context_keys_for_principal_policy(
     Ok(IdentityRequest::new(Entity::Source(source), given))
 }
 
-fn take_given(constraints: &mut Constraints, given: Option<Vec<String>>) -> GivenPolicies {
+fn take_given(constraints: &mut Constraints, given: Option<Vec<String>>) -> ContextKeysParams {
     let policies = given.unwrap_or_default();
     take_policies(constraints, "policyInputList", &policies);
-    GivenPolicies { policies }
+    ContextKeysParams { policies }
 }
 
 fn take_policies(constraints: &mut Constraints, member: &str, policies: &[String]) {
-    constraints.members(member, Some(policies.len()), 0..=POLICIES);
+    constraints.list_length(member, Some(policies.len()), 0..=POLICIES);
     constraints.each(member, policies, DOCUMENT_CHARS, Some(&DOCUMENT));
 }
 
@@ -160,21 +160,21 @@ pub(crate) fn get_account_summary(_: GetAccountSummaryInput, _: &Namespace) -> R
     Ok(IdentityRequest::new(Entity::Account, ()))
 }
 
-impl Common {
-    fn parse(self, mut constraints: Constraints) -> Result<Simulated, ApiError> {
+impl SimulationFields {
+    fn parse(self, mut constraints: Constraints) -> Result<SimulationParams, ApiError> {
         let (policies, mut boundaries) = (self.policies.unwrap_or_default(), self.boundaries.unwrap_or_default());
         for (member, list) in [("policyInputList", &policies), ("permissionsBoundaryPolicyInputList", &boundaries)] {
             take_policies(&mut constraints, member, list);
         }
         match &self.actions {
             Some(actions) => {
-                constraints.members("actionNames", Some(actions.len()), 0..=ACTIONS);
+                constraints.list_length("actionNames", Some(actions.len()), 0..=ACTIONS);
                 constraints.each("actionNames", actions, 3..=128, None);
             }
             None => constraints.null("actionNames"),
         }
         let resources = self.resources.filter(|list| !list.is_empty()).unwrap_or_else(|| vec!["*".to_owned()]);
-        constraints.members("resourceArns", Some(resources.len()), 0..=RESOURCES);
+        constraints.list_length("resourceArns", Some(resources.len()), 0..=RESOURCES);
         constraints.each("resourceArns", &resources, 1..=2_048, None);
         if let Some(document) = &self.resource_policy {
             constraints.text("resourcePolicy", Some(document.clone()), DOCUMENT_CHARS);
@@ -184,12 +184,12 @@ impl Common {
         let caller_arn = constraints.text("callerArn", self.caller_arn, 1..=2_048);
         constraints.text("resourceHandlingOption", self.handling, 1..=64);
         let entries = self.entries.unwrap_or_default();
-        constraints.members("contextEntries", Some(entries.len()), 0..=ENTRIES);
+        constraints.list_length("contextEntries", Some(entries.len()), 0..=ENTRIES);
         for (position, entry) in entries.iter().take(ENTRIES).enumerate() {
             let member = format!("contextEntries.{}.member", position + 1);
             constraints.text(&format!("{member}.contextKeyName"), entry.context_key_name.clone(), 5..=256);
             let values = entry.context_key_values.as_ref().map(Vec::len);
-            constraints.members(&format!("{member}.contextKeyValues"), values, 0..=VALUES);
+            constraints.list_length(&format!("{member}.contextKeyValues"), values, 0..=VALUES);
         }
         let page = take_page(&mut constraints, self.max_items, self.marker);
         constraints.finish()?;
@@ -201,7 +201,7 @@ impl Common {
         if boundaries.len() > 1 {
             return Err(invalid(ONE_BOUNDARY));
         }
-        Ok(Simulated {
+        Ok(SimulationParams {
             policies,
             boundary: boundaries.pop(),
             resource_policy: self.resource_policy,
@@ -216,7 +216,7 @@ impl Common {
 }
 
 /// Parses a policy for a simulation. The size limit for stored policies does not apply.
-pub(crate) fn read_simulated(text: &str, kind: Kind) -> Result<Policy, ApiError> {
+pub(crate) fn parse_simulated_policy(text: &str, kind: Kind) -> Result<Policy, ApiError> {
     Policy::parse(text, kind).map_err(|malformed| {
         let text = format!(
             "Syntax errors in policy: {} (line {}, column {}).",

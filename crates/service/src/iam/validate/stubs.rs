@@ -1,6 +1,6 @@
 //! Parsing of IAM operations on resource types that never exist in a cluster.
 
-use api::{Absent, AbsentInput, NoneThere, Subject};
+use api::{Absent, AbsentInput, StubResponse, Subject};
 use types::{ApiError, Namespace};
 
 use super::Constraints;
@@ -13,20 +13,20 @@ const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
 
 /// A request for a resource that never exists.
 #[derive(Debug)]
-pub(crate) struct AbsentAsked {
+pub(crate) struct AbsentResourceParams {
     /// `None` for listings, and for resources of which the subject has at most one.
     pub(crate) name: Option<String>,
 }
 
 /// Parses an operation on a resource type that never exists in a cluster.
-pub(crate) fn on_absent(
+pub(crate) fn absent_resource(
     absent: &Absent,
     mut input: AbsentInput,
     namespace: &Namespace,
-) -> Result<IdentityRequest<AbsentAsked>, ApiError> {
+) -> Result<IdentityRequest<AbsentResourceParams>, ApiError> {
     let mut constraints = Constraints::default();
     let name = match absent.answer {
-        NoneThere::NoSuchEntity { member: Some(member), .. } => {
+        StubResponse::NoSuchEntity { member: Some(member), .. } => {
             let given = input.take(member);
             Some(constraints.required(&in_camel_case(member), given, NAME_CHARS))
         }
@@ -36,10 +36,10 @@ pub(crate) fn on_absent(
         Subject::Account => Ok(Entity::Account),
         Subject::User => user_or_caller(take_user_or_caller(&mut constraints, input.take("UserName"))),
         Subject::Role => role(&take_role(&mut constraints, input.take("RoleName"))),
-        Subject::Thing(kind) => Ok(Entity::Absent(arn(kind, name.as_deref().unwrap_or_default(), namespace))),
+        Subject::Entity(kind) => Ok(Entity::Absent(arn(kind, name.as_deref().unwrap_or_default(), namespace))),
     };
     constraints.finish()?;
-    Ok(IdentityRequest::new(entity?, AbsentAsked { name }))
+    Ok(IdentityRequest::new(entity?, AbsentResourceParams { name }))
 }
 
 /// Returns the ARN that the resource would have. Some resources are already named by ARN.

@@ -18,10 +18,10 @@ use crate::pipeline::validate::Pattern;
 use crate::secrets::messages::TagInput;
 
 const RESERVED_PREFIX: &str = "aws:";
-const KEY: Pattern = Pattern { shown: r"[\p{L}\p{Z}\p{N}_.:/=+\-@]+", matches: is_of_tags };
-const VALUE: Pattern = Pattern { shown: r"[\p{L}\p{Z}\p{N}_.:/=+\-@]*", matches: is_of_tags };
+const KEY: Pattern = Pattern { shown: r"[\p{L}\p{Z}\p{N}_.:/=+\-@]+", matches: has_only_tag_chars };
+const VALUE: Pattern = Pattern { shown: r"[\p{L}\p{Z}\p{N}_.:/=+\-@]*", matches: has_only_tag_chars };
 
-fn is_of_tags(text: &str) -> bool {
+fn has_only_tag_chars(text: &str) -> bool {
     text.chars().all(|c| c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "_.:/=+-@".contains(c))
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn take(constraints: &mut Constraints, given: Option<Vec<TagInput>>) 
         constraints.null("tags");
         return Vec::new();
     };
-    constraints.members("tags", Some(given.len()), 0..=limits::TAGS_PER_IDENTITY);
+    constraints.list_length("tags", Some(given.len()), 0..=limits::TAGS_PER_IDENTITY);
     let mut tags = Vec::new();
     // Tags beyond the limit were already reported, so skip their contents.
     for (position, tag) in given.into_iter().take(limits::TAGS_PER_IDENTITY).enumerate() {
@@ -67,7 +67,7 @@ pub(super) fn take_keys(constraints: &mut Constraints, given: Option<Vec<String>
         constraints.null("tagKeys");
         return Vec::new();
     };
-    constraints.members("tagKeys", Some(keys.len()), 0..=limits::TAGS_PER_IDENTITY);
+    constraints.list_length("tagKeys", Some(keys.len()), 0..=limits::TAGS_PER_IDENTITY);
     constraints.each("tagKeys", &keys, 1..=limits::TAG_KEY_CHARS, Some(&KEY));
     keys.into_iter().map(Arc::from).collect()
 }

@@ -37,7 +37,7 @@ pub(crate) enum Entity {
 
 impl Entity {
     /// Returns the target's name as it appears in AWS's access denied messages.
-    fn shown(&self) -> Option<String> {
+    fn display_name(&self) -> Option<String> {
         Some(match self {
             Self::User(name) | Self::NewUser(_, name) => format!("user {name}"),
             Self::Group(name) | Self::NewGroup(_, name) => format!("group {name}"),
@@ -74,12 +74,12 @@ pub(crate) struct IdentityRequest<T> {
 
 impl<T> IdentityRequest<T> {
     /// Returns the target's name as it appears in AWS's access denied messages.
-    pub(crate) fn shown(&self) -> Option<&str> {
+    pub(crate) fn display_name(&self) -> Option<&str> {
         self.shown.as_deref()
     }
 
     pub(super) fn new(entity: Entity, asked: T) -> Self {
-        Self { shown: entity.shown(), entity, asked }
+        Self { shown: entity.display_name(), entity, asked }
     }
 }
 

@@ -3,11 +3,14 @@
 use types::{ApiError, IamPath, IdentityKind, Namespace, Tag, UniqueId, UserName};
 
 use super::target::{Entity, IdentityRequest};
-use super::{Constraints, ListedUnder, USER_NAME_CHARS, drawn, new_name, path, tags, take_arn, take_name, take_path};
+use super::{
+    Constraints, ListByPathParams, USER_NAME_CHARS, new_name, path, random_id_bytes, tags, take_arn, take_name,
+    take_path,
+};
 use crate::iam::messages::{CreateUserInput, DeleteUserInput, GetUserInput, ListUsersInput, UpdateUserInput};
 
 #[derive(Debug)]
-pub(crate) struct NewUserAsked {
+pub(crate) struct NewUserParams {
     pub(crate) id: UniqueId,
     pub(crate) name: UserName,
     pub(crate) path: IamPath,
@@ -23,7 +26,7 @@ pub(crate) struct RenamedUser {
     pub(crate) path: Option<IamPath>,
 }
 
-pub(crate) fn create_user(input: CreateUserInput, _: &Namespace) -> Result<IdentityRequest<NewUserAsked>, ApiError> {
+pub(crate) fn create_user(input: CreateUserInput, _: &Namespace) -> Result<IdentityRequest<NewUserParams>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
     let name = take_name(&mut constraints, "userName", input.user_name, 1..=64);
@@ -33,8 +36,8 @@ pub(crate) fn create_user(input: CreateUserInput, _: &Namespace) -> Result<Ident
     tags::check(&tags)?;
     let (name, path) = (new_name(&name, UserName::parse)?, path(input.path.as_ref())?);
     let entity = Entity::NewUser(path.clone(), name.clone());
-    let id = UniqueId::new(IdentityKind::User, drawn());
-    Ok(IdentityRequest::new(entity, NewUserAsked { id, name, path, boundary, tags }))
+    let id = UniqueId::new(IdentityKind::User, random_id_bytes());
+    Ok(IdentityRequest::new(entity, NewUserParams { id, name, path, boundary, tags }))
 }
 
 pub(crate) fn get_user(input: GetUserInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
@@ -44,9 +47,9 @@ pub(crate) fn get_user(input: GetUserInput, _: &Namespace) -> Result<IdentityReq
     Ok(IdentityRequest::new(user_or_caller(name)?, ()))
 }
 
-pub(crate) fn list_users(input: ListUsersInput, _: &Namespace) -> Result<IdentityRequest<ListedUnder>, ApiError> {
+pub(crate) fn list_users(input: ListUsersInput, _: &Namespace) -> Result<IdentityRequest<ListByPathParams>, ApiError> {
     let mut constraints = Constraints::default();
-    let asked = super::take_under(&mut constraints, input.path_prefix, input.max_items, input.marker);
+    let asked = super::take_list_by_path(&mut constraints, input.path_prefix, input.max_items, input.marker);
     constraints.finish()?;
     Ok(IdentityRequest::new(Entity::Account, asked))
 }

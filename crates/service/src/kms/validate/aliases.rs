@@ -2,14 +2,14 @@
 
 use types::{AliasName, ApiError, ErrorCode, Namespace, limits};
 
-use super::{Forms, Page, take_key_id, take_page};
+use super::{AcceptedKeyIds, Page, take_key_id, take_page};
 use crate::kms::messages::{CreateAliasInput, DeleteAliasInput, ListAliasesInput, UpdateAliasInput};
 use crate::pipeline::resource_id::{KeyTarget, no_alias};
 use crate::pipeline::validate::{Constraints, Pattern};
 
 const NO_PREFIX: &str = "Alias must start with the prefix \"alias/\". Please see \
                          https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html";
-const OF_AN_ALIAS: &str = "Aliases must refer to keys. Not aliases";
+const TARGET_IS_ALIAS: &str = "Aliases must refer to keys. Not aliases";
 const ALIAS: Pattern = Pattern {
     shown: r"^[a-zA-Z0-9:/_-]+$",
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b":/_-".contains(&b)),
@@ -69,7 +69,8 @@ pub(crate) fn list_aliases(input: ListAliasesInput, namespace: &Namespace) -> Re
     let key_id = input.key_id.map(|key_id| take_key_id(&mut constraints, "keyId", Some(key_id)));
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_ALIAS_PAGE_ENTRIES, input.marker);
     constraints.finish()?;
-    let key = key_id.map(|key_id| KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)).transpose()?;
+    let key =
+        key_id.map(|key_id| KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)).transpose()?;
     Ok(ListAliasesRequest { key, page })
 }
 
@@ -92,7 +93,7 @@ fn existing(name: &str, namespace: &Namespace) -> Result<AliasName, ApiError> {
 
 fn named_key(key_id: String, namespace: &Namespace) -> Result<KeyTarget, ApiError> {
     if key_id.starts_with("alias/") {
-        return Err(ApiError::new(ErrorCode::Validation, OF_AN_ALIAS));
+        return Err(ApiError::new(ErrorCode::Validation, TARGET_IS_ALIAS));
     }
-    KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)
+    KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)
 }

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use types::{ApiError, ErrorCode, Namespace, Plaintext, limits};
 
-use super::{Context, Forms, take_context, take_grant_tokens, take_key_id, unsupported};
+use super::{AcceptedKeyIds, Context, take_context, take_grant_tokens, take_key_id, unsupported};
 use crate::kms::messages::{
     DecryptInput, EncryptInput, GenerateDataKeyInput, GenerateDataKeyWithoutPlaintextInput, GenerateRandomInput,
     ReEncryptInput, RecipientInput,
@@ -88,7 +88,7 @@ pub(crate) fn encrypt(input: EncryptInput, namespace: &Namespace) -> Result<Encr
     let algorithm = take_algorithm(&mut constraints, "encryptionAlgorithm", input.encryption_algorithm.as_deref());
     constraints.finish()?;
 
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::All)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::All)?;
     must_be_symmetric(algorithm)?;
     // The constraints above guarantee that the field is present.
     let plaintext = input.plaintext.ok_or(ErrorCode::InternalService)?;
@@ -106,7 +106,7 @@ pub(crate) fn decrypt(input: DecryptInput, namespace: &Namespace) -> Result<Decr
     take_modifiers(&mut constraints, input.dry_run_modifiers.as_deref());
     constraints.finish()?;
 
-    let key = key_id.map(|key_id| KeyTarget::of_forms(key_id, namespace, Forms::All)).transpose()?;
+    let key = key_id.map(|key_id| KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::All)).transpose()?;
     must_name_key(key.as_ref(), algorithm)?;
     must_be_symmetric(algorithm)?;
     must_have_no_recipient(input.recipient.as_ref())?;
@@ -130,8 +130,8 @@ pub(crate) fn re_encrypt(input: ReEncryptInput, namespace: &Namespace) -> Result
     take_modifiers(&mut constraints, input.dry_run_modifiers.as_deref());
     constraints.finish()?;
 
-    let source = source.map(|key_id| KeyTarget::of_forms(key_id, namespace, Forms::All)).transpose()?;
-    let destination = KeyTarget::of_forms(destination, namespace, Forms::All)?;
+    let source = source.map(|key_id| KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::All)).transpose()?;
+    let destination = KeyTarget::parse_accepting(destination, namespace, AcceptedKeyIds::All)?;
     must_be_symmetric(from)?;
     must_be_symmetric(to)?;
     must_have_no_modifiers(input.dry_run_modifiers.as_deref())?;
@@ -184,7 +184,7 @@ fn data_key(
     take_grant_tokens(&mut constraints, input.grant_tokens.as_deref());
     constraints.finish()?;
 
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::All)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::All)?;
     let ((Some(bytes), None) | (None, Some(bytes))) = (bytes, spec) else {
         return Err(ApiError::new(ErrorCode::Validation, SPEC_OR_BYTES));
     };

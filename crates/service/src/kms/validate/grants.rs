@@ -7,7 +7,7 @@ use std::sync::Arc;
 use state::{GrantConstraints, GrantId, GrantOperation, GrantTerms};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
-use super::{Forms, Page, take_context, take_grant_tokens, take_key_id, take_page, unsupported};
+use super::{AcceptedKeyIds, Page, take_context, take_grant_tokens, take_key_id, take_page, unsupported};
 use crate::kms::messages::{
     CreateGrantInput, GrantConstraintsInput, ListGrantsInput, ListRetirableGrantsInput, RetireGrantInput,
     RevokeGrantInput,
@@ -135,7 +135,7 @@ pub(crate) fn create_grant(input: CreateGrantInput, namespace: &Namespace) -> Re
     let other = take_service(&mut constraints, "retiringServicePrincipal", input.retiring_service_principal);
     constraints.finish()?;
 
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?;
     if service.is_some() || other.is_some() || of_source {
         return Err(unsupported(NO_SERVICES));
     }
@@ -167,7 +167,7 @@ pub(crate) fn list_grants(input: ListGrantsInput, namespace: &Namespace) -> Resu
     let service = take_service(&mut constraints, "granteeServicePrincipal", input.grantee_service_principal);
     constraints.finish()?;
     Ok(ListGrantsRequest {
-        key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?,
+        key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?,
         grant: grant.as_deref().map(grant_id),
         grantee,
         of_service: service.is_some(),
@@ -180,7 +180,7 @@ pub(crate) fn revoke_grant(input: RevokeGrantInput, namespace: &Namespace) -> Re
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     let grant = take_grant_id(&mut constraints, input.grant_id);
     constraints.finish()?;
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?;
     Ok(RevokeGrantRequest { key, grant: grant_id(&grant), dry_run: input.dry_run.unwrap_or(false) })
 }
 
@@ -200,7 +200,10 @@ pub(crate) fn retire_grant(input: RetireGrantInput, namespace: &Namespace) -> Re
             if !key_id.starts_with("arn:") {
                 return Err(ApiError::new(ErrorCode::NotFound, format!("Invalid arn {key_id}")));
             }
-            RetiredGrant::Named { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, grant: grant_id(&grant) }
+            RetiredGrant::Named {
+                key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?,
+                grant: grant_id(&grant),
+            }
         }
         _ => return Err(ApiError::new(ErrorCode::Validation, TOKEN_OR_GRANT)),
     };
@@ -245,7 +248,7 @@ fn take_operations(constraints: &mut Constraints, given: Option<Vec<String>>) ->
         constraints.null("operations");
         return Vec::new();
     };
-    constraints.members("operations", Some(given.len()), 1..=OPERATIONS.len());
+    constraints.list_length("operations", Some(given.len()), 1..=OPERATIONS.len());
     let known = given.iter().take(OPERATIONS.len()).enumerate().filter_map(|(position, name)| {
         constraints.one_of(&format!("operations.{}.member", position + 1), Some(name), OPERATIONS)
     });
@@ -257,7 +260,7 @@ fn take_constraints(constraints: &mut Constraints, given: Option<GrantConstraint
     let mut take = |member: &str, pairs: Option<BTreeMap<String, String>>| {
         let path = format!("constraints.{member}");
         let context = pairs.map(|pairs| take_context(constraints, &path, Some(pairs)))?;
-        must_be_narrow(constraints, &path, &context.pairs);
+        check_constraint_size(constraints, &path, &context.pairs);
         Some(context.pairs.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect())
     };
     GrantConstraints {
@@ -267,14 +270,15 @@ fn take_constraints(constraints: &mut Constraints, given: Option<GrantConstraint
 }
 
 /// Enforces the size limits on a grant constraint, which AWS documents outside its model.
-fn must_be_narrow(constraints: &mut Constraints, path: &str, pairs: &BTreeMap<String, String>) {
+fn check_constraint_size(constraints: &mut Constraints, path: &str, pairs: &BTreeMap<String, String>) {
     let most = limits::GRANT_CONSTRAINT_PAIRS;
     if pairs.len() > most {
-        constraints.hidden(path, &format!("Member must have length less than or equal to {most}"));
+        constraints.sensitive_violation(path, &format!("Member must have length less than or equal to {most}"));
     }
     let most = limits::GRANT_CONSTRAINT_CHARS;
     if pairs.iter().any(|(key, value)| key.chars().count() > most || value.chars().count() > most) {
-        constraints.hidden(path, &format!("Map keys and values must have length less than or equal to {most}"));
+        constraints
+            .sensitive_violation(path, &format!("Map keys and values must have length less than or equal to {most}"));
     }
 }
 

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use types::{ApiError, ErrorCode, Namespace, Tag, limits};
 
-use super::policies::{ReadPolicy, read, take_policy};
-use super::{Forms, KeyRequest, Page, check_tags, take_grant_tokens, take_key_id, take_page, take_tags, unsupported};
+use super::policies::{ParsedPolicy, parse_key_policy, take_policy};
+use super::{
+    AcceptedKeyIds, KeyRequest, Page, check_tags, take_grant_tokens, take_key_id, take_page, take_tags, unsupported,
+};
 use crate::kms::messages::{
     CancelKeyDeletionInput, CreateKeyInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
     EnableKeyRotationInput, GetKeyRotationStatusInput, ListKeyRotationsInput, ListKeysInput, ListResourceTagsInput,
@@ -73,7 +75,7 @@ pub(crate) struct CreateKeyRequest {
     /// May be empty.
     pub(crate) description: Arc<str>,
     /// `None` selects the default key policy.
-    pub(crate) policy: Option<ReadPolicy>,
+    pub(crate) policy: Option<ParsedPolicy>,
     pub(crate) bypass_lockout_check: bool,
     /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
@@ -173,7 +175,7 @@ pub(crate) fn create_key(input: CreateKeyInput) -> Result<CreateKeyRequest, ApiE
     check_tags(&tags)?;
     Ok(CreateKeyRequest {
         description: description.unwrap_or_default().into(),
-        policy: policy.map(read).transpose()?,
+        policy: policy.map(parse_key_policy).transpose()?,
         bypass_lockout_check: input.bypass_policy_lockout_safety_check.unwrap_or(false),
         tags,
     })
@@ -184,7 +186,7 @@ pub(crate) fn describe_key(input: DescribeKeyInput, namespace: &Namespace) -> Re
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     take_grant_tokens(&mut constraints, input.grant_tokens.as_deref());
     constraints.finish()?;
-    Ok(KeyRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::All)? })
+    Ok(KeyRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::All)? })
 }
 
 macro_rules! parse_key_alone {
@@ -194,7 +196,7 @@ macro_rules! parse_key_alone {
             let mut constraints = Constraints::default();
             let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
             constraints.finish()?;
-            Ok(KeyRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)? })
+            Ok(KeyRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)? })
         }
     )+};
 }
@@ -212,7 +214,7 @@ pub(crate) fn list_keys(input: ListKeysInput) -> Result<ListKeysRequest, ApiErro
     let mut constraints = Constraints::default();
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_KEY_PAGE_ENTRIES, input.marker);
     let owners = input.resource_owners;
-    constraints.members("resourceOwners", owners.as_ref().map(Vec::len), 1..=2);
+    constraints.list_length("resourceOwners", owners.as_ref().map(Vec::len), 1..=2);
     let mut own = owners.is_none();
     for (position, owner) in owners.unwrap_or_default().iter().enumerate() {
         let path = format!("resourceOwners.{}.member", position + 1);
@@ -232,7 +234,10 @@ pub(crate) fn schedule_key_deletion(
     let days = constraints.number("pendingWindowInDays", days, limits::KEY_DELETION_WINDOW_DAYS);
     constraints.finish()?;
     let window_days = days.and_then(|days| u32::try_from(days).ok()).unwrap_or(limits::DEFAULT_KEY_DELETION_DAYS);
-    Ok(ScheduleKeyDeletionRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, window_days })
+    Ok(ScheduleKeyDeletionRequest {
+        key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?,
+        window_days,
+    })
 }
 
 pub(crate) fn enable_key_rotation(
@@ -245,7 +250,10 @@ pub(crate) fn enable_key_rotation(
     let days = constraints.number("rotationPeriodInDays", days, limits::KEY_ROTATION_PERIOD_DAYS);
     constraints.finish()?;
     let period_days = days.and_then(|days| u32::try_from(days).ok());
-    Ok(EnableKeyRotationRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, period_days })
+    Ok(EnableKeyRotationRequest {
+        key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?,
+        period_days,
+    })
 }
 
 pub(crate) fn list_key_rotations(
@@ -258,7 +266,11 @@ pub(crate) fn list_key_rotations(
     let all_material = constraints.one_of("includeKeyMaterial", material, INCLUDED_MATERIAL).unwrap_or(false);
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_KEY_PAGE_ENTRIES, input.marker);
     constraints.finish()?;
-    Ok(ListKeyRotationsRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, page, all_material })
+    Ok(ListKeyRotationsRequest {
+        key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?,
+        page,
+        all_material,
+    })
 }
 
 pub(crate) fn update_key_description(
@@ -269,7 +281,7 @@ pub(crate) fn update_key_description(
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     let description = constraints.required("description", input.description, 0..=limits::KEY_DESCRIPTION_CHARS);
     constraints.finish()?;
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?;
     Ok(UpdateKeyDescriptionRequest { key, description: description.into() })
 }
 
@@ -282,7 +294,7 @@ pub(crate) fn tag_key(input: TagResourceInput, namespace: &Namespace) -> Result<
     }
     let tags = take_tags(&mut constraints, input.tags);
     constraints.finish()?;
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?;
     check_tags(&tags)?;
     Ok(TagKeyRequest { key, tags })
 }
@@ -293,7 +305,7 @@ pub(crate) fn untag_key(input: UntagResourceInput, namespace: &Namespace) -> Res
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     let keys = crate::pipeline::validate::tags::take_keys(&mut constraints, input.tag_keys);
     constraints.finish()?;
-    Ok(UntagKeyRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, keys })
+    Ok(UntagKeyRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?, keys })
 }
 
 pub(crate) fn list_resource_tags(
@@ -304,5 +316,5 @@ pub(crate) fn list_resource_tags(
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     let page = take_page(&mut constraints, input.limit, limits::TAGS_PER_KEY, input.marker);
     constraints.finish()?;
-    Ok(ListResourceTagsRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, page })
+    Ok(ListResourceTagsRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?, page })
 }

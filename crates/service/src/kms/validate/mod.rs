@@ -50,9 +50,9 @@ const MARKER: Pattern =
 
 /// The kinds of key identifier that an operation accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Forms {
+enum AcceptedKeyIds {
     /// A key ID or key ARN.
-    OfKeys,
+    IdOrArn,
     /// Also an alias name or alias ARN.
     All,
 }
@@ -92,21 +92,21 @@ impl KeyTarget {
     /// # Errors
     /// NotFound if it cannot identify a key in this account and region.
     pub(crate) fn parse(given: String, namespace: &Namespace) -> Result<Self, ApiError> {
-        Self::of_forms(given, namespace, Forms::All)
+        Self::parse_accepting(given, namespace, AcceptedKeyIds::All)
     }
 
-    fn of_forms(given: String, namespace: &Namespace, forms: Forms) -> Result<Self, ApiError> {
+    fn parse_accepting(given: String, namespace: &Namespace, forms: AcceptedKeyIds) -> Result<Self, ApiError> {
         let (name, account) = match given.starts_with("arn:") {
-            true => of_arn(&given, namespace, forms)?,
-            false => (of_name(&given, namespace, forms)?, namespace.account),
+            true => parse_key_arn(&given, namespace, forms)?,
+            false => (parse_key_name(&given, namespace, forms)?, namespace.account),
         };
         Ok(Self { given, name, account })
     }
 }
 
-fn of_name(given: &str, namespace: &Namespace, forms: Forms) -> Result<KeyName, ApiError> {
-    if given.starts_with("alias/") && forms == Forms::All {
-        return of_alias(given, namespace);
+fn parse_key_name(given: &str, namespace: &Namespace, forms: AcceptedKeyIds) -> Result<KeyName, ApiError> {
+    if given.starts_with("alias/") && forms == AcceptedKeyIds::All {
+        return parse_alias_name(given, namespace);
     }
     match key_id(given) {
         Some(id) => Ok(KeyName::Id(id)),
@@ -114,16 +114,16 @@ fn of_name(given: &str, namespace: &Namespace, forms: Forms) -> Result<KeyName, 
     }
 }
 
-fn of_alias(name: &str, namespace: &Namespace) -> Result<KeyName, ApiError> {
+fn parse_alias_name(name: &str, namespace: &Namespace) -> Result<KeyName, ApiError> {
     AliasName::parse(name).map(KeyName::Alias).map_err(|_| no_alias(namespace, name))
 }
 
 /// Parses `arn:aws:kms:REGION:ACCOUNT:key/ID` or `...:alias/NAME`.
-fn of_arn(given: &str, namespace: &Namespace, forms: Forms) -> Result<(KeyName, AccountId), ApiError> {
+fn parse_key_arn(given: &str, namespace: &Namespace, forms: AcceptedKeyIds) -> Result<(KeyName, AccountId), ApiError> {
     let malformed = || match forms {
-        Forms::OfKeys => ApiError::new(ErrorCode::InvalidArn, format!("Invalid arn '{given}'")),
+        AcceptedKeyIds::IdOrArn => ApiError::new(ErrorCode::InvalidArn, format!("Invalid arn '{given}'")),
         // AWS's model has no InvalidArn error for these operations.
-        Forms::All => not_found(format!("Invalid arn '{given}'")),
+        AcceptedKeyIds::All => not_found(format!("Invalid arn '{given}'")),
     };
     let mut parts = given.splitn(6, ':');
     let ["arn", "aws", "kms", region, account, resource] = std::array::from_fn(|_| parts.next().unwrap_or_default())
@@ -139,11 +139,11 @@ fn of_arn(given: &str, namespace: &Namespace, forms: Forms) -> Result<(KeyName, 
         let no_key = || not_found(format!("Key '{given}' does not exist"));
         return found.map(|(id, account)| (KeyName::Id(id), account)).ok_or_else(no_key);
     }
-    if !resource.starts_with("alias/") || forms == Forms::OfKeys {
+    if !resource.starts_with("alias/") || forms == AcceptedKeyIds::IdOrArn {
         return Err(malformed());
     }
     let account = account.map_err(|_| not_found(format!("Alias {given} is not found.")))?;
-    let name = of_alias(resource, &Namespace { account, region: namespace.region.clone() })?;
+    let name = parse_alias_name(resource, &Namespace { account, region: namespace.region.clone() })?;
     Ok((name, account))
 }
 
@@ -170,11 +170,11 @@ fn take_page(constraints: &mut Constraints, limit: Option<i64>, default: usize, 
 fn take_context(constraints: &mut Constraints, path: &str, given: Option<BTreeMap<String, String>>) -> Context {
     let pairs = given.unwrap_or_default();
     if pairs.values().any(String::is_empty) {
-        constraints.hidden(path, "Member must not have empty values");
+        constraints.sensitive_violation(path, "Member must not have empty values");
     }
     let listed: Vec<(&str, &str)> = pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     let canonical = EncryptionContext::new(&listed).unwrap_or_else(|error| {
-        constraints.hidden(path, &format!("Member must be a valid encryption context: {error}"));
+        constraints.sensitive_violation(path, &format!("Member must be a valid encryption context: {error}"));
         EncryptionContext::default()
     });
     Context { pairs: Arc::new(pairs), canonical }
@@ -183,11 +183,11 @@ fn take_context(constraints: &mut Constraints, path: &str, given: Option<BTreeMa
 /// Validates grant tokens and then ignores them, because a grant takes effect without its token.
 fn take_grant_tokens(constraints: &mut Constraints, given: Option<&[String]>) {
     let Some(given) = given else { return };
-    constraints.members("grantTokens", Some(given.len()), 0..=limits::GRANT_TOKENS_PER_REQUEST);
+    constraints.list_length("grantTokens", Some(given.len()), 0..=limits::GRANT_TOKENS_PER_REQUEST);
     let fits = |token: &String| (1..=limits::GRANT_TOKEN_CHARS).contains(&token.chars().count());
     if !given.iter().all(fits) {
         let most = limits::GRANT_TOKEN_CHARS;
-        constraints.hidden(
+        constraints.sensitive_violation(
             "grantTokens",
             &format!(
                 "Member must satisfy constraint: [Member must have length less than or equal to {most}, Member must \

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use policy::{Kind, Malformed, Policy};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
-use super::{Forms, Page, take_key_id, take_page};
+use super::{AcceptedKeyIds, Page, take_key_id, take_page};
 use crate::kms::messages::{GetKeyPolicyInput, ListKeyPoliciesInput, PutKeyPolicyInput};
 use crate::pipeline::resource_id::KeyTarget;
 use crate::pipeline::validate::{Constraints, Pattern};
@@ -25,7 +25,7 @@ const POLICY: Pattern = Pattern {
 
 /// A parsed policy with its original text.
 #[derive(Debug)]
-pub(crate) struct ReadPolicy {
+pub(crate) struct ParsedPolicy {
     pub(crate) text: Arc<str>,
     pub(crate) policy: Policy,
 }
@@ -34,7 +34,7 @@ pub(crate) struct ReadPolicy {
 pub(crate) struct PutKeyPolicyRequest {
     pub(crate) key: KeyTarget,
     /// A parse error is deferred, so that errors about the key are reported first.
-    pub(crate) policy: Result<ReadPolicy, ApiError>,
+    pub(crate) policy: Result<ParsedPolicy, ApiError>,
     pub(crate) bypass_lockout_check: bool,
 }
 
@@ -57,12 +57,12 @@ pub(crate) fn put_key_policy(input: PutKeyPolicyInput, namespace: &Namespace) ->
     let is_default = take_policy_name(&mut constraints, input.policy_name.as_deref());
     let text = take_policy(&mut constraints, input.policy);
     constraints.finish()?;
-    let key = KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?;
+    let key = KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?;
     if !is_default {
         return Err(super::unsupported("A key has only one policy. PolicyName must be default."));
     }
     let bypass_lockout_check = input.bypass_policy_lockout_safety_check.unwrap_or(false);
-    Ok(PutKeyPolicyRequest { key, policy: read(text), bypass_lockout_check })
+    Ok(PutKeyPolicyRequest { key, policy: parse_key_policy(text), bypass_lockout_check })
 }
 
 pub(crate) fn get_key_policy(input: GetKeyPolicyInput, namespace: &Namespace) -> Result<GetKeyPolicyRequest, ApiError> {
@@ -70,7 +70,7 @@ pub(crate) fn get_key_policy(input: GetKeyPolicyInput, namespace: &Namespace) ->
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     let is_default = take_policy_name(&mut constraints, input.policy_name.as_deref());
     constraints.finish()?;
-    Ok(GetKeyPolicyRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, is_default })
+    Ok(GetKeyPolicyRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?, is_default })
 }
 
 pub(crate) fn list_key_policies(
@@ -81,7 +81,7 @@ pub(crate) fn list_key_policies(
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_KEY_PAGE_ENTRIES, input.marker);
     constraints.finish()?;
-    Ok(ListKeyPoliciesRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, page })
+    Ok(ListKeyPoliciesRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::IdOrArn)?, page })
 }
 
 /// Extracts the text of a required policy. Errors do not quote it in full, because it may be long.
@@ -106,7 +106,7 @@ fn take_policy_name(constraints: &mut Constraints, given: Option<&str>) -> bool 
 ///
 /// # Errors
 /// LimitExceeded if it is too large to store, or MalformedPolicyDocument if its syntax is invalid.
-pub(super) fn read(text: String) -> Result<ReadPolicy, ApiError> {
+pub(super) fn parse_key_policy(text: String) -> Result<ParsedPolicy, ApiError> {
     if text.len() > limits::KEY_POLICY_BYTES {
         let most = limits::KEY_POLICY_BYTES;
         return Err(ApiError::new(
@@ -115,7 +115,7 @@ pub(super) fn read(text: String) -> Result<ReadPolicy, ApiError> {
         ));
     }
     let policy = Policy::parse(&text, Kind::Resource).map_err(|error| malformed(&error))?;
-    Ok(ReadPolicy { text: text.into(), policy })
+    Ok(ParsedPolicy { text: text.into(), policy })
 }
 
 /// Builds the error for a malformed key policy. It starts with AWS's wording, because clients match on the message

@@ -27,13 +27,13 @@ pub(super) fn actor(
     actor.certificate = caller.credential.certificate().map(str::to_owned);
     actor.session = session.map(recorded);
     match principal {
-        Some(principal) => proved(actor, principal, now),
+        Some(principal) => authenticated_actor(actor, principal, now),
         None => actor,
     }
 }
 
 /// Fills in the identity of a caller authenticated as `principal`.
-pub(super) fn proved(mut actor: Actor, principal: &Principal, now: Timestamp) -> Actor {
+pub(super) fn authenticated_actor(mut actor: Actor, principal: &Principal, now: Timestamp) -> Actor {
     (actor.account, actor.arn) = (principal.account(), Some(principal.arn()));
     match principal {
         Principal::Root(account) => {
@@ -64,7 +64,7 @@ pub(super) fn proved(mut actor: Actor, principal: &Principal, now: Timestamp) ->
 }
 
 /// Describes the subject of a web identity token that is requesting a session. It belongs to no account.
-pub(super) fn vouched(actor: Actor, federation: &Federation) -> Actor {
+pub(super) fn web_identity_actor(actor: Actor, federation: &Federation) -> Actor {
     let Federation { provider, issuer, subject, audience } = federation;
     Actor {
         kind: ActorKind::WebIdentity,

@@ -4,7 +4,7 @@ use api::{Output, Value, Writer};
 
 /// The result for one secret in a batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct BatchItem {
     /// The secret's ARN or ID, as in the response.
     pub(super) secret: String,
     /// The secret's name, if it was read.
@@ -15,14 +15,14 @@ pub(super) struct Asked {
 }
 
 /// Lists the secrets in a `BatchGetSecretValue` response.
-pub(super) fn secrets(output: &dyn Output) -> Vec<Asked> {
+pub(super) fn secrets(output: &dyn Output) -> Vec<BatchItem> {
     let mut batch = Batch::default();
     output.members(&mut batch);
     batch.0
 }
 
 #[derive(Default)]
-struct Batch(Vec<Asked>);
+struct Batch(Vec<BatchItem>);
 
 impl Writer for Batch {
     fn is_aws(&self) -> bool {
@@ -37,7 +37,7 @@ impl Writer for Batch {
             entry.members(&mut texts);
             let Some(secret) = texts.take("ARN").or_else(|| texts.take("SecretId")) else { return };
             let failure = texts.take("ErrorCode").map(|code| (code, texts.take("Message").unwrap_or_default()));
-            self.0.push(Asked { secret, name: texts.take("Name"), version_id: texts.take("VersionId"), failure });
+            self.0.push(BatchItem { secret, name: texts.take("Name"), version_id: texts.take("VersionId"), failure });
         });
     }
 }

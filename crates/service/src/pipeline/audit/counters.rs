@@ -7,14 +7,14 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterV
 use types::{ErrorCode, GrpcStatus};
 
 use super::rotation_event::RotationEvent;
-use super::{Ending, Record, Recorder, TracingRecorder};
+use super::{Record, Recorder, RequestOutcome, TracingRecorder};
 
 /// Histogram buckets for request and sync durations, in seconds. The last one is the request deadline.
 const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
 /// Updates request metrics and forwards records to the log.
 #[derive(Debug)]
-pub struct Counts {
+pub struct RequestMetrics {
     requests: IntCounterVec,
     durations: HistogramVec,
     /// Totals across all operations. They exist from startup, so that an alert catches the first request too.
@@ -34,7 +34,7 @@ pub struct Totals {
     pub syncs: (u64, f64),
 }
 
-impl Counts {
+impl RequestMetrics {
     /// Creates the metrics and starts observing disk syncs.
     ///
     /// # Errors
@@ -58,7 +58,7 @@ impl Counts {
     }
 
     /// Returns all collectors, for registration with Prometheus.
-    pub fn figures(&self) -> [Box<dyn Collector>; 6] {
+    pub fn collectors(&self) -> [Box<dyn Collector>; 6] {
         [
             Box::new(self.requests.clone()),
             Box::new(self.durations.clone()),
@@ -79,25 +79,27 @@ impl Counts {
         }
     }
 
-    fn count(&self, (service, operation): (&str, &str), ending: Ending) {
+    fn count(&self, (service, operation): (&str, &str), ending: RequestOutcome) {
         let code = match ending {
-            Ending::Answered => "OK",
-            Ending::Abandoned => "RequestAbandoned",
+            RequestOutcome::Succeeded => "OK",
+            RequestOutcome::Abandoned => "RequestAbandoned",
             // AWS has no distinct name for this error.
-            Ending::Refused(ErrorCode::OutcomeUnknown) => "OutcomeUnknown",
-            Ending::Refused(code) => code.aws_name(),
+            RequestOutcome::Failed(ErrorCode::OutcomeUnknown) => "OutcomeUnknown",
+            RequestOutcome::Failed(code) => code.aws_name(),
         };
         self.requests.with_label_values(&[service, operation, code]).inc();
         match ending {
-            Ending::Refused(ErrorCode::AccessDenied) => self.denied.inc(),
-            Ending::Refused(code) if code.http_status() >= 500 => self.failed.inc(),
-            Ending::Refused(code) if code.grpc_status() == GrpcStatus::Unauthenticated => self.unauthenticated.inc(),
+            RequestOutcome::Failed(ErrorCode::AccessDenied) => self.denied.inc(),
+            RequestOutcome::Failed(code) if code.http_status() >= 500 => self.failed.inc(),
+            RequestOutcome::Failed(code) if code.grpc_status() == GrpcStatus::Unauthenticated => {
+                self.unauthenticated.inc()
+            }
             _ => {}
         }
     }
 }
 
-impl Recorder for Counts {
+impl Recorder for RequestMetrics {
     fn record(&self, record: &Record<'_>) {
         let (service, operation) = record.event;
         self.count(record.event, record.ending);
@@ -105,8 +107,8 @@ impl Recorder for Counts {
         TracingRecorder.record(record);
     }
 
-    fn turned_away(&self, event: (&'static str, &'static str), code: ErrorCode) {
-        self.count(event, Ending::Refused(code));
+    fn record_rejected(&self, event: (&'static str, &'static str), code: ErrorCode) {
+        self.count(event, RequestOutcome::Failed(code));
     }
 
     fn rotation(&self, event: &RotationEvent<'_>) {
@@ -122,12 +124,12 @@ mod tests {
 
     #[test]
     fn errors_are_counted_by_cause() {
-        let (counts, registry) = (Counts::begin().unwrap(), Registry::new());
+        let (counts, registry) = (RequestMetrics::begin().unwrap(), Registry::new());
         let failed = [ErrorCode::OutcomeUnknown, ErrorCode::ServiceUnavailable, ErrorCode::InternalService];
         let others =
             [ErrorCode::InvalidSignature, ErrorCode::ExpiredToken, ErrorCode::AccessDenied, ErrorCode::NotFound];
-        failed.into_iter().chain(others).for_each(|code| counts.turned_away(("kms", "Decrypt"), code));
-        counts.figures().into_iter().for_each(|figures| registry.register(figures).unwrap());
+        failed.into_iter().chain(others).for_each(|code| counts.record_rejected(("kms", "Decrypt"), code));
+        counts.collectors().into_iter().for_each(|figures| registry.register(figures).unwrap());
         let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
         let unknown = r#"total{code="OutcomeUnknown",operation="Decrypt",service="kms"} 1"#;
         for line in ["failed_total 3", "unauthenticated_total 2", "denied_total 1", unknown] {

@@ -19,14 +19,14 @@ const UNKNOWN_TEXT: &str = "The node or the disk of its audit trail failed befor
 
 impl Recording {
     /// Writes a final record for each of this node's intent records that lacks one.
-    pub(crate) fn end_unfinished(&self, state: &State) {
+    pub(crate) fn complete_interrupted(&self, state: &State) {
         let Some(cluster) = state.cluster() else { return };
         for mut record in self.trail.take_unfinished() {
             if record.actor.kind == ActorKind::Unknown
                 && let Some(principal) = principal_of(&record.actor, state)
             {
                 let actor = std::mem::replace(&mut record.actor, Actor::new(ActorKind::Unknown));
-                record.actor = actor::proved(actor, &principal, record.time);
+                record.actor = actor::authenticated_actor(actor, &principal, record.time);
             }
             record.account = record.actor.account.or(Some(cluster.account));
             record.resources = secrets_of(&record, state);

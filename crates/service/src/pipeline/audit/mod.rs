@@ -32,24 +32,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::{Input, Operation, Output, RequestInput};
-use audit::{BEGINNING_TIME, Decided, Failure, Kind, Resource, Ticket, Unavailable, Value};
+use audit::{Decided, Failure, Kind, MIN_INTENT_LIFETIME, Resource, Ticket, Unavailable, Value};
 use futures_util::FutureExt;
 use types::{ApiError, ErrorCode, KeyId, Principal, Region, limits};
 
-use super::authenticate::Proved;
+use super::authenticate::Authenticated;
 use super::authenticate::session::{Federation, Session};
 use super::authorize::{Action, Decision, Effect};
-use super::budget::Work;
+use super::budget::RequestBudget;
 use super::caller::Caller;
 use super::request_id::new_uuid;
 use super::{RequestContext, deadline};
 use request_fields::Parameters;
-use response_fields::Answered;
+use response_fields::RecordedResponse;
 use rotation_event::RotationEvent;
 
-pub use counters::{Counts, Totals};
-pub use recorder::TurnedAway;
-pub(crate) use recorder::{DeletionEvent, Recording, keep};
+pub use counters::{RequestMetrics, Totals};
+pub use recorder::Rejected;
+pub(crate) use recorder::{DeletionEvent, Recording, flush_pending_records};
 #[cfg(test)]
 pub(crate) use resources::{Subject, subject};
 
@@ -67,7 +67,7 @@ const ABANDONED: &str = "RequestAbandoned";
 const ABANDONED_TEXT: &str = "The caller left before the answer. A change may have been made.";
 
 /// Minimum time allowed for a record to become durable, even after the request's deadline.
-const DURABLE_TIME: Duration = Duration::from_secs(2);
+const MIN_SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 const TOO_SLOW: &str = "the audit trail's disk did not respond in time";
 
 /// Receives request events for logging and metrics.
@@ -76,7 +76,7 @@ pub trait Recorder: Send + Sync {
     fn record(&self, record: &Record<'_>);
 
     /// Called for a request that a frontend rejected before the request pipeline. `event` is as in [`Record`].
-    fn turned_away(&self, _event: (&'static str, &'static str), _: ErrorCode) {}
+    fn record_rejected(&self, _event: (&'static str, &'static str), _: ErrorCode) {}
 
     /// Called for each rotation event. Does nothing by default.
     fn rotation(&self, _: &RotationEvent<'_>) {}
@@ -84,18 +84,18 @@ pub trait Recorder: Send + Sync {
 
 /// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
-    Answered,
-    Refused(ErrorCode),
+pub enum RequestOutcome {
+    Succeeded,
+    Failed(ErrorCode),
     /// The caller disconnected first. A write may have been applied.
     Abandoned,
 }
 
-impl fmt::Display for Ending {
+impl fmt::Display for RequestOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Answered => "answered",
-            Self::Refused(code) => code.aws_name(),
+            Self::Succeeded => "answered",
+            Self::Failed(code) => code.aws_name(),
             Self::Abandoned => "abandoned",
         })
     }
@@ -116,7 +116,7 @@ pub struct Record<'a> {
     pub decision: Option<&'a Decision>,
     /// The cluster members or keys affected by a cluster change. `None` for all other requests.
     pub subject: Option<&'a str>,
-    pub ending: Ending,
+    pub ending: RequestOutcome,
     /// Time from arrival to completion.
     pub duration: Duration,
 }
@@ -144,7 +144,8 @@ impl TracingRecorder {
     /// outcome. Disconnecting must not let a caller avoid the log.
     fn is_administration_in_doubt(record: &Record<'_>) -> bool {
         let is_allowed = record.decision.is_some_and(|decision| decision.effect == Effect::Allow);
-        let is_unknown = matches!(record.ending, Ending::Abandoned | Ending::Refused(ErrorCode::OutcomeUnknown));
+        let is_unknown =
+            matches!(record.ending, RequestOutcome::Abandoned | RequestOutcome::Failed(ErrorCode::OutcomeUnknown));
         let changes_administrators = record.action.name().split_once(':').is_some_and(|(service, operation)| {
             ["iam", "conclave"].contains(&service)
                 && !["Get", "List", "Describe", "Simulate"].iter().any(|read| operation.starts_with(read))
@@ -184,7 +185,7 @@ impl Recorder for TracingRecorder {
 }
 
 /// A request input whose parameters can be recorded.
-pub(crate) trait Shown: Send {
+pub(crate) trait RecordableInput: Send {
     /// Returns the operation that takes this input.
     fn operation() -> &'static Operation;
 
@@ -199,13 +200,13 @@ pub(crate) trait Shown: Send {
     }
 }
 
-impl<I: RequestInput> Shown for I {
+impl<I: RequestInput> RecordableInput for I {
     fn operation() -> &'static Operation {
         &api::OPERATIONS[I::OPERATION]
     }
 
     fn show(&mut self, record: &mut OpenRecord<'_>) {
-        record.asked(I::operation(), self);
+        record.capture_request(I::operation(), self);
     }
 }
 
@@ -231,11 +232,11 @@ pub(crate) struct OpenRecord<'a> {
     /// Facts about the request that are not parameters of an operation.
     pub(crate) details: Vec<(String, Value)>,
     /// The request's work budget.
-    pub(crate) work: Arc<Work>,
+    pub(crate) work: Arc<RequestBudget>,
     parameters: Parameters,
-    answered: Answered,
+    answered: RecordedResponse,
     /// The secrets in a batch read.
-    batch: Vec<batch::Asked>,
+    batch: Vec<batch::BatchItem>,
     applied_index: Option<u64>,
     /// The intent record, which is later turned into the final record. Boxed to keep futures small.
     begun: Option<Box<audit::Record>>,
@@ -262,9 +263,9 @@ impl<'a> OpenRecord<'a> {
             subject: None,
             resources: Vec::new(),
             details: Vec::new(),
-            work: Work::until(deadline(caller)),
+            work: RequestBudget::until(deadline(caller)),
             parameters: Parameters::default(),
-            answered: Answered::default(),
+            answered: RecordedResponse::default(),
             batch: Vec::new(),
             applied_index: None,
             begun: None,
@@ -288,7 +289,7 @@ impl<'a> OpenRecord<'a> {
     }
 
     /// Captures the recordable request fields, before the input is parsed.
-    pub(crate) fn asked(&mut self, operation: &'static Operation, input: &mut dyn Input) {
+    pub(crate) fn capture_request(&mut self, operation: &'static Operation, input: &mut dyn Input) {
         self.operation = Some(operation);
         if IS_AUDITED {
             self.parameters = Parameters::of(operation.request, input);
@@ -297,7 +298,7 @@ impl<'a> OpenRecord<'a> {
 
     /// Returns whether this read's response may contain a secret. Reads not listed here write no intent, so they wait
     /// for their final record if they do return one.
-    pub(crate) const fn may_give_secrets(&self) -> bool {
+    pub(crate) const fn may_return_secrets(&self) -> bool {
         matches!(
             self.action,
             Action::GetSecretValue
@@ -311,7 +312,7 @@ impl<'a> OpenRecord<'a> {
 
     /// Writes the intent record. The trail syncs it when the next batch of reads waits for the quorum. `claimed` is the
     /// principal named by a session token.
-    pub(crate) fn begin(&mut self, claimed: Option<Proved>) {
+    pub(crate) fn begin(&mut self, claimed: Option<Authenticated>) {
         let mut record = self.bare();
         let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
         record.actor = actor::actor(self.caller, principal.as_ref(), session.flatten().as_deref(), record.time);
@@ -338,29 +339,29 @@ impl<'a> OpenRecord<'a> {
 
     /// Syncs a write's intent record while the write is replicated. Writes do not wait for a read index, which would
     /// otherwise trigger the sync.
-    pub(crate) async fn hasten(&self) {
+    pub(crate) async fn flush_soon(&self) {
         if self.beginning.is_some() {
             // Yield so that requests that arrived together share a sync.
             tokio::task::yield_now().await;
-            self.recording.trail.hasten();
+            self.recording.trail.flush_soon();
         }
     }
 
     /// Captures the recordable response fields.
-    pub(crate) fn answered(&mut self, output: &dyn Output, applied_index: u64) {
+    pub(crate) fn capture_response(&mut self, output: &dyn Output, applied_index: u64) {
         if !IS_AUDITED {
             return;
         }
         let (service, name) = self.event();
         self.applied_index = Some(applied_index);
-        self.answered = Answered::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
+        self.answered = RecordedResponse::of(service, output, !is_read_only(name) || name.starts_with("AssumeRole"));
         if self.action == Action::BatchGetSecretValue {
             self.batch = batch::secrets(output);
         }
     }
 
     /// Rejects a change with `ServiceUnavailable` while the trail cannot accept records.
-    pub(crate) fn must_be_recordable(&self) -> Result<(), ApiError> {
+    pub(crate) fn check_recordable(&self) -> Result<(), ApiError> {
         if is_read_only(self.event().1) {
             return Ok(());
         }
@@ -380,12 +381,12 @@ impl<'a> OpenRecord<'a> {
 
     /// The part of [`Self::end`] that does not depend on the output.
     async fn end_with(mut self, error: Option<ApiError>) -> Result<(), ApiError> {
-        let ending = error.as_ref().map_or(Ending::Answered, |error| Ending::Refused(error.code));
+        let ending = error.as_ref().map_or(RequestOutcome::Succeeded, |error| RequestOutcome::Failed(error.code));
         let has_changed = !is_read_only(self.event().1);
         let must_wait = error.is_none() && (has_changed || self.answered.has_secret);
         let may_go_without = self.may_go_without;
-        let until = deadline(self.caller).max(Instant::now() + DURABLE_TIME);
-        let is_in_time = self.beginning.is_some() && self.caller.arrived.elapsed() < BEGINNING_TIME;
+        let until = deadline(self.caller).max(Instant::now() + MIN_SYNC_TIMEOUT);
+        let is_in_time = self.beginning.is_some() && self.caller.arrived.elapsed() < MIN_INTENT_LIFETIME;
         let mut of_end = Vec::new();
         self.write(ending, error.as_ref(), &mut |ticket| of_end.extend((!is_in_time).then_some(ticket)));
         let beginning = self.beginning.take().filter(|_| is_in_time);
@@ -412,7 +413,7 @@ impl<'a> OpenRecord<'a> {
     }
 
     /// Writes the log line and the audit records, passing each record's ticket to `take`.
-    fn write(&mut self, ending: Ending, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
+    fn write(&mut self, ending: RequestOutcome, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
         self.is_written = true;
         self.recording.log(&Record {
             action: self.action,
@@ -429,7 +430,9 @@ impl<'a> OpenRecord<'a> {
             return;
         }
         let failure = match ending {
-            Ending::Abandoned => Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned() }),
+            RequestOutcome::Abandoned => {
+                Some(Failure { code: ABANDONED.to_owned(), message: ABANDONED_TEXT.to_owned() })
+            }
             _ => error.map(|error| failure(error.code.aws_name(), &error.message)),
         };
         let trail = &self.recording.trail;
@@ -443,9 +446,9 @@ impl<'a> OpenRecord<'a> {
             if self.beginning.is_some() {
                 trail.withdraw(&record.request_id);
             }
-            return self.recording.add_stranger(*record).into_iter().for_each(take);
+            return self.recording.add_unauthenticated(*record).into_iter().for_each(take);
         }
-        let batch = self.of_batch(&record);
+        let batch = self.batch_records(&record);
         let copy = copy_for_owner(&mut record);
         take(match &self.beginning {
             Some(beginning) => trail.end(&record, beginning),
@@ -465,23 +468,23 @@ impl<'a> OpenRecord<'a> {
         record.time = self.recording.now();
         record.actor = actor::actor(caller, self.principal.as_ref(), self.session.as_deref(), record.time);
         if let Some(federation) = &self.federation {
-            record.actor = actor::vouched(record.actor, federation);
+            record.actor = actor::web_identity_actor(record.actor, federation);
         }
-        let Answered { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
+        let RecordedResponse { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
         // The full ARN of a newly created resource appears only in the response.
-        let made = arn.filter(|_| name.starts_with("Create")).map(made);
+        let made = arn.filter(|_| name.starts_with("Create")).map(issued_resource);
         let resource = made.or_else(|| decision.as_mut()?.resource.take());
         let account = self.principal.as_ref().and_then(Principal::account);
         let account = account.or_else(|| resource.as_ref()?.account);
-        record.account = account.or_else(|| self.recording.account_of_stranger(caller));
+        record.account = account.or_else(|| self.recording.unauthenticated_account(caller));
         record.user_agent = caller.user_agent.as_deref().map(shortened);
         (record.tls, record.host) = (caller.tls, caller.host.as_deref().map(shortened));
         self.parameters.show(&mut record, failure.is_some());
         record.parameters.append(&mut self.token_parameters);
         (record.failure, record.response) = (failure, members);
         record.resources = resource.into_iter().chain(self.resources.drain(..)).collect();
-        record.resources.extend(source_key.map(Resource::of_arn));
+        record.resources.extend(source_key.map(Resource::from_arn));
         record.details.append(&mut self.details);
         record.decision = decision.map(decided);
         (record.version_id, record.applied_index) = (version_id, self.applied_index);
@@ -490,12 +493,12 @@ impl<'a> OpenRecord<'a> {
     }
 
     /// Builds one record for each secret in a batch.
-    fn of_batch(&mut self, batch: &audit::Record) -> Vec<audit::Record> {
+    fn batch_records(&mut self, batch: &audit::Record) -> Vec<audit::Record> {
         let (secrets, work) = (std::mem::take(&mut self.batch), &self.work);
-        let of = |asked: batch::Asked| {
+        let of = |asked: batch::BatchItem| {
             let mut decision = work.take_decision(&asked.secret);
             let found = decision.as_mut().and_then(|decision| decision.resource.take());
-            let mut resource = found.unwrap_or_else(|| Resource::of_arn(asked.secret.clone()));
+            let mut resource = found.unwrap_or_else(|| Resource::from_arn(asked.secret.clone()));
             resource.kind = SECRET.to_owned();
             resource.name = asked.name.or(resource.name);
             // An account that denied the access gets no copy of the record.
@@ -508,7 +511,7 @@ impl<'a> OpenRecord<'a> {
                 resources: vec![resource],
                 decision: decision.map(decided),
                 version_id: asked.version_id,
-                details: vec![(audit::IN_BATCH.to_owned(), Value::Flag(true))],
+                details: vec![(audit::IN_BATCH.to_owned(), Value::Bool(true))],
                 ..batch.clone()
             }
         };
@@ -519,7 +522,7 @@ impl<'a> OpenRecord<'a> {
 impl Drop for OpenRecord<'_> {
     fn drop(&mut self) {
         if !self.is_written {
-            self.write(Ending::Abandoned, None, &mut drop);
+            self.write(RequestOutcome::Abandoned, None, &mut drop);
         }
     }
 }
@@ -537,7 +540,8 @@ fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
     let actor = actor::as_other_account(&record.actor);
     let mut copy = audit::Record { account: Some(owner), actor, ..record.clone() };
     let is_by_owner = record.decision.as_ref().is_some_and(|decision| {
-        decision.layer == policy::Layer::Resource.described() || decision.layer == policy::Layer::Grant.described()
+        decision.layer == policy::Layer::Resource.display_name()
+            || decision.layer == policy::Layer::Grant.display_name()
     });
     let of_other = if is_by_owner { &mut record.decision } else { &mut copy.decision };
     if let Some(decision) = of_other {
@@ -547,8 +551,8 @@ fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
 }
 
 /// Builds a resource from a full ARN issued by this cluster, which for a secret includes the suffix.
-fn made(arn: String) -> Resource {
-    let mut made = Resource::of_arn(arn);
+fn issued_resource(arn: String) -> Resource {
+    let mut made = Resource::from_arn(arn);
     if made.kind == SECRET {
         // Strip the random suffix from the name.
         made.name = made.name.and_then(|name| Some(name.rsplit_once('-')?.0.to_owned()));
@@ -565,7 +569,7 @@ fn failure(code: &str, message: &str) -> Failure {
 fn decided(decision: Decision) -> Decided {
     Decided {
         is_allowed: decision.effect == Effect::Allow,
-        layer: decision.layer.described().to_owned(),
+        layer: decision.layer.display_name().to_owned(),
         policy: decision.policy.map(|policy| policy.as_ref().to_owned()),
         statement: decision.statement.map(|statement| statement.as_ref().to_owned()),
     }
@@ -650,18 +654,18 @@ mod tests {
                 duration: Duration::ZERO,
             })
         };
-        let unknown = Ending::Refused(ErrorCode::OutcomeUnknown);
+        let unknown = RequestOutcome::Failed(ErrorCode::OutcomeUnknown);
         for (action, ending, decision, expected) in [
-            (Action::AddNode, Ending::Abandoned, Some(&allowed), true),
+            (Action::AddNode, RequestOutcome::Abandoned, Some(&allowed), true),
             (Action::SealCluster, unknown, Some(&allowed), true),
-            (Action::AddNode, Ending::Refused(ErrorCode::AccessDenied), Some(&denied), false),
-            (Action::AttachUserPolicy, Ending::Abandoned, Some(&allowed), true),
+            (Action::AddNode, RequestOutcome::Failed(ErrorCode::AccessDenied), Some(&denied), false),
+            (Action::AttachUserPolicy, RequestOutcome::Abandoned, Some(&allowed), true),
             (Action::BindCertificate, unknown, Some(&allowed), true),
             // These changes are logged when they are applied.
-            (Action::AddNode, Ending::Answered, Some(&allowed), false),
-            (Action::BindCertificate, Ending::Answered, Some(&allowed), false),
-            (Action::BindCertificate, Ending::Abandoned, None, false),
-            (Action::ListUsers, Ending::Abandoned, Some(&allowed), false),
+            (Action::AddNode, RequestOutcome::Succeeded, Some(&allowed), false),
+            (Action::BindCertificate, RequestOutcome::Succeeded, Some(&allowed), false),
+            (Action::BindCertificate, RequestOutcome::Abandoned, None, false),
+            (Action::ListUsers, RequestOutcome::Abandoned, Some(&allowed), false),
             (Action::PutSecretValue, unknown, Some(&allowed), false),
         ] {
             assert_eq!(is_told(action, ending, decision), expected, "{} {ending}", action.name());

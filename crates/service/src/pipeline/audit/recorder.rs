@@ -13,8 +13,8 @@ use types::{AccountId, ApiError, Namespace, NodeId, Region, SecretArn, Timestamp
 
 use super::request_fields::Members;
 use super::rotation_event::RotationEvent;
-use super::unauthenticated::Strangers;
-use super::{IS_AUDITED, LOG_TARGET, Recorder, failure, is_read_only, made, shortened};
+use super::unauthenticated::UnauthenticatedLimiter;
+use super::{IS_AUDITED, LOG_TARGET, Recorder, failure, is_read_only, issued_resource, shortened};
 use crate::pipeline::Pipeline;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
@@ -34,7 +34,7 @@ pub(crate) struct Recording {
     state: Box<dyn Fn() -> Arc<Published> + Send + Sync>,
     /// The region in which IAM, STS and cluster events appear.
     global_region: Option<Region>,
-    strangers: Strangers,
+    strangers: UnauthenticatedLimiter,
 }
 
 /// An event in the deletion of a secret's versions.
@@ -61,7 +61,7 @@ impl DeletionEvent {
 
 /// A request that a frontend rejected because no operation can handle it. None of its fields are authenticated.
 #[derive(Clone, Copy, Debug)]
-pub struct TurnedAway<'a> {
+pub struct Rejected<'a> {
     /// The operation, if the request names one.
     pub operation: Option<&'a Operation>,
     /// The request ID returned in the response.
@@ -97,7 +97,7 @@ impl Recording {
             clock,
             state: Box::new(state),
             global_region: global.cloned(),
-            strangers: Strangers::default(),
+            strangers: UnauthenticatedLimiter::default(),
         }
     }
 
@@ -110,13 +110,13 @@ impl Recording {
     }
 
     /// Adds the record of an unauthenticated request, subject to rate limits.
-    pub(super) fn add_stranger(&self, record: Record) -> Vec<Ticket> {
+    pub(super) fn add_unauthenticated(&self, record: Record) -> Vec<Ticket> {
         self.strangers.take(record).into_iter().map(|record| self.trail.add(record)).collect()
     }
 
     /// Returns the account that sees an unauthenticated request: the owner of the claimed access key, or else the
     /// operators' account.
-    pub(super) fn account_of_stranger(&self, caller: &Caller) -> Option<AccountId> {
+    pub(super) fn unauthenticated_account(&self, caller: &Caller) -> Option<AccountId> {
         let published = (self.state)();
         let state = &published.state;
         let named = match &caller.credential {
@@ -135,7 +135,7 @@ impl Recording {
     }
 
     /// Records a request that a frontend rejected. `action` is the action of its operation.
-    pub(crate) fn turned_away(&self, request: &TurnedAway<'_>, action: Option<Action>, error: &ApiError) {
+    pub(crate) fn record_rejected(&self, request: &Rejected<'_>, action: Option<Action>, error: &ApiError) {
         let event = action.zip(request.operation).and_then(|(action, operation)| {
             match action.name().split_once(':')? {
                 // Administrative commands are recorded under their action names.
@@ -144,7 +144,7 @@ impl Recording {
             }
         });
         let event @ (service, name) = event.unwrap_or(UNKNOWN);
-        self.recorder.turned_away(event, error.code);
+        self.recorder.record_rejected(event, error.code);
         let actor = Actor {
             access_key: request.access_key.map(str::to_owned),
             certificate: request.certificate.map(str::to_owned),
@@ -160,12 +160,12 @@ impl Recording {
             failure: Some(failure(error.code.aws_name(), &error.message)),
             ..self.record(Kind::Call, [service, ":", name].concat(), account, actor)
         };
-        drop(self.add_stranger(record));
+        drop(self.add_unauthenticated(record));
     }
 
     pub(crate) fn rotation(&self, event: &RotationEvent<'_>) {
         self.recorder.rotation(event);
-        let mut record = self.of_secret(event.kind.name(), event.secret);
+        let mut record = self.secret_event(event.kind.name(), event.secret);
         record.request_id = format!("Rotation-{}-{}", event.secret.as_str(), event.version);
         // AWS names the function and the step, but gives no error code.
         record.failure = event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason) });
@@ -183,7 +183,7 @@ impl Recording {
     /// Records one event for all versions of a secret. AWS writes a record per version, which would be too many for a
     /// command that purges hundreds of secrets.
     pub(crate) fn versions(&self, event: DeletionEvent, secret: &Secret) {
-        let mut record = self.of_secret(event.name(), &secret.arn);
+        let mut record = self.secret_event(event.name(), &secret.arn);
         let ids = secret.versions.iter().map(|entry| Value::Text(entry.version.id.to_string()));
         record.details.push(("versionIds".to_owned(), Value::List(ids.collect())));
         drop(self.trail.add(record));
@@ -193,9 +193,9 @@ impl Recording {
     pub(crate) fn key(&self, name: &str, key: &EncryptionKey) {
         let Some(region) = key.region.as_ref().or(self.global_region.as_ref()) else { return };
         let namespace = Namespace { account: key.account, region: region.clone() };
-        let mut record = self.of_service(["kms:", name].concat(), Some(key.account));
+        let mut record = self.service_event(["kms:", name].concat(), Some(key.account));
         record.region = region.as_str().to_owned();
-        record.resources = vec![Resource::of_arn(key_arn(&namespace, key.id))];
+        record.resources = vec![Resource::from_arn(key_arn(&namespace, key.id))];
         record.details = vec![("keyId".to_owned(), Value::Text(key.id.to_string()))];
         drop(self.trail.add(record));
     }
@@ -211,31 +211,31 @@ impl Recording {
     }
 
     /// Records that this node sent its barrier key terms to a sealed member.
-    pub(crate) fn gives_terms(&self, member: NodeId, address: SocketAddr) {
+    pub(crate) fn peer_unsealed(&self, member: NodeId, address: SocketAddr) {
         let details = vec![("member".to_owned(), Value::Text(member.to_string()))];
         self.node("PeerUnseal", Some(address.ip().to_canonical()), details);
     }
 
     fn node(&self, name: &str, address: Option<IpAddr>, details: Members) {
         let account = (self.state)().state.cluster().map(|cluster| cluster.account);
-        let record = self.of_service(["conclave:", name].concat(), account);
+        let record = self.service_event(["conclave:", name].concat(), account);
         drop(self.trail.add(Record { address, details, ..record }));
     }
 
     /// Builds the record of a Secrets Manager service event for a secret.
-    fn of_secret(&self, name: &str, secret: &SecretArn) -> Record {
+    fn secret_event(&self, name: &str, secret: &SecretArn) -> Record {
         let (arn, namespace) = (secret.as_str(), secret.namespace());
         let account = namespace.as_ref().map(|namespace| namespace.account);
-        let mut record = self.of_service(["secretsmanager:", name].concat(), account);
+        let mut record = self.service_event(["secretsmanager:", name].concat(), account);
         if let Some(namespace) = namespace {
             namespace.region.as_str().clone_into(&mut record.region);
         }
-        record.resources = vec![made(arn.to_owned())];
+        record.resources = vec![issued_resource(arn.to_owned())];
         record.details = vec![("SecretId".to_owned(), Value::Text(arn.to_owned()))];
         record
     }
 
-    fn of_service(&self, action: String, account: Option<AccountId>) -> Record {
+    fn service_event(&self, action: String, account: Option<AccountId>) -> Record {
         self.record(Kind::Service, action, account, Actor { account, ..Actor::new(ActorKind::Service) })
     }
 
@@ -250,18 +250,18 @@ impl Recording {
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        self.strangers.rest().into_iter().for_each(|record| drop(self.trail.add(record)));
+        self.strangers.drain_summaries().into_iter().for_each(|record| drop(self.trail.add(record)));
     }
 }
 
 /// Until the service is dropped, writes each second's summaries of unauthenticated requests and completes the records
 /// of requests interrupted by a crash.
-pub(crate) async fn keep(pipeline: Weak<Pipeline<Replica>>) {
+pub(crate) async fn flush_pending_records(pipeline: Weak<Pipeline<Replica>>) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let recording = &pipeline.recording;
-        recording.strangers.ended(recording.now()).into_iter().for_each(|record| drop(recording.trail.add(record)));
-        recording.end_unfinished(&(recording.state)().state);
+        recording.strangers.take_due(recording.now()).into_iter().for_each(|record| drop(recording.trail.add(record)));
+        recording.complete_interrupted(&(recording.state)().state);
     }
 }

@@ -5,7 +5,7 @@ use api::{Input, Message, Slot};
 use audit::{Record, Value};
 use types::limits;
 
-use super::response_fields::{DATE, dated};
+use super::response_fields::{DATE, format_date};
 use super::summaries::{summary, without_credentials};
 use super::truncate::{fit, size};
 
@@ -46,8 +46,8 @@ impl Parameters {
             fit(&mut record.parameters, most);
         }
         record.parameters.extend([
-            ("truncated".to_owned(), Value::Flag(true)),
-            ("originalSize".to_owned(), Value::Whole(i64::try_from(self.bytes).unwrap_or(i64::MAX))),
+            ("truncated".to_owned(), Value::Bool(true)),
+            ("originalSize".to_owned(), Value::Integer(i64::try_from(self.bytes).unwrap_or(i64::MAX))),
         ]);
     }
 }
@@ -68,10 +68,10 @@ fn members(message: &Message, input: &mut dyn Input) -> Members {
 fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
     match slot {
         Slot::Text(text) => text.as_deref().map(without_credentials).map(Value::Text),
-        Slot::Flag(flag) => flag.map(Value::Flag),
-        Slot::Whole(number) => number.map(Value::Whole),
+        Slot::Bool(flag) => flag.map(Value::Bool),
+        Slot::Integer(number) => number.map(Value::Integer),
         Slot::Number(number) => number.map(|number| Value::Text(number.to_string())),
-        Slot::Moment(moment) => moment.and_then(|moment| dated(moment, DATE)).map(Value::Text),
+        Slot::Timestamp(moment) => moment.and_then(|moment| format_date(moment, DATE)).map(Value::Text),
         Slot::Texts(texts) => texts.as_ref().map(|texts| Value::List(texts.iter().cloned().map(Value::Text).collect())),
         Slot::Map(pairs) => pairs.as_ref().map(|pairs| {
             Value::Map(pairs.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect())
@@ -154,7 +154,7 @@ mod tests {
         let long = "v".repeat(limits::REFUSED_PARAMETERS_BYTES);
         let is_truncated = |members: Members| {
             assert_eq!(members[0], ("secretId".to_owned(), text("db")));
-            members.contains(&("truncated".to_owned(), Value::Flag(true)))
+            members.contains(&("truncated".to_owned(), Value::Bool(true)))
         };
         assert!(is_truncated(shown(tagged(&long), true)) && !is_truncated(shown(tagged(&long), false)));
         assert!(is_truncated(shown(tagged(&"v".repeat(limits::PARAMETERS_BYTES)), false)));
@@ -181,11 +181,11 @@ mod tests {
                 Slot::One(structure) => fill(field.message.unwrap(), structure.fill(), canaries),
                 Slot::Many(structures) => fill(field.message.unwrap(), structures.push(), canaries),
                 Slot::Map(_)
-                | Slot::Flag(_)
-                | Slot::Whole(_)
+                | Slot::Bool(_)
+                | Slot::Integer(_)
                 | Slot::Number(_)
                 | Slot::Numbers(_)
-                | Slot::Moment(_) => {}
+                | Slot::Timestamp(_) => {}
             }
         }
     }

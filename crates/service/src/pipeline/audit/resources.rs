@@ -169,7 +169,7 @@ pub(super) fn add(record: &mut Record, action: &str) {
     // An IAM request that failed before authorization may have named somebody else in parameters that were not read.
     let is_understood = record.decision.is_some() || record.failure.is_none() || !action.starts_with("iam:");
     if subject == Some(Subject::Caller) && authorized == 0 && found.is_empty() && is_understood {
-        found.extend(record.actor.arn.clone().map(Resource::of_arn));
+        found.extend(record.actor.arn.clone().map(Resource::from_arn));
     }
     for mut resource in found {
         // The owner of a resource gets a copy of the record, so a caller must not be able to name any owner.
@@ -187,7 +187,7 @@ pub(super) fn add(record: &mut Record, action: &str) {
 
 fn named(kind: &str, text: String) -> Resource {
     if text.starts_with("arn:") {
-        return Resource::of_arn(text);
+        return Resource::from_arn(text);
     }
     Resource { kind: kind.to_owned(), name: Some(text.clone()), arn: text, account: None }
 }
@@ -211,7 +211,7 @@ fn text_at(members: &[(String, Value)], path: &[&str]) -> Option<String> {
     match field(members, first)? {
         Value::Map(members) => text_at(members, rest),
         Value::Text(text) => Some(shortened(text)),
-        Value::Whole(number) => Some(number.to_string()),
-        Value::Flag(_) | Value::List(_) => None,
+        Value::Integer(number) => Some(number.to_string()),
+        Value::Bool(_) | Value::List(_) => None,
     }
 }

@@ -14,7 +14,7 @@ pub(super) const DATE: &str = "%b %-d, %Y, %-I:%M:%S %p";
 
 /// The recordable parts of a response.
 #[derive(Default)]
-pub(super) struct Answered {
+pub(super) struct RecordedResponse {
     /// Whether the response contains a secret at any depth.
     pub(super) has_secret: bool,
     /// The recordable fields, if the response is retained.
@@ -27,7 +27,7 @@ pub(super) struct Answered {
     pub(super) source_key: Option<String>,
 }
 
-impl Answered {
+impl RecordedResponse {
     /// Scans a response. Its fields are retained only if `is_kept`, that is, if the operation's records show them.
     pub(super) fn of(service: &str, output: &dyn Output, is_kept: bool) -> Self {
         let date_form = if service == "iam" { IAM_DATE } else { DATE };
@@ -46,7 +46,7 @@ impl Answered {
 
 /// Visits a response the way a frontend serializes it.
 struct Reader {
-    answered: Answered,
+    answered: RecordedResponse,
     /// Fields of the structure being visited.
     members: Members,
     is_kept: bool,
@@ -92,10 +92,10 @@ impl Reader {
             }
             _ if !is_kept => {}
             Told::Text(text) => return Some(Value::Text(text.to_owned())),
-            Told::Shown(text) => return Some(Value::Text(text.to_string())),
-            Told::Flag(flag) => return Some(Value::Flag(flag)),
-            Told::Whole(number) => return i64::try_from(number).ok().map(Value::Whole),
-            Told::Moment(moment) => return dated(moment, self.date_form).map(Value::Text),
+            Told::Formatted(text) => return Some(Value::Text(text.to_string())),
+            Told::Bool(flag) => return Some(Value::Bool(flag)),
+            Told::Integer(number) => return i64::try_from(number).ok().map(Value::Integer),
+            Told::Timestamp(moment) => return format_date(moment, self.date_form).map(Value::Text),
             // Policy documents are recorded with the request that created them.
             Told::Absent | Told::Number(_) | Told::Document(_) | Told::Blob(_) | Told::Map(_) => {}
         }
@@ -111,7 +111,7 @@ impl Reader {
     }
 }
 
-pub(super) fn dated(moment: Timestamp, form: &str) -> Option<String> {
+pub(super) fn format_date(moment: Timestamp, form: &str) -> Option<String> {
     let seconds = i64::try_from(moment.as_millis() / 1_000).ok()?;
     Date::from_second(seconds).ok().map(|date| date.strftime(form).to_string())
 }
@@ -136,14 +136,14 @@ mod tests {
             packed_policy_size: None,
             source_identity: None,
         };
-        let answered = Answered::of("sts", &output, true);
+        let answered = RecordedResponse::of("sts", &output, true);
         let text = |name: &str, text: &str| (name.to_owned(), Value::Text(text.to_owned()));
         let credentials = vec![text("accessKeyId", "ASIAEXAMPLE"), text("expiration", "Aug 1, 2024, 11:45:22 AM")];
         assert!(answered.has_secret);
         assert!(answered.members.contains(&("credentials".to_owned(), Value::Map(credentials))));
         assert!(!format!("{:?}", answered.members).contains("hunter2"));
 
-        let passed_over = Answered::of("sts", &output, false);
+        let passed_over = RecordedResponse::of("sts", &output, false);
         assert!(passed_over.has_secret && passed_over.members.is_empty());
     }
 }

@@ -33,11 +33,11 @@ impl RotationEventKind {
         }
     }
 
-    pub(crate) const fn beginning(job: &RotationJob) -> Self {
+    pub(crate) const fn for_start(job: &RotationJob) -> Self {
         if matches!(job.task, RotationTask::Test) { Self::TestStarted } else { Self::Started }
     }
 
-    pub(crate) const fn ending(job: &RotationJob, result: RotationResult) -> Self {
+    pub(crate) const fn for_result(job: &RotationJob, result: RotationResult) -> Self {
         match (job.task, result) {
             (RotationTask::Test, RotationResult::Succeeded) => Self::TestSucceeded,
             (RotationTask::Test, _) => Self::TestFailed,

@@ -35,7 +35,7 @@ fn size_of_value(value: &Value) -> usize {
     OVERHEAD_BYTES
         + match value {
             Value::Text(text) => text.len(),
-            Value::Whole(_) | Value::Flag(_) => 0,
+            Value::Integer(_) | Value::Bool(_) => 0,
             Value::List(values) => values.iter().map(size_of_value).sum(),
             Value::Map(members) => size(members),
         }
@@ -57,7 +57,7 @@ fn condense(value: &mut Value) {
         }
         Value::List(values) => values.iter_mut().for_each(condense),
         Value::Map(members) => members.iter_mut().for_each(|(_, value)| condense(value)),
-        Value::Text(_) | Value::Whole(_) | Value::Flag(_) => {}
+        Value::Text(_) | Value::Integer(_) | Value::Bool(_) => {}
     }
 }
 
@@ -94,7 +94,7 @@ fn cut(value: &mut Value, budget: usize) {
             });
             values.shrink_to_fit();
         }
-        Value::Whole(_) | Value::Flag(_) => {}
+        Value::Integer(_) | Value::Bool(_) => {}
     }
 }
 

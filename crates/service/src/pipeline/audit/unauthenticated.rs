@@ -30,7 +30,7 @@ const MIXED: (&str, &str) = ("conclave:UnauthenticatedRequests", "Unauthenticate
 
 /// The unauthenticated requests of the current second.
 #[derive(Default)]
-pub(super) struct Strangers(Mutex<Second>);
+pub(super) struct UnauthenticatedLimiter(Mutex<Second>);
 
 #[derive(Default)]
 struct Second {
@@ -66,7 +66,7 @@ impl Group {
     }
 }
 
-impl Strangers {
+impl UnauthenticatedLimiter {
     /// Accepts a record and returns the records to write now.
     pub(super) fn take(&self, mut record: Record) -> Vec<Record> {
         let Record { user_agent, host, actor, .. } = &mut record;
@@ -74,7 +74,7 @@ impl Strangers {
             text.truncate(text.floor_char_boundary(TEXT_BYTES));
         }
         let mut second = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut due = second.ended(record.time);
+        let mut due = second.take_due(record.time);
         let group = Group::of(&record);
         if second.admit(&group) {
             due.push(record);
@@ -85,18 +85,18 @@ impl Strangers {
     }
 
     /// Returns the summaries of the previous second once it has elapsed.
-    pub(super) fn ended(&self, now: Timestamp) -> Vec<Record> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).ended(now)
+    pub(super) fn take_due(&self, now: Timestamp) -> Vec<Record> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take_due(now)
     }
 
     /// Drains all pending summaries.
-    pub(super) fn rest(&self) -> Vec<Record> {
+    pub(super) fn drain_summaries(&self) -> Vec<Record> {
         take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner).summaries).into_values().collect()
     }
 }
 
 impl Second {
-    fn ended(&mut self, now: Timestamp) -> Vec<Record> {
+    fn take_due(&mut self, now: Timestamp) -> Vec<Record> {
         let number = now.as_millis() / 1_000;
         // A thread that read the clock just before the second changed must not reset the limits again.
         if number == self.number || number + 1 == self.number {
@@ -109,7 +109,7 @@ impl Second {
     fn admit(&mut self, group: &Group) -> bool {
         let is_allowed = self.records < RECORDS
             && self.by_source.get(&group.source).is_none_or(|records| *records < RECORDS_PER_SOURCE)
-            && self.by_group.get(group).is_none_or(|records| *records < limits::STRANGERS_RECORDED);
+            && self.by_group.get(group).is_none_or(|records| *records < limits::UNAUTHENTICATED_RECORDS_PER_SECOND);
         if is_allowed {
             self.records += 1;
             *self.by_source.entry(group.source).or_default() += 1;
@@ -163,26 +163,26 @@ mod tests {
 
     #[test]
     fn flood_yields_ten_records_and_summary() {
-        let strangers = Strangers::default();
+        let strangers = UnauthenticatedLimiter::default();
         let passed = (0..500).map(|_| strangers.take(refused([10, 0, 0, 1], 5_100)).len()).sum::<usize>();
         assert_eq!(passed, 10);
         // The flood does not hide another sender.
         assert_eq!(strangers.take(refused([10, 0, 0, 2], 5_200)).len(), 1);
-        assert!(strangers.ended(Timestamp::from_millis(5_999)).is_empty());
-        let ended = strangers.ended(Timestamp::from_millis(6_000));
+        assert!(strangers.take_due(Timestamp::from_millis(5_999)).is_empty());
+        let ended = strangers.take_due(Timestamp::from_millis(6_000));
         assert_eq!(ended.iter().map(|record| record.count).collect::<Vec<_>>(), [490]);
         assert_eq!(strangers.take(refused([10, 0, 0, 1], 6_100)).len(), 1);
     }
 
     /// Returns the records of 3,000 requests within one second, which must all be counted.
     fn flood(vary: impl Fn(u32, &mut Record)) -> Vec<Record> {
-        let (strangers, mut written) = (Strangers::default(), Vec::new());
+        let (strangers, mut written) = (UnauthenticatedLimiter::default(), Vec::new());
         for number in 0..3_000 {
             let mut record = refused([10, 0, 0, 1], 5_000);
             vary(number, &mut record);
             written.extend(strangers.take(record));
         }
-        written.extend(strangers.rest());
+        written.extend(strangers.drain_summaries());
         assert_eq!(written.iter().map(|record| record.count).sum::<u64>(), 3_000);
         written
     }

@@ -17,16 +17,16 @@ use crate::pipeline::replicated::{Propose, Replicated, proposer};
 /// Maximum staleness of an active key's last-used timestamp.
 const PRECISION: Duration = Duration::from_hours(1);
 /// How long uses are batched before they are proposed.
-const GATHER: Duration = Duration::from_secs(10);
+const BATCH_DELAY: Duration = Duration::from_secs(10);
 
 /// Batches last-used updates for access keys.
 pub(crate) struct KeyUses {
-    gathered: Mutex<Gathered>,
+    gathered: Mutex<PendingKeyUses>,
     propose: Box<Propose>,
 }
 
 #[derive(Default)]
-struct Gathered {
+struct PendingKeyUses {
     uses: BTreeMap<AccessKeyId, KeyUse>,
     /// The highest applied index at which a use in this batch was observed.
     decided_at: u64,
@@ -61,7 +61,7 @@ impl KeyUses {
         if is_first {
             let gathering = self.clone();
             tasks::spawn(async move {
-                tokio::time::sleep(GATHER).await;
+                tokio::time::sleep(BATCH_DELAY).await;
                 gathering.propose().await;
             });
         }
@@ -69,7 +69,7 @@ impl KeyUses {
 
     /// Proposes the pending batch.
     pub(crate) async fn propose(&self) {
-        let Gathered { uses, decided_at } = std::mem::take(&mut *self.lock());
+        let PendingKeyUses { uses, decided_at } = std::mem::take(&mut *self.lock());
         if uses.is_empty() {
             return;
         }
@@ -84,7 +84,7 @@ impl KeyUses {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Gathered> {
+    fn lock(&self) -> MutexGuard<'_, PendingKeyUses> {
         // Poisoning is harmless: an interrupted insertion either added the use or did not.
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -11,20 +11,20 @@ pub(crate) mod session;
 use std::sync::Arc;
 
 use key_service::{Barrier, SealedKind};
-use net::Lately;
+use net::LogThrottle;
 use state::{AccessKey, Binding, CertificateName, State};
 use types::shell::quoted;
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, limits};
 use zeroize::Zeroizing;
 
 use super::caller::{Caller, Credential, SignatureCheck};
-use super::key_cache::Opened;
+use super::key_cache::KeyCache;
 use session::{Purpose, Session, Sessions};
 
 const NOT_STARTED: &str = "The cluster is starting. Try again in a moment.";
 
 /// An authenticated principal.
-pub(crate) struct Proved {
+pub(crate) struct Authenticated {
     pub(crate) principal: Principal,
     /// The session, if the credential belongs to one.
     pub(crate) session: Option<Arc<Session>>,
@@ -33,24 +33,24 @@ pub(crate) struct Proved {
 /// Verifies credentials, and caches decrypted secret access keys and session tokens.
 pub(crate) struct Authenticator {
     barrier: Arc<Barrier>,
-    secrets: Opened<AccessKeyId, Zeroizing<Vec<u8>>>,
+    secrets: KeyCache<AccessKeyId, Zeroizing<Vec<u8>>>,
     sessions: Sessions,
     /// Unbound certificates that were logged recently.
-    told: Lately,
+    told: LogThrottle,
 }
 
 impl Authenticator {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
         let sessions = Sessions::new(barrier.clone());
-        Self { barrier, secrets: Opened::new(limits::OPENED_ACCESS_KEYS), sessions, told: Lately::default() }
+        Self { barrier, secrets: KeyCache::new(limits::CACHED_ACCESS_KEYS), sessions, told: LogThrottle::default() }
     }
 
     /// Logs a rate-limited warning if the caller's certificate is not bound to a principal.
-    pub(crate) fn tell_unbound(&self, caller: &Caller, state: &State) {
+    pub(crate) fn warn_if_unbound(&self, caller: &Caller, state: &State) {
         // No certificate can be bound before the cluster has a root user.
         let is_unbound = |uri: &&str| state.cluster().is_some() && binding(uri, state).is_none();
         let unbound = caller.credential.certificate().filter(is_unbound);
-        if let Some(certificate) = unbound.filter(|uri| self.told.is_due(uri)) {
+        if let Some(certificate) = unbound.filter(|uri| self.told.should_log(uri)) {
             let peer = caller.peer.map(tracing::field::display);
             tracing::warn!(
                 certificate,
@@ -61,7 +61,7 @@ impl Authenticator {
     }
 
     /// Returns whether the cluster recognizes a credential. Does not verify that the caller owns it.
-    pub(crate) fn knows(&self, credential: &Credential, state: &State) -> bool {
+    pub(crate) fn recognizes(&self, credential: &Credential, state: &State) -> bool {
         match credential {
             Credential::Certificate(uri) | Credential::CertificateWithSession { uri, .. } => {
                 binding(uri, state).is_some()
@@ -76,7 +76,7 @@ impl Authenticator {
     }
 
     /// Returns the principal and session that a token claims, without authenticating the caller.
-    pub(crate) fn claimed(&self, credential: &Credential, state: &State) -> Option<Proved> {
+    pub(crate) fn claimed(&self, credential: &Credential, state: &State) -> Option<Authenticated> {
         let session = match credential {
             Credential::CertificateWithSession { token, .. } => {
                 self.sessions.open(str::from_utf8(token.expose_secret()).ok()?, state)?
@@ -85,7 +85,7 @@ impl Authenticator {
             Credential::Console(cookie) => self.cookie(cookie, state)?,
             Credential::Certificate(_) | Credential::Nothing => return None,
         };
-        Some(Proved { principal: session.principal(state)?, session: Some(session) })
+        Some(Authenticated { principal: session.principal(state)?, session: Some(session) })
     }
 
     /// Verifies a credential and returns its principal.
@@ -98,7 +98,7 @@ impl Authenticator {
         credential: &Credential,
         state: &State,
         now: Timestamp,
-    ) -> Result<Proved, ApiError> {
+    ) -> Result<Authenticated, ApiError> {
         if state.cluster().is_none() {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, NOT_STARTED));
         }
@@ -107,21 +107,21 @@ impl Authenticator {
                 let binding = binding(uri, state).ok_or_else(|| not_bound(uri))?;
                 // A certificate of a closed account is still bound, but has no principal.
                 let principal = state.principal_of_binding(binding).ok_or(ErrorCode::UnrecognizedClient)?;
-                Ok(Proved::for_long(principal))
+                Ok(Authenticated::long_term(principal))
             }
             Credential::CertificateWithSession { uri, token } => {
                 binding(uri, state).ok_or_else(|| not_bound(uri))?;
                 let token = str::from_utf8(token.expose_secret()).map_err(|_| ErrorCode::UnrecognizedClient)?;
                 let is_of_certificate = |session: &Arc<Session>| session.certificate.as_deref() == Some(uri.as_str());
                 let session = self.sessions.open(token, state).filter(is_of_certificate);
-                Proved::in_session(session.ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+                Authenticated::in_session(session.ok_or(ErrorCode::UnrecognizedClient)?, state, now)
             }
             Credential::Signature(check) => match check.session_token() {
-                Some(token) => self.session_of_signer(check.as_ref(), token, state, now),
-                None => self.signer(check.as_ref(), state),
+                Some(token) => self.authenticate_signed_session(check.as_ref(), token, state, now),
+                None => self.authenticate_access_key(check.as_ref(), state),
             },
             Credential::Console(cookie) => {
-                Proved::in_session(self.cookie(cookie, state).ok_or(ErrorCode::UnrecognizedClient)?, state, now)
+                Authenticated::in_session(self.cookie(cookie, state).ok_or(ErrorCode::UnrecognizedClient)?, state, now)
             }
             Credential::Nothing => Err(ErrorCode::MissingAuthenticationToken.into()),
         }
@@ -132,9 +132,9 @@ impl Authenticator {
     }
 
     /// Evicts deleted or inactive access keys and expired sessions from the caches.
-    pub(crate) fn forget_unusable(&self, state: &State) {
+    pub(crate) fn evict_unusable(&self, state: &State) {
         self.secrets.retain(|id, _| state.access_key(id).is_some_and(|key| key.active));
-        self.sessions.forget_ended(state.time());
+        self.sessions.evict_expired(state.time());
     }
 
     /// Returns the number of cached secret access keys.
@@ -143,7 +143,7 @@ impl Authenticator {
         self.secrets.len()
     }
 
-    fn signer(&self, check: &dyn SignatureCheck, state: &State) -> Result<Proved, ApiError> {
+    fn authenticate_access_key(&self, check: &dyn SignatureCheck, state: &State) -> Result<Authenticated, ApiError> {
         // A key of a closed account is treated as if it did not exist.
         let is_in_use = |key: &&Arc<AccessKey>| key.active && state.principal_of_key(key).is_some();
         let Some(key) = state.access_key(check.access_key_id()).filter(is_in_use) else {
@@ -152,25 +152,25 @@ impl Authenticator {
         };
         let secret = self.secrets.get_or_open(&key.id, key.changed_at, || self.open(key))?;
         check.verify(Some((&secret, key.changed_at)))?;
-        state.principal_of_key(key).map(Proved::for_long).ok_or_else(|| ErrorCode::UnrecognizedClient.into())
+        state.principal_of_key(key).map(Authenticated::long_term).ok_or_else(|| ErrorCode::UnrecognizedClient.into())
     }
 
     /// Verifies the signature before checking expiry, so that a caller without the secret key learns nothing about the
     /// session.
-    fn session_of_signer(
+    fn authenticate_signed_session(
         &self,
         check: &dyn SignatureCheck,
         token: &str,
         state: &State,
         now: Timestamp,
-    ) -> Result<Proved, ApiError> {
+    ) -> Result<Authenticated, ApiError> {
         let session = self.sessions.open(token, state).filter(|session| session.access_key == *check.access_key_id());
         let Some(session) = session else {
             check.verify(None)?;
             return Err(ErrorCode::UnrecognizedClient.into());
         };
         check.verify(Some((session.secret.expose_secret(), session.begun_on)))?;
-        Proved::in_session(session, state, now)
+        Authenticated::in_session(session, state, now)
     }
 
     fn open(&self, key: &AccessKey) -> Result<Zeroizing<Vec<u8>>, ApiError> {
@@ -182,21 +182,21 @@ impl Authenticator {
     }
 }
 
-impl Proved {
-    const fn for_long(principal: Principal) -> Self {
+impl Authenticated {
+    const fn long_term(principal: Principal) -> Self {
         Self { principal, session: None }
     }
 
     /// Checks that a session is neither expired nor revoked, and returns its principal. Used for tokens from every
     /// frontend.
     pub(crate) fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
-        if session.has_ended(now) {
+        if session.is_expired(now) {
             return Err(ErrorCode::ExpiredToken.into());
         }
         if session.is_revoked(state) {
             return Err(ErrorCode::UnrecognizedClient.into());
         }
-        let principal = session.principal(state).filter(|principal| state.is_somebody(principal));
+        let principal = session.principal(state).filter(|principal| state.is_principal_active(principal));
         let principal = principal.ok_or(ErrorCode::UnrecognizedClient)?;
         Ok(Self { principal, session: Some(session) })
     }

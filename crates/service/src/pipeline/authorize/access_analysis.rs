@@ -7,9 +7,9 @@ use policy::{Access, Context, Kind, Layer, Layers, Named, Policy, ResourceLayer,
 use state::{BuiltInPolicy, KeyManager};
 use types::AccountId;
 
-use super::explain::{keys_of, may_quote_policy, shared_keys};
+use super::explain::{may_quote_policy, required_key_uses, shared_keys};
 use super::{
-    Action, Granted, Grantee, Object, condition_keys, cross_account, is_granted, is_granted_to, is_unlimited,
+    Action, Granted, Grantee, Object, bypasses_policies, condition_keys, cross_account, is_granted, is_granted_to,
     key_via_secrets, layers, named, resource_layer, subject,
 };
 use crate::pipeline::RequestContext;
@@ -18,7 +18,7 @@ use crate::secrets::KeyUse;
 const AS_ROOT: &str = "account root user";
 
 /// The conditions under which a principal is allowed.
-pub(crate) struct Terms {
+pub(crate) struct AccessConditions {
     /// Conditions that a request must meet. Empty if access is unconditional.
     pub(crate) conditions: Vec<String>,
     /// A description of the statement that allows access.
@@ -27,21 +27,21 @@ pub(crate) struct Terms {
 
 /// Returns the access conditions for the principal of `view`, or `None` if it is never allowed. `asker` is the caller's
 /// request context.
-pub(crate) fn terms(
+pub(crate) fn access_conditions(
     asker: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
     action: Action,
     object: &Object<'_>,
-) -> Option<Terms> {
-    let mut terms = terms_on(ctx, action, object)?;
-    for used in keys_of(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
-        let of_key = terms_on(ctx, used.action, &key_via_secrets(used.key, &used.context, ctx))?;
+) -> Option<AccessConditions> {
+    let mut terms = access_conditions_on(ctx, action, object)?;
+    for used in required_key_uses(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+        let of_key = access_conditions_on(ctx, used.action, &key_via_secrets(used.key, &used.context, ctx))?;
         terms.add_key(asker, used, of_key.conditions);
     }
     Some(terms)
 }
 
-impl Terms {
+impl AccessConditions {
     /// Adds the conditions for using a key. They quote the key policy, so they are redacted unless the caller may read
     /// it.
     fn add_key(&mut self, asker: &RequestContext<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
@@ -59,11 +59,11 @@ impl Terms {
 }
 
 /// Returns the access conditions for a single object.
-fn terms_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
+fn access_conditions_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Option<AccessConditions> {
     if cross_account::denied(ctx, action, object, None).is_some() {
         return None;
-    } else if is_unlimited(ctx, action, object) {
-        return Some(Terms { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
+    } else if bypasses_policies(ctx, action, object) {
+        return Some(AccessConditions { conditions: Vec::new(), reason: AS_ROOT.to_owned() });
     }
     let arn = ctx.principal.arn();
     let subject = subject(&ctx.principal, &arn)?;
@@ -71,36 +71,37 @@ fn terms_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Op
     let (identity, resource) = (named(&policies.identity), resource_layer(ctx, object));
     let (layers, context) = (layers(&identity, &policies, resource.as_ref()), shared_keys(ctx, action, object));
     let layers = Layers { granted: is_granted(ctx, action, object) == Granted::Yes, ..layers };
-    policy::access(&subject, (action.name(), object.arn()), (&context, depends_on_request), &layers).map(told)
+    policy::access(&subject, (action.name(), object.arn()), (&context, depends_on_request), &layers)
+        .map(describe_access)
 }
 
 /// Returns the conditions that a secret's policy imposes on a principal in another account, assuming that its own
 /// account allows everything. Nothing is known about that principal, so only time conditions are evaluated.
-pub(crate) fn terms_of_stranger(
+pub(crate) fn cross_account_conditions(
     ctx: &RequestContext<'_>,
     action: Action,
     (object, policy): (&Object<'_>, &Policy),
     (account, arn): (AccountId, &str),
-) -> Option<Terms> {
+) -> Option<AccessConditions> {
     let kind = if arn.ends_with(":root") { SubjectKind::Root } else { SubjectKind::User { id: None } };
     let mut context = Context::new();
-    condition_keys::add(&mut context, |keys| keys.of_moment(ctx.now));
+    condition_keys::add(&mut context, |keys| keys.set_time_keys(ctx.now));
     let everything = [Named { name: "own policies", policy: BuiltInPolicy::AdministratorAccess.policy() }];
     let policy = Some(Named { name: super::RESOURCE_POLICY, policy });
     let resource = Some(ResourceLayer { owner: ctx.namespace.account, rule: Rule::Ordinary, policy });
     let layers = Layers { identity: &everything, resource, ..Layers::default() };
     let subject = Subject { account: Some(account), arn, kind };
     let access = policy::access(&subject, (action.name(), object.arn()), (&context, |_| true), &layers)?;
-    let mut terms = Terms { conditions: access.conditions, reason: "resource policy".to_owned() };
-    for used in keys_of(ctx, action, object) {
-        terms.add_key(ctx, &used, key_conditions_of_stranger(ctx, &used, &subject)?);
+    let mut terms = AccessConditions { conditions: access.conditions, reason: "resource policy".to_owned() };
+    for used in required_key_uses(ctx, action, object) {
+        terms.add_key(ctx, &used, cross_account_key_conditions(ctx, &used, &subject)?);
     }
     Some(terms)
 }
 
 /// Returns the conditions under which a principal in another account may use a key, or `None` if it never may, as with
 /// the default key.
-fn key_conditions_of_stranger(
+fn cross_account_key_conditions(
     ctx: &RequestContext<'_>,
     used: &KeyUse<'_>,
     subject: &Subject<'_>,
@@ -118,7 +119,7 @@ fn key_conditions_of_stranger(
         ..Layers::default()
     };
     let mut context = Context::new();
-    condition_keys::add(&mut context, |keys| keys.of_moment(ctx.now));
+    condition_keys::add(&mut context, |keys| keys.set_time_keys(ctx.now));
     let access = policy::access(subject, (used.action.name(), key.arn()), (&context, |_| true), &layers)?;
     Some(access.conditions)
 }
@@ -130,7 +131,7 @@ fn depends_on_request(key: &str) -> bool {
     !key.contains(":resourcetag/") && !key.contains(":principaltag/") && !key.starts_with("kms:")
 }
 
-fn told(access: Access<'_>) -> Terms {
+fn describe_access(access: Access<'_>) -> AccessConditions {
     let reason = access.by.map_or_else(
         || AS_ROOT.to_owned(),
         |by| {
@@ -140,5 +141,5 @@ fn told(access: Access<'_>) -> Terms {
             format!("{policy}, statement {}, line {}", by.statement.statement + 1, by.position.line)
         },
     );
-    Terms { conditions: access.conditions, reason }
+    AccessConditions { conditions: access.conditions, reason }
 }

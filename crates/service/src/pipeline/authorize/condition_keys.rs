@@ -25,13 +25,13 @@ impl<'c, 'v> Conditions<'c, 'v> {
     }
 
     /// Sets the keys for the request time.
-    pub(super) fn of_moment(&mut self, now: Timestamp) {
+    pub(super) fn set_time_keys(&mut self, now: Timestamp) {
         self.set_some("aws:CurrentTime", date(now));
         self.set("aws:EpochTime", (now.as_millis() / 1_000).to_string());
     }
 
     /// Sets the keys that describe the caller's connection.
-    pub(super) fn of_connection(&mut self, caller: &'v Caller) {
+    pub(super) fn set_connection_keys(&mut self, caller: &'v Caller) {
         self.flag("aws:SecureTransport", true);
         self.set_some("aws:SourceIp", caller.peer.map(|ip| ip.to_canonical().to_string()));
         self.set_some("aws:UserAgent", caller.user_agent.as_deref());
@@ -67,7 +67,7 @@ impl<'c, 'v> Conditions<'c, 'v> {
     }
 
     /// Sets an identity provider's key `ISSUER:key`.
-    pub(crate) fn set_of(&mut self, issuer: &str, key: &str, value: impl Into<Cow<'v, str>>) {
+    pub(crate) fn set_issuer_key(&mut self, issuer: &str, key: &str, value: impl Into<Cow<'v, str>>) {
         self.0.set(format!("{issuer}:{key}"), value);
     }
 
@@ -83,12 +83,12 @@ impl<'c, 'v> Conditions<'c, 'v> {
 pub(super) fn of<'v>(ctx: &'v RequestContext<'_>, object: &'v Object<'v>) -> Context<'v> {
     let mut context = Context::with_capacity(32);
     let mut conditions = Conditions(&mut context);
-    of_caller(&mut conditions, ctx);
+    set_caller_keys(&mut conditions, ctx);
     match object {
         Object::Any | Object::Nothing => {}
         Object::Role(role) => conditions.tags("aws:ResourceTag/", role.role.map_or(&[], |role| role.tags.as_slice())),
-        Object::Secret(secret) => of_secret(&mut conditions, secret, ctx),
-        Object::Key(key) => of_key(&mut conditions, key, ctx),
+        Object::Secret(secret) => set_secret_keys(&mut conditions, secret, ctx),
+        Object::Key(key) => set_kms_keys(&mut conditions, key, ctx),
         Object::Topic { topic, .. } => conditions.tags("aws:ResourceTag/", &topic.terms.tags),
         Object::Named { tags, .. } => conditions.tags("aws:ResourceTag/", tags),
     }
@@ -100,9 +100,9 @@ pub(super) fn add<'v>(context: &mut Context<'v>, from: impl FnOnce(&mut Conditio
     from(&mut Conditions(context));
 }
 
-fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
-    conditions.of_moment(ctx.now);
-    conditions.of_connection(ctx.caller);
+fn set_caller_keys<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
+    conditions.set_time_keys(ctx.now);
+    conditions.set_connection_keys(ctx.caller);
     conditions.set("aws:RequestedRegion", ctx.namespace.region.as_str());
     conditions.flag("aws:PrincipalIsAWSService", false);
     conditions.set_some("aws:PrincipalAccount", ctx.principal.account().map(|account| account.to_string()));
@@ -125,10 +125,10 @@ fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_
         }
         Principal::System => {}
     }
-    for tag in super::tags_of(ctx) {
+    for tag in super::principal_tags(ctx) {
         conditions.0.set(format!("aws:PrincipalTag/{}", tag.key), &*tag.value);
     }
-    super::sessions::of_session(conditions, ctx);
+    super::sessions::set_session_keys(conditions, ctx);
 }
 
 /// Formats a timestamp for date conditions.
@@ -137,7 +137,7 @@ pub(super) fn date(at: Timestamp) -> Option<String> {
     Date::from_second(seconds).ok().map(|date| date.to_string())
 }
 
-fn of_secret<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, ctx: &'v RequestContext<'_>) {
+fn set_secret_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'v>, ctx: &'v RequestContext<'_>) {
     conditions.set("secretsmanager:SecretId", &*object.arn);
     let Some(secret) = object.secret else { return };
     let tags = secret.tags.as_deref().unwrap_or_default();
@@ -149,7 +149,7 @@ fn of_secret<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'
     conditions.set_some("secretsmanager:resource/AllowRotationLambdaArn", function);
 }
 
-fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ctx: &'v RequestContext<'_>) {
+fn set_kms_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ctx: &'v RequestContext<'_>) {
     conditions.set_some("kms:CallerAccount", ctx.principal.account().map(|account| account.to_string()));
     if object.is_via_secrets {
         // The calling service is the one in the key's region, which differs from the request's region for a replica's
@@ -170,11 +170,11 @@ fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ct
     conditions.set_many("kms:EncryptionContextKeys", context_keys);
     conditions.set_some("kms:RequestAlias", object.alias.map(|alias| alias.as_str()));
     if let Some(key) = object.key {
-        of_found_key(conditions, key, ctx);
+        set_kms_metadata_keys(conditions, key, ctx);
     }
 }
 
-fn of_found_key<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, ctx: &'v RequestContext<'_>) {
+fn set_kms_metadata_keys<'v>(conditions: &mut Conditions<'_, 'v>, key: &'v EncryptionKey, ctx: &'v RequestContext<'_>) {
     conditions.set("kms:KeySpec", "SYMMETRIC_DEFAULT");
     conditions.set("kms:KeyUsage", "ENCRYPT_DECRYPT");
     conditions.set("kms:KeyOrigin", "AWS_KMS");

@@ -13,22 +13,22 @@ use policy::Scope;
 use types::{AccountId, ApiError, Principal};
 
 use super::object::{KeyObject, Object, SecretObject};
-use super::{Action, Decision, Denied, Effect, Target, decide, refusal};
+use super::{Action, Decision, Denied, Effect, Target, access_denied_error, decide};
 use crate::pipeline::RequestContext;
 
 const ROOT_ONLY: &str = "because only root may change the certificate authorities or add an unseal provider";
 
 impl RequestContext<'_> {
     /// Returns whether the request runs in the caller's own account.
-    pub(crate) fn is_at_home(&self) -> bool {
+    pub(crate) fn is_in_own_account(&self) -> bool {
         self.principal.account().is_none_or(|account| account == self.namespace.account)
     }
 
     /// Returns a request context for the account that owns the requested resource, if that is another account and it
     /// grants the caller access.
-    pub(crate) fn abroad(&self, action: Action, request: &dyn Target) -> Option<Self> {
+    pub(crate) fn cross_account(&self, action: Action, request: &dyn Target) -> Option<Self> {
         let account = request.owner().filter(|account| *account != self.namespace.account)?;
-        if !action.crosses_accounts() || !self.state().is_open(account) {
+        if !action.allows_cross_account() || !self.state().is_open(account) {
             return None;
         }
         let there = self.in_account(account);
@@ -44,7 +44,7 @@ impl RequestContext<'_> {
     }
 
     /// Returns this request context in the caller's own account.
-    pub(crate) fn at_home(&self) -> Self {
+    pub(crate) fn in_own_account(&self) -> Self {
         self.in_account(self.principal.account().unwrap_or(self.namespace.account))
     }
 
@@ -64,30 +64,30 @@ pub(super) fn denied(
     given: Option<&str>,
 ) -> Option<Denied> {
     let caller = ctx.principal.account();
-    let reason = if action.administers() && !caller.is_some_and(|account| ctx.state().is_first_account(account)) {
+    let reason = if action.is_cluster_admin() && !caller.is_some_and(|account| ctx.state().is_first_account(account)) {
         "because only the cluster's initial account can administer the cluster".to_owned()
     } else if action.is_root_only() && !is_root(ctx) {
         ROOT_ONLY.to_owned()
-    } else if !ctx.is_at_home() && super::resource_layer(ctx, object).is_none() {
+    } else if !ctx.is_in_own_account() && super::resource_layer(ctx, object).is_none() {
         format!("because no resource-based policy allows the {} action", action.name())
     } else {
         return None;
     };
-    Some(whatever_the_policies(ctx, action, given, &reason))
+    Some(guardrail_denial(ctx, action, given, &reason))
 }
 
 /// Denies a root-only scope of an action to anyone but root.
 pub(super) fn denied_in_scope(ctx: &RequestContext<'_>, action: Action, scope: Option<Scope>) -> Option<Denied> {
     let is_denied = scope.is_some_and(Scope::is_root_only) && !is_root(ctx);
-    is_denied.then(|| whatever_the_policies(ctx, action, None, ROOT_ONLY))
+    is_denied.then(|| guardrail_denial(ctx, action, None, ROOT_ONLY))
 }
 
 const fn is_root(ctx: &RequestContext<'_>) -> bool {
     matches!(ctx.principal, Principal::Root(_))
 }
 
-fn whatever_the_policies(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> Denied {
+fn guardrail_denial(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> Denied {
     let decision = Decision::without_policy(Effect::Deny, policy::Layer::Guardrail);
-    let error: ApiError = refusal(ctx, action, given, reason);
+    let error: ApiError = access_denied_error(ctx, action, given, reason);
     Denied { decision, error }
 }

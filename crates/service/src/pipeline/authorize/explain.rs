@@ -12,8 +12,8 @@ use state::KeyManager;
 use types::{ApiError, ErrorCode};
 
 use super::{
-    Action, Granted, Object, SecretObject, condition_keys, cross_account, is_granted, is_unlimited, key_via_secrets,
-    layers, must_be_allowed, named, resource_layer, subject,
+    Action, Granted, Object, SecretObject, bypasses_policies, condition_keys, cross_account, is_granted,
+    key_via_secrets, layers, must_be_allowed, named, resource_layer, subject,
 };
 use crate::iam::messages::{ExplainDecisionOutput, ExplainedStatement, Position};
 use crate::pipeline::RequestContext;
@@ -36,7 +36,7 @@ pub(crate) fn explain(
     if !is_allowed(&explained) {
         return Ok(explained);
     }
-    for used in keys_of(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
+    for used in required_key_uses(ctx, action, object).iter().filter(|used| used.key.manager == KeyManager::Customer) {
         let key = key_via_secrets(used.key, &used.context, ctx);
         let (of_key, arn) = (explain_one(ctx, used.action, &key, given)?, key.arn().unwrap_or_default());
         if !is_allowed(&of_key) {
@@ -61,7 +61,11 @@ pub(crate) fn explain(
 }
 
 /// Returns the KMS key operations that an action on an object requires.
-pub(super) fn keys_of<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &Object<'_>) -> Vec<KeyUse<'v>> {
+pub(super) fn required_key_uses<'v>(
+    ctx: &'v RequestContext<'_>,
+    action: Action,
+    object: &Object<'_>,
+) -> Vec<KeyUse<'v>> {
     match object {
         Object::Secret(SecretObject { secret: Some(secret), .. }) => key_uses(action, secret, ctx.state()),
         _ => Vec::new(),
@@ -91,7 +95,7 @@ fn explain_one(
     if let Some(denied) = cross_account::denied(ctx, action, object, None).or_else(in_scope) {
         return Ok(without_policies(Outcome::ImplicitDeny, denied.decision.layer, denied.error.message.into_owned()));
     }
-    if is_unlimited(ctx, action, object) {
+    if bypasses_policies(ctx, action, object) {
         let reason = "because the account root user has full access to the account's resources";
         return Ok(without_policies(Outcome::Allow, Layer::Root, reason.to_owned()));
     }
@@ -108,9 +112,9 @@ fn explain_one(
     let explain = |layers| policy::explain(&subject, action.name(), object.arn(), &context, layers);
     let by_policies = explain(&layers);
     if by_policies.decision.effect != Outcome::ImplicitDeny || is_granted(ctx, action, object) != Granted::Yes {
-        return Ok(told(&by_policies, action));
+        return Ok(to_explain_output(&by_policies, action));
     }
-    Ok(told(&explain(&Layers { granted: true, ..layers }), action))
+    Ok(to_explain_output(&explain(&Layers { granted: true, ..layers }), action))
 }
 
 /// Returns the condition keys common to all requests by the principal of `view`.
@@ -129,7 +133,7 @@ pub(super) fn shared_keys<'v>(ctx: &'v RequestContext<'_>, action: Action, objec
 fn without_policies(outcome: Outcome, layer: Layer, reason: String) -> ExplainDecisionOutput {
     ExplainDecisionOutput {
         decision: outcome.eval_decision(),
-        layer: layer.described(),
+        layer: layer.display_name(),
         reason,
         decided_by: None,
         matched: Vec::new(),
@@ -139,10 +143,10 @@ fn without_policies(outcome: Outcome, layer: Layer, reason: String) -> ExplainDe
     }
 }
 
-pub(super) fn told(why: &Explanation<'_>, action: Action) -> ExplainDecisionOutput {
+pub(super) fn to_explain_output(why: &Explanation<'_>, action: Action) -> ExplainDecisionOutput {
     let statement = |layer: Layer, of: &policy::Cause<'_>, effect, position: policy::Position, because: &[String]| {
         ExplainedStatement {
-            layer: layer.described(),
+            layer: layer.display_name(),
             policy: of.policy.to_owned(),
             number: of.statement + 1,
             sid: of.sid.map(str::to_owned),
@@ -164,7 +168,7 @@ pub(super) fn told(why: &Explanation<'_>, action: Action) -> ExplainDecisionOutp
     let near = why.near_misses.iter();
     ExplainDecisionOutput {
         decision: decision.effect.eval_decision(),
-        layer: decision.layer.described(),
+        layer: decision.layer.display_name(),
         reason: decision.reason(action.name()),
         decided_by: why.matched.iter().find(decides).map(applies),
         matched: why.matched.iter().map(applies).collect(),

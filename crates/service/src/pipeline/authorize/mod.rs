@@ -32,7 +32,7 @@ use std::sync::Arc;
 use audit::Resource;
 use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Scope, Subject, SubjectKind};
 use state::{
-    Document, EncryptionKey, Grant, GrantOperation, GrantUse, HeldPolicy, KeyManager, PrincipalPolicies, Secret,
+    Document, EncryptionKey, Grant, GrantOperation, GrantUse, KeyManager, LoadedPolicy, PrincipalPolicies, Secret,
 };
 use types::{AccountId, ApiError, ErrorCode, Principal, Steps, Tag, limits};
 
@@ -43,13 +43,13 @@ pub(crate) use sessions::{ConsoleAccess, RoleObject, must_be_admitted};
 pub(crate) use topics::authorize_alarm;
 
 use super::RequestContext;
-use super::budget::too_much;
+use super::budget::budget_exceeded;
 use super::resource_id::SecretTarget;
 
 const RESOURCE_POLICY: &str = "resource policy";
 const KEY_POLICY: &str = "key policy";
 const TOPIC_POLICY: &str = "topic policy";
-const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
+const DEFAULT_KEY_CROSS_ACCOUNT: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
                                   with the default KMS service key.";
 
 const TRUST_POLICY: &str = "trust policy";
@@ -184,14 +184,14 @@ pub(crate) fn recorded_resource(ctx: &RequestContext<'_>, request: &dyn Target) 
 
 /// Returns whether an applicable policy depends on secret tags, or on other secret metadata that changes in the same
 /// way.
-pub(crate) fn rests_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) -> bool {
+pub(crate) fn depends_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) -> bool {
     let of_secret = || match request.object(ctx) {
         Object::Secret(SecretObject { secret: Some(secret), .. }) => {
-            ctx.state().resource_policy_of(secret).is_some_and(|policy| policy.asks_of_secrets())
+            ctx.state().resource_policy_of(secret).is_some_and(|policy| policy.uses_secret_attributes())
         }
         _ => false,
     };
-    ctx.state().asks_of_secrets(&ctx.principal) || ctx.session_rests_on_tags() || of_secret()
+    ctx.state().has_secret_conditions(&ctx.principal) || ctx.session_depends_on_tags() || of_secret()
 }
 
 /// Checks that Secrets Manager may use a key on the caller's behalf.
@@ -211,10 +211,10 @@ pub(crate) fn may_use_key(
         return Ok(());
     }
     if key.manager == KeyManager::Service {
-        return if ctx.is_at_home() {
+        return if ctx.is_in_own_account() {
             Ok(())
         } else {
-            Err(ApiError::new(ErrorCode::InvalidRequest, DEFAULT_KEY_ABROAD))
+            Err(ApiError::new(ErrorCode::InvalidRequest, DEFAULT_KEY_CROSS_ACCOUNT))
         };
     }
     let context = context();
@@ -299,7 +299,7 @@ pub(crate) fn must_keep_access<T: Target>(
 
 /// Returns the denial for a resource whose existence must not be revealed.
 pub(crate) fn not_authorized(ctx: &RequestContext<'_>, action: Action, given: &str) -> ApiError {
-    refusal(ctx, action, Some(given), "")
+    access_denied_error(ctx, action, Some(given), "")
 }
 
 /// Authorizes an action on a secondary resource, such as the target key of an alias.
@@ -333,18 +333,18 @@ fn decide<'v>(
     if let Some(denied) = cross_account::denied(ctx, action, object, given) {
         return Err(denied);
     }
-    if let Err(error) = sessions::must_fit_session(ctx, action) {
+    if let Err(error) = sessions::check_session_restrictions(ctx, action) {
         let decision = Decision::without_policy(Effect::Deny, policy::Layer::Session);
         return Err(Denied { decision, error });
     }
-    if is_unlimited(ctx, action, object) {
+    if bypasses_policies(ctx, action, object) {
         return Ok(Decision::without_policy(Effect::Allow, policy::Layer::Root));
     }
     let arn = ctx.principal.arn();
     let Some(subject) = subject(&ctx.principal, &arn) else {
         let decision = Decision::without_policy(Effect::Deny, policy::Layer::Identity);
         let reason = format!("because no identity-based policy allows the {} action", action.name());
-        return Err(Denied { error: refusal(ctx, action, given, &reason), decision });
+        return Err(Denied { error: access_denied_error(ctx, action, given, &reason), decision });
     };
     // A deleted principal has no policies. Authentication rejects it before this point.
     let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
@@ -354,11 +354,12 @@ fn decide<'v>(
     let layers = Layers { session: session.as_deref(), ..layers(&identity, &policies, resource.as_ref()) };
     let mut context = Context::new();
     // Collecting condition keys costs more than the evaluation, and most policies use none.
-    if layers.asks_context() {
+    if layers.uses_context() {
         context = condition_keys::of(ctx, object);
         condition_keys::add(&mut context, conditions);
     }
-    let weigh = |layers| policy::weigh(&ctx.work.steps, &subject, action.name(), object.arn(), &context, layers);
+    let weigh =
+        |layers| policy::evaluate_with_budget(&ctx.work.steps, &subject, action.name(), object.arn(), &context, layers);
     let mut weighed = weigh(&layers);
     let granting = Layers { granted: true, ..layers };
     if weighed.is_certain && weighed.decision.effect == policy::Outcome::ImplicitDeny {
@@ -375,24 +376,24 @@ fn decide<'v>(
         return Ok(decision);
     }
     if !weighed.is_certain {
-        return Err(Denied { error: too_much(), decision });
+        return Err(Denied { error: budget_exceeded(), decision });
     }
     // The key's ARN is no secret from a caller that holds the ciphertext, which names the key.
     let of_ciphertext = || match object {
         Object::Key(KeyObject { retired: None, key: Some(_), arn, .. }) => Some(arn.as_str()),
         _ => None,
     };
-    let error = refusal(ctx, action, given.or_else(of_ciphertext), &decided.reason(action.name()));
+    let error = access_denied_error(ctx, action, given.or_else(of_ciphertext), &decided.reason(action.name()));
     Err(Denied { error, decision })
 }
 
 /// Returns whether the request is allowed without evaluating any policy.
-fn is_unlimited(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> bool {
+fn bypasses_policies(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> bool {
     match (&ctx.principal, object) {
         // Key, topic and trust policies apply to every principal. All other policies apply to everyone except the
         // account's root user.
         (Principal::Root(_), Object::Key(_) | Object::Role(_)) => false,
-        (Principal::Root(_), _) if !ctx.is_at_home() => false,
+        (Principal::Root(_), _) if !ctx.is_in_own_account() => false,
         // Root can always read and replace a topic policy, so that no policy locks the account out.
         (Principal::Root(_), Object::Topic { topic, .. }) if topic.terms.policy.is_some() => {
             matches!(action, Action::GetTopicAttributes | Action::SetTopicAttributes | Action::AddTopicPermission)
@@ -402,8 +403,8 @@ fn is_unlimited(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -
     }
 }
 
-fn named<'a>(policies: &'a [HeldPolicy<'a>]) -> Vec<Named<'a>> {
-    policies.iter().map(HeldPolicy::named).collect()
+fn named<'a>(policies: &'a [LoadedPolicy<'a>]) -> Vec<Named<'a>> {
+    policies.iter().map(LoadedPolicy::named).collect()
 }
 
 /// Builds the policy layers for a request, except for session policies and grants. `identity` holds the caller's
@@ -411,20 +412,20 @@ fn named<'a>(policies: &'a [HeldPolicy<'a>]) -> Vec<Named<'a>> {
 fn layers<'a>(
     identity: &'a [Named<'a>],
     policies: &'a PrincipalPolicies<'a>,
-    resource: Option<&'a HeldLayer>,
+    resource: Option<&'a OwnedResourceLayer>,
 ) -> Layers<'a> {
     Layers {
         identity,
-        boundary: policies.boundary.as_ref().map(HeldPolicy::named),
+        boundary: policies.boundary.as_ref().map(LoadedPolicy::named),
         session: None,
-        resource: resource.map(HeldLayer::layer),
+        resource: resource.map(OwnedResourceLayer::layer),
         guardrails: &[],
         granted: false,
     }
 }
 
 /// Returns the caller's principal tags. Session tags override role tags.
-fn tags_of<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v Tag> {
+fn principal_tags<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v Tag> {
     let tags = match &ctx.principal {
         Principal::User(user) => ctx.state().user(&user.id).map(|user| &user.tags),
         Principal::Session(session) => ctx.state().role(&session.role).map(|role| &role.tags),
@@ -436,7 +437,7 @@ fn tags_of<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v Tag> {
 }
 
 /// Returns the UID of the caller's state record. UIDs are assigned in creation order.
-fn number_of(ctx: &RequestContext<'_>) -> Option<u64> {
+fn principal_uid(ctx: &RequestContext<'_>) -> Option<u64> {
     match &ctx.principal {
         Principal::User(user) => ctx.state().user(&user.id).map(|user| user.uid),
         Principal::Session(session) => ctx.state().role(&session.role).map(|role| role.uid),
@@ -456,7 +457,7 @@ fn subject<'a>(principal: &'a Principal, arn: &'a str) -> Option<Subject<'a>> {
 }
 
 /// An owned resource policy layer, kept alive for the duration of a decision.
-struct HeldLayer {
+struct OwnedResourceLayer {
     owner: AccountId,
     rule: Rule,
     /// The policy's name in decisions.
@@ -464,7 +465,7 @@ struct HeldLayer {
     policy: Option<Arc<Policy>>,
 }
 
-impl HeldLayer {
+impl OwnedResourceLayer {
     fn layer(&self) -> ResourceLayer<'_> {
         let policy = self.policy.as_deref().map(|policy| Named { name: self.name, policy });
         ResourceLayer { owner: self.owner, rule: self.rule, policy }
@@ -472,26 +473,26 @@ impl HeldLayer {
 }
 
 /// Returns the resource policy layer of an object, if it has one.
-fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<HeldLayer> {
+fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<OwnedResourceLayer> {
     match object {
         Object::Secret(SecretObject { secret: Some(secret), policy, .. }) => {
             let policy = policy.cloned().or_else(|| ctx.state().resource_policy_of(secret));
             let owner = secret.namespace.account;
-            Some(HeldLayer { owner, rule: Rule::Ordinary, name: RESOURCE_POLICY, policy })
+            Some(OwnedResourceLayer { owner, rule: Rule::Ordinary, name: RESOURCE_POLICY, policy })
         }
         // A service-managed key has no key policy. It is used only through the service, and any caller that may
         // describe keys may describe it.
         Object::Key(KeyObject { key: Some(key), .. }) if key.manager == KeyManager::Customer => {
             let policy = key.policy.as_ref().map(Document::parsed);
-            Some(HeldLayer { owner: key.account, rule: Rule::KeyPolicy, name: KEY_POLICY, policy })
+            Some(OwnedResourceLayer { owner: key.account, rule: Rule::KeyPolicy, name: KEY_POLICY, policy })
         }
         Object::Role(object) => {
             let (owner, policy) = (object.owner(ctx.namespace.account), object.role.map(|role| role.trust.parsed()));
-            Some(HeldLayer { owner, rule: Rule::Trust, name: TRUST_POLICY, policy })
+            Some(OwnedResourceLayer { owner, rule: Rule::Trust, name: TRUST_POLICY, policy })
         }
         Object::Topic { topic, .. } => {
             let policy = Some(topic.terms.policy.as_ref()?.parsed());
-            Some(HeldLayer { owner: topic.home.account, rule: Rule::Topic, name: TOPIC_POLICY, policy })
+            Some(OwnedResourceLayer { owner: topic.home.account, rule: Rule::Topic, name: TOPIC_POLICY, policy })
         }
         Object::Any | Object::Secret(_) | Object::Key(_) | Object::Named { .. } | Object::Nothing => None,
     }
@@ -534,7 +535,7 @@ fn is_granted_to(
     ctx.work.steps.take(given - steps.left());
     match is_found {
         true => Granted::Yes,
-        false if steps.are_spent() => Granted::Unknown,
+        false if steps.is_exhausted() => Granted::Unknown,
         false => Granted::No,
     }
 }
@@ -555,7 +556,7 @@ impl Grantee {
             Principal::Root(_) | Principal::User(_) => vec![ctx.principal.arn()],
             Principal::System => Vec::new(),
         };
-        Self { names, number: number_of(ctx) }
+        Self { names, number: principal_uid(ctx) }
     }
 
     fn is(&self, arn: &str, grant: &Grant) -> bool {
@@ -567,7 +568,7 @@ impl Grantee {
     }
 }
 
-fn refusal(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> ApiError {
+fn access_denied_error(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> ApiError {
     let (principal, action) = (&ctx.principal, action.name());
     let on = given.map(|given| format!(" on resource: {given}")).unwrap_or_default();
     // Only a role's owner may learn whether it exists and why it rejects a caller.

@@ -49,7 +49,7 @@ impl Object<'_> {
     /// because the owner receives a copy of the audit record.
     pub(super) fn recorded(&self, ctx: &RequestContext<'_>, is_allowed: bool) -> Option<Resource> {
         let Self::Secret(SecretObject { secret: Some(secret), .. }) = self else {
-            let mut resource = Resource::of_arn(self.arn()?.to_owned());
+            let mut resource = Resource::from_arn(self.arn()?.to_owned());
             let is_let_in = matches!(self, Self::Role(role) if is_allowed && role.role.is_some());
             resource.account = resource.account.filter(|owner| is_let_in || *owner == ctx.namespace.account);
             return Some(resource);

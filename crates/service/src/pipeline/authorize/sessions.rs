@@ -40,8 +40,8 @@ impl<'v> RoleObject<'v> {
 ///
 /// # Errors
 /// AccessDenied.
-pub(super) fn must_fit_session(ctx: &RequestContext<'_>, action: Action) -> Result<(), ApiError> {
-    let Some(session) = ctx.session.as_ref().filter(|session| session.is_of_long_term_credentials()) else {
+pub(super) fn check_session_restrictions(ctx: &RequestContext<'_>, action: Action) -> Result<(), ApiError> {
+    let Some(session) = ctx.session.as_ref().filter(|session| session.represents_long_term_credentials()) else {
         return Ok(());
     };
     let text = match action.name().split_once(':') {
@@ -57,7 +57,7 @@ pub(super) fn must_fit_session(ctx: &RequestContext<'_>, action: Action) -> Resu
 }
 
 /// Sets the condition keys that exist only for session credentials.
-pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
+pub(super) fn set_session_keys<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
     let Some(session) = &ctx.session else { return };
     conditions.set_some("aws:TokenIssueTime", super::condition_keys::date(session.begun));
     conditions.flag("aws:MultiFactorAuthPresent", session.mfa.is_some());
@@ -66,8 +66,8 @@ pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v Reque
     conditions.set_some("aws:SourceIdentity", session.source_identity.as_deref());
     if let Some(federation) = &session.federation {
         conditions.set("aws:FederatedProvider", &*federation.provider);
-        conditions.set_of(&federation.issuer, "sub", &*federation.subject);
-        conditions.set_of(&federation.issuer, "aud", &*federation.audience);
+        conditions.set_issuer_key(&federation.issuer, "sub", &*federation.subject);
+        conditions.set_issuer_key(&federation.issuer, "aud", &*federation.audience);
     }
 }
 

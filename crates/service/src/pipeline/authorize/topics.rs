@@ -32,7 +32,7 @@ fn may_publish(alarm: &Alarm, topic: &Topic, now: Timestamp, spent: &Steps) -> b
     let (alarm_arn, topic_arn) = (alarm.arn(), topic.arn());
     let mut context = Context::new();
     let mut conditions = Conditions::new(&mut context);
-    conditions.of_moment(now);
+    conditions.set_time_keys(now);
     conditions.set("aws:RequestedRegion", topic.home.region.as_str());
     conditions.tags("aws:ResourceTag/", &topic.terms.tags);
     let message = AlarmMessage { account: topic.home.account, alarm_arn: &alarm_arn, topic_arn: &topic_arn };

@@ -6,7 +6,7 @@ use policy::{Context, Layers, Named, Policy, ResourceLayer, Rule, Subject, Subje
 use state::{OidcProvider, Role, State};
 use types::{AccountId, Steps, Timestamp};
 
-use super::explain::told;
+use super::explain::to_explain_output;
 use super::sessions::RoleObject;
 use super::{Action, Conditions, Decision};
 use crate::iam::messages::ExplainDecisionOutput;
@@ -31,8 +31,8 @@ pub(crate) fn may_assume_with_web_identity(
     let attributes = &identity.claims.session.attributes;
     let mut context = Context::with_capacity(16);
     let mut keys = Conditions::new(&mut context);
-    of_provider_and_role(&mut keys, now, identity.provider, Some(role));
-    keys.of_connection(caller);
+    set_provider_and_role_keys(&mut keys, now, identity.provider, Some(role));
+    keys.set_connection_keys(caller);
     keys.set("aws:RequestedRegion", caller.region.as_str());
     keys.set("sts:RoleSessionName", identity.session.as_str());
     keys.set_some("sts:SourceIdentity", attributes.source_identity.as_deref());
@@ -48,10 +48,11 @@ pub(crate) fn may_assume_with_web_identity(
         attributes.source_identity.is_some().then_some(Action::SetSourceIdentity),
     ];
     for action in required.into_iter().flatten() {
-        let decided = policy::weigh(steps, &subject, action.name(), Some(&arn), &context, &layers).decision;
+        let decided =
+            policy::evaluate_with_budget(steps, &subject, action.name(), Some(&arn), &context, &layers).decision;
         // The trace shows the denial, or else the statement that admitted the caller.
         if !decided.is_allowed() || action == Action::AssumeRoleWithWebIdentity {
-            let resource = Some(audit::Resource::of_arn(arn.clone()));
+            let resource = Some(audit::Resource::from_arn(arn.clone()));
             *trace = Some(Decision { resource, ..Decision::of(&decided) });
         }
         if !decided.is_allowed() {
@@ -76,24 +77,27 @@ impl RoleObject<'_> {
         keys.flag("aws:SecureTransport", true);
         keys.flag("sts:RoleAuthorizedByIdp", false);
         keys.set("aws:RequestedRegion", ctx.namespace.region.as_str());
-        of_provider_and_role(&mut keys, ctx.now, provider, self.role.map(Arc::as_ref));
+        set_provider_and_role_keys(&mut keys, ctx.now, provider, self.role.map(Arc::as_ref));
         for (key, values) in given {
             context.remove(key);
             context.set_many(key.as_str(), values.iter().map(String::as_str));
         }
         let trust = self.role.map(|role| role.trust.parsed());
         let layers = trust_layers(provider.account, trust.as_deref());
-        told(&policy::explain(&subject(provider), action.name(), Some(&*self.arn), &context, &layers), action)
+        to_explain_output(
+            &policy::explain(&subject(provider), action.name(), Some(&*self.arn), &context, &layers),
+            action,
+        )
     }
 }
 
-fn of_provider_and_role<'v>(
+fn set_provider_and_role_keys<'v>(
     keys: &mut Conditions<'_, 'v>,
     now: Timestamp,
     provider: &'v OidcProvider,
     role: Option<&'v Role>,
 ) {
-    keys.of_moment(now);
+    keys.set_time_keys(now);
     keys.set("aws:FederatedProvider", &*provider.facts.arn);
     keys.tags("aws:ResourceTag/", role.map_or(&[], |role| role.tags.as_slice()));
 }

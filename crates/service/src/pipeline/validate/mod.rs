@@ -30,7 +30,7 @@ pub(crate) struct Constraints {
 }
 
 /// How a field's value appears in an error.
-enum Shown<'a> {
+enum ReportedValue<'a> {
     Null,
     Sensitive,
     Value(&'a dyn Display),
@@ -60,7 +60,7 @@ impl Constraints {
     /// Checks the length of an optional string, in characters.
     pub(crate) fn text(&mut self, path: &str, text: Option<String>, chars: RangeInclusive<usize>) -> Option<String> {
         if let Some(text) = &text {
-            self.length(&Shown::Value(text), path, text.chars().count(), &chars);
+            self.length(&ReportedValue::Value(text), path, text.chars().count(), &chars);
         }
         text
     }
@@ -74,7 +74,7 @@ impl Constraints {
         parse: impl FnOnce(&str) -> Result<T, E>,
     ) -> Option<T> {
         let text = text?;
-        if !self.length(&Shown::Value(&text), path, text.chars().count(), &chars) {
+        if !self.length(&ReportedValue::Value(&text), path, text.chars().count(), &chars) {
             return None;
         }
         let parsed = parse(text).ok();
@@ -85,7 +85,7 @@ impl Constraints {
     /// Checks the length of a sensitive field, in bytes or characters. Errors omit the value.
     pub(crate) fn sensitive(&mut self, path: &str, length: Option<usize>, allowed: RangeInclusive<usize>) {
         if let Some(length) = length {
-            self.length(&Shown::Sensitive, path, length, &allowed);
+            self.length(&ReportedValue::Sensitive, path, length, &allowed);
         }
     }
 
@@ -93,21 +93,25 @@ impl Constraints {
     pub(crate) fn sensitive_pattern(&mut self, path: &str, text: &str, pattern: &Pattern) {
         if !(pattern.matches)(text) {
             let shown = pattern.shown;
-            self.fail(&Shown::Sensitive, path, format_args!("Member must satisfy regular expression pattern: {shown}"));
+            self.fail(
+                &ReportedValue::Sensitive,
+                path,
+                format_args!("Member must satisfy regular expression pattern: {shown}"),
+            );
         }
     }
 
     pub(crate) fn pattern(&mut self, path: &str, text: &str, pattern: &Pattern) {
         if !(pattern.matches)(text) {
             let must = format_args!("Member must satisfy regular expression pattern: {}", pattern.shown);
-            self.fail(&Shown::Value(&text), path, must);
+            self.fail(&ReportedValue::Value(&text), path, must);
         }
     }
 
     /// Checks that a number is in range.
     pub(crate) fn number(&mut self, path: &str, number: Option<i64>, allowed: RangeInclusive<i64>) -> Option<i64> {
         if let Some(number) = &number {
-            let shown = Shown::Value(number);
+            let shown = ReportedValue::Value(number);
             if number < allowed.start() {
                 let least = allowed.start();
                 self.fail(&shown, path, format_args!("Member must have value greater than or equal to {least}"));
@@ -127,16 +131,20 @@ impl Constraints {
         if found.is_none() {
             let known: Vec<&str> = set.iter().map(|(known, _)| *known).collect();
             let known = known.join(", ");
-            self.fail(&Shown::Value(&word), path, format_args!("Member must satisfy enum value set: [{known}]"));
+            self.fail(
+                &ReportedValue::Value(&word),
+                path,
+                format_args!("Member must satisfy enum value set: [{known}]"),
+            );
         }
         found
     }
 
     /// Checks the length of a list.
-    pub(crate) fn members(&mut self, path: &str, count: Option<usize>, allowed: RangeInclusive<usize>) {
+    pub(crate) fn list_length(&mut self, path: &str, count: Option<usize>, allowed: RangeInclusive<usize>) {
         if let Some(count) = count {
             let shown = if count == 0 { "[]" } else { "[...]" };
-            self.length(&Shown::Value(&shown), path, count, &allowed);
+            self.length(&ReportedValue::Value(&shown), path, count, &allowed);
         }
     }
 
@@ -167,25 +175,31 @@ impl Constraints {
         }
         must.push(']');
         let shown = format!("[{}]", texts.join(", "));
-        self.fail(&Shown::Value(&shown), path, must);
+        self.fail(&ReportedValue::Value(&shown), path, must);
     }
 
     /// Reports a missing required field.
     pub(crate) fn null(&mut self, path: &str) {
-        self.fail(&Shown::Null, path, "Member must not be null");
+        self.fail(&ReportedValue::Null, path, "Member must not be null");
     }
 
     /// Reports a violation of a field-specific rule.
-    pub(crate) fn broken(&mut self, path: &str, value: &str, must: &str) {
-        self.fail(&Shown::Value(&value), path, must);
+    pub(crate) fn violation(&mut self, path: &str, value: &str, must: &str) {
+        self.fail(&ReportedValue::Value(&value), path, must);
     }
 
     /// Reports a violation of a field-specific rule without quoting the value.
-    pub(crate) fn hidden(&mut self, path: &str, must: &str) {
-        self.fail(&Shown::Sensitive, path, must);
+    pub(crate) fn sensitive_violation(&mut self, path: &str, must: &str) {
+        self.fail(&ReportedValue::Sensitive, path, must);
     }
 
-    fn length(&mut self, shown: &Shown<'_>, path: &str, length: usize, allowed: &RangeInclusive<usize>) -> bool {
+    fn length(
+        &mut self,
+        shown: &ReportedValue<'_>,
+        path: &str,
+        length: usize,
+        allowed: &RangeInclusive<usize>,
+    ) -> bool {
         let (least, most) = (allowed.start(), allowed.end());
         if length < *least {
             self.fail(shown, path, format_args!("Member must have length greater than or equal to {least}"));
@@ -195,16 +209,16 @@ impl Constraints {
         allowed.contains(&length)
     }
 
-    fn fail(&mut self, shown: &Shown<'_>, path: &str, must: impl Display) {
+    fn fail(&mut self, shown: &ReportedValue<'_>, path: &str, must: impl Display) {
         self.failed += 1;
         if self.failed > LISTED_FAILURES {
             return;
         }
         let separator = if self.listed.is_empty() { "" } else { "; " };
         let value = match shown {
-            Shown::Null => " null".to_owned(),
-            Shown::Sensitive => String::new(),
-            Shown::Value(value) => format!(" '{}'", shortened(&value.to_string())),
+            ReportedValue::Null => " null".to_owned(),
+            ReportedValue::Sensitive => String::new(),
+            ReportedValue::Value(value) => format!(" '{}'", shortened(&value.to_string())),
         };
         write!(self.listed, "{separator}Value{value} at '{path}' failed to satisfy constraint: {must}")
             .expect("writing to a String cannot fail");

@@ -17,7 +17,7 @@ pub(crate) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>
         constraints.null("tagKeys");
         return Vec::new();
     };
-    constraints.members("tagKeys", Some(keys.len()), 0..=limits::TAG_KEYS_PER_REQUEST);
+    constraints.list_length("tagKeys", Some(keys.len()), 0..=limits::TAG_KEYS_PER_REQUEST);
     constraints.each("tagKeys", &keys, 1..=limits::TAG_KEY_CHARS, None);
     let mut seen = HashSet::new();
     keys.into_iter().map(Arc::from).filter(|key: &Arc<str>| seen.insert(key.clone())).collect()

@@ -4,7 +4,7 @@ pub(crate) mod rotator;
 
 use std::sync::Arc;
 
-use rotation::{Invalid, Schedule};
+use rotation::{InvalidSchedule, Schedule};
 use state::{RotationRules, RotationSchedule};
 use types::{AccountId, ApiError, ErrorCode, Namespace, VersionId, limits};
 
@@ -66,7 +66,7 @@ pub(crate) fn rotate_secret(input: RotateSecretInput, namespace: &Namespace) -> 
     let token = token.ok_or(ApiError::new(ErrorCode::InvalidParameter, NO_TOKEN))?;
     let rules = match is_external {
         true => Err(ApiError::new(ErrorCode::InvalidParameter, EXTERNAL)),
-        false => rules.map_or(Ok(None), read),
+        false => rules.map_or(Ok(None), parse_rotation_rules),
     };
     Ok(RotateSecretRequest {
         secret,
@@ -98,7 +98,7 @@ pub(crate) fn is_function_arn(text: &str) -> bool {
 }
 
 /// Builds the schedule for rotation rules. This always succeeds for stored rules.
-pub(crate) fn schedule(rules: &RotationRules) -> Result<Schedule, Invalid> {
+pub(crate) fn schedule(rules: &RotationRules) -> Result<Schedule, InvalidSchedule> {
     let duration = rules.duration.as_deref();
     match &rules.schedule {
         RotationSchedule::AfterDays(days) => Schedule::after_days(u64::from(*days), duration),
@@ -135,7 +135,7 @@ fn check_external(constraints: &mut Constraints, at: usize, item: &ExternalSecre
     constraints.text(&path("value"), item.value.clone(), 1..=limits::EXTERNAL_ROTATION_VALUE_CHARS);
 }
 
-fn read(rules: RotationRulesInput) -> Result<Option<RotationRules>, ApiError> {
+fn parse_rotation_rules(rules: RotationRulesInput) -> Result<Option<RotationRules>, ApiError> {
     let RotationRulesInput { automatically_after_days: days, duration, schedule_expression } = rules;
     let invalid = |message: String| ApiError::new(ErrorCode::InvalidParameter, message);
     let given = match (days, schedule_expression) {
@@ -148,7 +148,9 @@ fn read(rules: RotationRulesInput) -> Result<Option<RotationRules>, ApiError> {
     };
     let rules = RotationRules { schedule: given, duration: duration.map(Into::into) };
     schedule(&rules).map_err(|error| match error {
-        Invalid::Duration | Invalid::LongerThanRate | Invalid::PastMidnight => invalid(error.to_string()),
+        InvalidSchedule::Duration | InvalidSchedule::LongerThanRate | InvalidSchedule::PastMidnight => {
+            invalid(error.to_string())
+        }
         // AWS's wording, followed by the details.
         _ => invalid(format!("Invalid schedule expression. {error}")),
     })?;

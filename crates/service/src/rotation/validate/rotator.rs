@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rotators::{Config, Database, Kind, Reach};
+use rotators::{Config, Database, Kind, RotatorAllowlist};
 use types::{ApiError, ErrorCode, TlsMode, limits};
 
 use crate::rotation::messages::{BuiltInInput, RotatorInput};
@@ -27,7 +27,7 @@ pub(crate) fn rotator(input: RotatorInput) -> Result<Config, ApiError> {
         milliseconds => Duration::from_millis(milliseconds.cast_unsigned()),
     };
     let at_once = match input.at_once.unwrap_or_default() {
-        0 => default_at_once(&kind),
+        0 => default_concurrency(&kind),
         steps => u32::try_from(steps).unwrap_or(u32::MAX),
     };
     Ok(Config { kind, ca: input.ca, timeout, at_once })
@@ -42,7 +42,7 @@ fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiE
             return Err(ApiError::validation("The database of a built-in rotator must be postgres, mysql or mongodb."));
         }
     };
-    let reach = Reach {
+    let reach = RotatorAllowlist {
         hosts: input.allow_hosts.unwrap_or_default(),
         cidrs: input.allow_cidrs.unwrap_or_default(),
         users: input.allow_users.unwrap_or_default(),
@@ -52,16 +52,16 @@ fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiE
 }
 
 /// Returns the default concurrency. The Lambda runtime interface emulator handles only one invocation at a time.
-const fn default_at_once(kind: &Kind) -> u32 {
+const fn default_concurrency(kind: &Kind) -> u32 {
     match kind {
         Kind::Lambda { .. } => 1,
-        Kind::BuiltIn { .. } | Kind::Grpc { .. } => limits::DEFAULT_ROTATOR_STEPS_AT_ONCE,
+        Kind::BuiltIn { .. } | Kind::Grpc { .. } => limits::DEFAULT_ROTATOR_CONCURRENCY,
     }
 }
 
 fn tls_mode(name: &str) -> Result<TlsMode, ApiError> {
     let unknown = || ApiError::validation("The TLS mode must be disable, prefer, require, verify-ca or verify-full.");
-    TlsMode::named(name).ok_or_else(unknown)
+    TlsMode::from_name(name).ok_or_else(unknown)
 }
 
 #[cfg(test)]
@@ -93,8 +93,12 @@ mod tests {
             ..postgres()
         };
         let one = |text: &str| vec![text.to_owned()];
-        let reach =
-            Reach { hosts: one("db"), cidrs: one("10.0.0.0/8"), users: one("app"), master_secrets: one("arn:m") };
+        let reach = RotatorAllowlist {
+            hosts: one("db"),
+            cidrs: one("10.0.0.0/8"),
+            users: one("app"),
+            master_secrets: one("arn:m"),
+        };
         let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: Some(TlsMode::VerifyCa) };
         let config = Config { kind, ca: Some("PEM".to_owned()), timeout: Duration::from_secs(9), at_once: 3 };
         assert_eq!(rotator(input).unwrap(), config);

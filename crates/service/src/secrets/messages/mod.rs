@@ -12,7 +12,7 @@ pub use resource_policies::{
 };
 pub use watch::{ChangedSecret, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};
 
-use api::{Entries, Output, Told, Value, Writer, answers, filled};
+use api::{Entries, Output, ToValue, Value, Writer, answers, omit_if_empty};
 use types::{ApiError, Plaintext, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, VersionId};
 
 use crate::pipeline::vault::SecretValue;
@@ -155,7 +155,7 @@ answers! {
         "ARN": created.arn,
         "Name": created.name,
         "VersionId": created.version_id,
-        "ReplicationStatus": filled(&created.replication_status),
+        "ReplicationStatus": omit_if_empty(&created.replication_status),
     }
     GetSecretValueOutput: |got| {
         "ARN": got.arn,
@@ -164,7 +164,7 @@ answers! {
         "SecretBinary": got.value.binary(),
         "SecretString": got.value.string(),
         "VersionId": got.version_id,
-        "VersionStages": filled(&got.version_stages),
+        "VersionStages": omit_if_empty(&got.version_stages),
     }
     BatchGetSecretValueOutput: |batch| {
         "SecretValues": batch.secret_values,
@@ -180,10 +180,10 @@ answers! {
         "ARN": put.arn,
         "Name": put.name,
         "VersionId": put.version_id,
-        "VersionStages": filled(&put.version_stages),
+        "VersionStages": omit_if_empty(&put.version_stages),
     }
     ListSecretsOutput: |page| {
-        "SecretList": Entries(&page.secrets, |secret, to| to(Value::Object(&Described { secret, is_listed: true }))),
+        "SecretList": Entries(&page.secrets, |secret, to| to(Value::Object(&SecretFields { secret, is_listed: true }))),
         "NextToken": page.next_token,
     }
     DeleteSecretOutput: |deleted| {
@@ -211,7 +211,7 @@ answers! {
         "KmsKeyIds": version.kms_key_ids,
         "LastAccessedDate": version.last_accessed_date,
         "VersionId": version.version_id,
-        "VersionStages": filled(&version.version_stages),
+        "VersionStages": omit_if_empty(&version.version_stages),
     }
     GetRandomPasswordOutput: |made| {
         "RandomPassword": Value::SecretText(&made.random_password),
@@ -219,14 +219,14 @@ answers! {
 }
 
 /// The wire representation of a secret's metadata.
-struct Described<'a> {
+struct SecretFields<'a> {
     secret: &'a SecretDescription,
     /// True for a ListSecrets entry, where AWS uses a different name for the versions field.
     is_listed: bool,
 }
 
 answers! {
-    Described<'_>: |described| {
+    SecretFields<'_>: |described| {
         "ARN": described.secret.arn,
         "CreatedDate": described.secret.created_date,
         "DeletedDate": described.secret.deleted_date,
@@ -238,10 +238,10 @@ answers! {
         "Name": described.secret.name,
         "NextRotationDate": described.rotation().and_then(|rotation| rotation.next_rotation_date),
         "PrimaryRegion": described.secret.primary_region,
-        "ReplicationStatus": filled(&described.secret.replication_status),
+        "ReplicationStatus": omit_if_empty(&described.secret.replication_status),
         "RotationEnabled": described.rotation().map(|rotation| rotation.enabled),
         "RotationLambdaARN": described.rotation().map(|rotation| rotation.lambda_arn.as_str()),
-        "RotationRules": described.rotation().map_or(Value::Absent, |rotation| rotation.rules.told()),
+        "RotationRules": described.rotation().map_or(Value::Absent, |rotation| rotation.rules.to_value()),
         aws "SecretVersionsToStages": described.versions(described.is_listed),
         "Tags": described.secret.tags,
         aws "VersionIdsToStages": described.versions(!described.is_listed),
@@ -249,21 +249,21 @@ answers! {
     }
 }
 
-impl<'a> Described<'a> {
+impl<'a> SecretFields<'a> {
     const fn rotation(&self) -> Option<&'a RotationDescription> {
         self.secret.rotation.as_ref()
     }
 
     fn versions(&self, are_told: bool) -> Value<'a> {
         let versions = &self.secret.version_ids_to_stages;
-        if versions.is_empty() || !are_told { Value::Absent } else { versions.told() }
+        if versions.is_empty() || !are_told { Value::Absent } else { versions.to_value() }
     }
 }
 
 /// The DescribeSecret response. For gRPC clients, the metadata is nested in a `Secret` field.
 impl Output for SecretDescription {
     fn members(&self, to: &mut dyn Writer) {
-        let described = Described { secret: self, is_listed: false };
+        let described = SecretFields { secret: self, is_listed: false };
         match to.is_aws() {
             true => described.members(to),
             false => to.member("Secret", Value::Object(&described)),

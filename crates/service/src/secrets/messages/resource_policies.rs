@@ -42,7 +42,7 @@ pub struct ListResourcePoliciesOutput {
     pub policy_names: Vec<&'static str>,
 }
 
-struct Listed(&'static str);
+struct PolicyListEntry(&'static str);
 
 answers! {
     ResourcePolicyOutput: |secret| {
@@ -65,9 +65,9 @@ answers! {
         "ErrorMessage": finding.error_message,
     }
     ListResourcePoliciesOutput: |page| {
-        "ResourcePolicies": Entries(&page.policy_names, |name, to| to(Value::Object(&Listed(name)))),
+        "ResourcePolicies": Entries(&page.policy_names, |name, to| to(Value::Object(&PolicyListEntry(name)))),
     }
-    Listed: |policy| {
+    PolicyListEntry: |policy| {
         "PolicyName": policy.0,
     }
 }

@@ -3,7 +3,7 @@
 use ::api::{Output, Value, Writer, answers};
 use types::{SecretArn, VersionId};
 
-use super::{Described, GetSecretValueOutput, SecretDescription};
+use super::{GetSecretValueOutput, SecretDescription, SecretFields};
 
 /// An unvalidated WatchSecrets request.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ pub struct UnseenSecret {
 
 impl Output for WatchMessage {
     fn members(&self, to: &mut dyn Writer) {
-        to.member("Index", Value::Whole(self.index));
+        to.member("Index", Value::Integer(self.index));
         to.member("History", self.history.as_deref().map_or(Value::Absent, Value::Blob));
         match &self.event {
             WatchEvent::Changed(changed) => to.member("Changed", Value::Object(changed.as_ref())),
@@ -82,7 +82,7 @@ impl Output for WatchMessage {
 
 answers! {
     ChangedSecret: |changed| {
-        "Secret": Described { secret: &changed.secret, is_listed: true },
+        "Secret": SecretFields { secret: &changed.secret, is_listed: true },
         "CurrentVersionId": changed.current_version_id,
         "Value": changed.value,
         "ValueRefused": changed.is_refused,

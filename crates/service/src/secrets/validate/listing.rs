@@ -45,7 +45,7 @@ pub(crate) fn list_secrets(input: ListSecretsInput) -> Result<ListSecretsRequest
     let mut constraints = Constraints::default();
     let max_results = take_max_results(&mut constraints, input.max_results, limits::PAGE_ENTRIES);
     let next_token = take_next_token(&mut constraints, input.next_token);
-    constraints.members("filters", Some(given.len()), 0..=limits::FILTERS);
+    constraints.list_length("filters", Some(given.len()), 0..=limits::FILTERS);
     let keys = take_filters(&mut constraints, &given);
     let descending = constraints.one_of("sortOrder", input.sort_order.as_deref(), SORT_ORDERS);
     let sort_by = constraints.one_of("sortBy", input.sort_by.as_deref(), SORT_KEYS);
@@ -108,7 +108,7 @@ pub(crate) fn batch_get_secret_value(
     }
     let mut constraints = Constraints::default();
     if let Some(ids) = &input.secret_id_list {
-        constraints.members("secretIdList", Some(ids.len()), 1..=limits::BATCH_SECRETS);
+        constraints.list_length("secretIdList", Some(ids.len()), 1..=limits::BATCH_SECRETS);
         constraints.each("secretIdList", ids, 1..=limits::SECRET_ID_CHARS, None);
     }
     let keys = take_filters(&mut constraints, filters);
@@ -169,7 +169,7 @@ fn take_filters(constraints: &mut Constraints, given: &[FilterInput]) -> Vec<Opt
         keys.push(constraints.one_of(&format!("{member}.key"), filter.key.as_deref(), FILTER_KEYS));
         let Some(values) = &filter.values else { continue };
         let path = format!("{member}.values");
-        constraints.members(&path, Some(values.len()), 1..=limits::FILTER_VALUES);
+        constraints.list_length(&path, Some(values.len()), 1..=limits::FILTER_VALUES);
         constraints.each(&path, values, 0..=limits::FILTER_VALUE_CHARS, Some(&FILTER_VALUE));
     }
     keys

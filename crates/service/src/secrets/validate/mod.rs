@@ -14,8 +14,8 @@ pub(crate) mod secret;
 pub(crate) use listing::{batch_get_secret_value, list_secret_version_ids, list_secrets};
 pub(crate) use random_password::get_random_password;
 pub(crate) use replication::{
-    AskedReplicas, CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest, ReplicateSecretToRegionsRequest,
-    StopReplicationToReplicaRequest, associate_cross_account_replica, bad_replica_region,
+    CrossAccountReplicaRequest, RemoveRegionsFromReplicationRequest, ReplicateSecretToRegionsRequest,
+    RequestedReplicas, StopReplicationToReplicaRequest, associate_cross_account_replica, bad_replica_region,
     disassociate_cross_account_replica, remove_regions_from_replication, replicate_secret_to_regions,
     stop_replication_to_replica,
 };

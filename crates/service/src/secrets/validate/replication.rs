@@ -24,7 +24,7 @@ const REGION: Pattern = Pattern {
 
 /// A region to replicate to.
 #[derive(Clone, Debug)]
-pub(crate) struct AskedRegion {
+pub(crate) struct RequestedReplica {
     /// A syntactically valid region, or `None` if the entry names none.
     pub(crate) region: Option<Region>,
     /// The key identifier. Never empty.
@@ -35,15 +35,15 @@ const REPLICA_RESTRICTIONS: [(&str, ()); 2] = [("SameOrg", ()), ("NoRestriction"
 
 /// The regions to replicate to.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AskedReplicas {
-    pub(crate) regions: Vec<AskedRegion>,
+pub(crate) struct RequestedReplicas {
+    pub(crate) regions: Vec<RequestedReplica>,
     pub(crate) force: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct ReplicateSecretToRegionsRequest {
     pub(crate) secret: SecretTarget,
-    pub(crate) replicas: AskedReplicas,
+    pub(crate) replicas: RequestedReplicas,
 }
 
 #[derive(Debug)]
@@ -86,7 +86,11 @@ pub(crate) fn remove_regions_from_replication(
     if input.remove_replica_regions.is_none() {
         constraints.null("removeReplicaRegions");
     }
-    constraints.members("removeReplicaRegions", input.remove_replica_regions.as_ref().map(Vec::len), 1..=usize::MAX);
+    constraints.list_length(
+        "removeReplicaRegions",
+        input.remove_replica_regions.as_ref().map(Vec::len),
+        1..=usize::MAX,
+    );
     let regions = input.remove_replica_regions.unwrap_or_default();
     constraints.each("removeReplicaRegions", &regions, 1..=limits::REGION_CHARS, Some(&REGION));
     constraints.finish()?;
@@ -139,8 +143,8 @@ pub(super) fn take_replicas(
     constraints: &mut Constraints,
     given: Option<Vec<ReplicaRegionInput>>,
     force: Option<bool>,
-) -> AskedReplicas {
-    constraints.members("addReplicaRegions", given.as_ref().map(Vec::len), 1..=usize::MAX);
+) -> RequestedReplicas {
+    constraints.list_length("addReplicaRegions", given.as_ref().map(Vec::len), 1..=usize::MAX);
     let (mut regions, mut seen) = (Vec::new(), HashSet::new());
     for (position, asked) in given.unwrap_or_default().into_iter().enumerate() {
         let member = format!("addReplicaRegions.{}.member", position + 1);
@@ -151,10 +155,10 @@ pub(super) fn take_replicas(
             constraints.text(&format!("{member}.kmsKeyId"), asked.kms_key_id, 0..=limits::KMS_KEY_ID_CHARS);
         let region = region.and_then(|text| Region::parse(&text).ok());
         if seen.insert(region.clone()) {
-            regions.push(AskedRegion { region, kms_key_id: kms_key_id.filter(|text| !text.is_empty()) });
+            regions.push(RequestedReplica { region, kms_key_id: kms_key_id.filter(|text| !text.is_empty()) });
         }
     }
-    AskedReplicas { regions, force: force == Some(true) }
+    RequestedReplicas { regions, force: force == Some(true) }
 }
 
 pub(crate) fn bad_replica_region() -> ApiError {

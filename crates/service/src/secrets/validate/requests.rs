@@ -5,7 +5,7 @@ use std::sync::Arc;
 use state::DeleteMode;
 use types::{ApiError, SecretArn, SecretName, StagingLabel, Tag, VersionId};
 
-use super::replication::AskedReplicas;
+use super::replication::RequestedReplicas;
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::vault::SecretValue;
 
@@ -24,7 +24,7 @@ pub(crate) struct CreateSecretRequest {
     pub(crate) value: Option<SecretValue>,
     /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
-    pub(crate) replicas: AskedReplicas,
+    pub(crate) replicas: RequestedReplicas,
     /// Whether the secret is to be a replica of another account's secret.
     pub(crate) of_other_account: bool,
 }

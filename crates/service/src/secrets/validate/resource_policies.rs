@@ -22,7 +22,7 @@ const POLICY_NAME: Pattern = Pattern {
 
 /// A parsed policy with its original text.
 #[derive(Debug)]
-pub(crate) struct ReadPolicy {
+pub(crate) struct ParsedPolicy {
     pub(crate) text: Arc<str>,
     pub(crate) policy: Policy,
 }
@@ -33,7 +33,7 @@ pub(crate) struct PutResourcePolicyRequest {
     /// Whether the policy name is `default`, the only valid one.
     pub(crate) is_default: bool,
     /// A parse error is deferred, so that errors about the secret are reported first.
-    pub(crate) policy: Result<ReadPolicy, ApiError>,
+    pub(crate) policy: Result<ParsedPolicy, ApiError>,
     pub(crate) block_public_policy: bool,
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct DeleteResourcePolicyRequest {
 pub(crate) struct ValidateResourcePolicyRequest {
     pub(crate) secret: Option<SecretTarget>,
     /// A parse error is deferred, as for PutResourcePolicy.
-    pub(crate) policy: Result<ReadPolicy, ApiError>,
+    pub(crate) policy: Result<ParsedPolicy, ApiError>,
 }
 
 #[derive(Debug)]
@@ -80,7 +80,7 @@ pub(crate) fn put_resource_policy(
     Ok(PutResourcePolicyRequest {
         secret: target(secret_id, namespace)?,
         is_default,
-        policy: read(text),
+        policy: parse_resource_policy(text),
         block_public_policy: input.block_public_policy.unwrap_or(false),
     })
 }
@@ -116,7 +116,7 @@ pub(crate) fn validate_resource_policy(
     let text = constraints.required("resourcePolicy", input.resource_policy, 1..=limits::RESOURCE_POLICY_CHARS);
     constraints.finish()?;
     let secret = secret_id.map(|secret_id| target(secret_id, namespace)).transpose()?;
-    Ok(ValidateResourcePolicyRequest { secret, policy: read(text) })
+    Ok(ValidateResourcePolicyRequest { secret, policy: parse_resource_policy(text) })
 }
 
 pub(crate) fn list_resource_policies(
@@ -140,9 +140,9 @@ fn take_policy_name(constraints: &mut Constraints, given: Option<&str>) -> bool 
     name == DEFAULT_POLICY_NAME
 }
 
-fn read(text: String) -> Result<ReadPolicy, ApiError> {
+fn parse_resource_policy(text: String) -> Result<ParsedPolicy, ApiError> {
     let policy = Policy::parse(&text, Kind::Resource).map_err(|error| malformed(&error))?;
-    Ok(ReadPolicy { text: text.into(), policy })
+    Ok(ParsedPolicy { text: text.into(), policy })
 }
 
 /// Builds the error for a malformed policy: AWS's wording, then the problem and its location. Clients match on AWS's

@@ -204,7 +204,7 @@ fn take_stage(constraints: &mut Constraints, given: Option<&str>) -> Option<Stag
 
 fn take_stages(constraints: &mut Constraints, given: Option<Vec<String>>) -> Vec<StagingLabel> {
     let Some(given) = given else { return vec![StagingLabel::Current] };
-    constraints.members("versionStages", Some(given.len()), 1..=limits::STAGING_LABELS_PER_REQUEST);
+    constraints.list_length("versionStages", Some(given.len()), 1..=limits::STAGING_LABELS_PER_REQUEST);
     constraints.each("versionStages", &given, 1..=limits::STAGING_LABEL_CHARS, None);
     let mut stages = Vec::new();
     for stage in given.iter().take(limits::STAGING_LABELS_PER_REQUEST).flat_map(|text| StagingLabel::parse(text)) {

@@ -35,10 +35,10 @@ pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record:
     let prefixes = request.prefixes.iter().cloned().map(Value::Text).collect();
     let mut details = vec![
         ("namePrefixes".to_owned(), Value::List(prefixes)),
-        ("includeValues".to_owned(), Value::Flag(request.with_values)),
+        ("includeValues".to_owned(), Value::Bool(request.with_values)),
     ];
     if let Ok(omitted @ 1..) = i64::try_from(total - record.resources.len()) {
-        details.push(("omittedResources".to_owned(), Value::Whole(omitted)));
+        details.push(("omittedResources".to_owned(), Value::Integer(omitted)));
     }
     record.details.push(("watch".to_owned(), Value::Map(details)));
 }

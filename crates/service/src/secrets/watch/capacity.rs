@@ -66,7 +66,7 @@ impl Capacity {
             _slot: self.slots.try_acquire(account, 1).map_err(no_slot)?,
             _bytes: (
                 self.bytes.try_acquire(account, bytes).map_err(no_memory)?,
-                self.bytes_by_principal.try_acquire(super::registry::share(principal), bytes).map_err(no_memory)?,
+                self.bytes_by_principal.try_acquire(super::registry::quota_key(principal), bytes).map_err(no_memory)?,
             ),
             secrets: self.secrets.try_acquire(account, 0).map_err(no_slot)?,
             secret_count: 0,

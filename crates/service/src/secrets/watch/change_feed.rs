@@ -13,18 +13,18 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 /// Interval between polls of the state. Changes within an interval are marked together.
-const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Minimum interval between reauthorizations of all watched secrets after permissions change.
-const DECISION_PAUSE: Duration = Duration::from_secs(2);
+const REAUTHORIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// If the log advanced by more entries than this between polls, everything is marked without a diff. Such a state came
 /// from another node and shares no structure with the previous one.
-const FAR_APART: u64 = 1_000;
+const MAX_DIFF_ENTRIES: u64 = 1_000;
 
 /// Marks changes and runs read barriers until no watchers remain.
 pub(super) async fn follow<R: Replicated>(pipeline: Arc<Pipeline<R>>) {
     tokio::select! {
         () = mark_changes(&pipeline) => {}
-        () = confirm(&pipeline) => {}
+        () = confirm_progress(&pipeline) => {}
     }
 }
 
@@ -33,33 +33,33 @@ async fn mark_changes<R: Replicated>(pipeline: &Pipeline<R>) {
     let mut seen = watchers.followed();
     let mut has_other_access = false;
     let mut decided = None::<Instant>;
-    while watchers.are_there() {
+    while watchers.keep_following() {
         let state = pipeline.replicated.local_state();
         if state.applied_index > seen.applied_index {
             has_other_access |= state.access_index > seen.applied_index;
             watchers.mark(state.clone(), changed(&state, &seen).as_deref());
             seen = state;
         }
-        if has_other_access && decided.is_none_or(|decided| decided.elapsed() >= DECISION_PAUSE) {
+        if has_other_access && decided.is_none_or(|decided| decided.elapsed() >= REAUTHORIZE_INTERVAL) {
             watchers.mark_all();
             (has_other_access, decided) = (false, Some(Instant::now()));
         }
-        sleep(FOLLOW_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the secrets that changed between two states, or `None` if there are too many.
 fn changed(state: &Published, seen: &Published) -> Option<Vec<Arc<Secret>>> {
-    if state.applied_index - seen.applied_index > FAR_APART {
+    if state.applied_index - seen.applied_index > MAX_DIFF_ENTRIES {
         return None;
     }
-    let changed = state.state.secrets_changed_since(&seen.state).take(limits::MARKED_SECRETS + 1);
-    Some(changed.cloned().collect::<Vec<_>>()).filter(|changed| changed.len() <= limits::MARKED_SECRETS)
+    let changed = state.state.secrets_changed_since(&seen.state).take(limits::WATCH_PENDING_CHANGES + 1);
+    Some(changed.cloned().collect::<Vec<_>>()).filter(|changed| changed.len() <= limits::WATCH_PENDING_CHANGES)
 }
 
 /// Runs a periodic read barrier on behalf of all watchers. A watcher that gets no message for a while knows that it may
 /// be missing changes.
-async fn confirm<R: Replicated>(pipeline: &Pipeline<R>) {
+async fn confirm_progress<R: Replicated>(pipeline: &Pipeline<R>) {
     loop {
         sleep(limits::WATCH_PROGRESS).await;
         let deadline = std::time::Instant::now() + limits::REQUEST_DEADLINE;

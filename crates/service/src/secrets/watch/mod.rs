@@ -39,9 +39,11 @@ use state::{BeginHistory, Command, History, Secret, SecretUid};
 use tokio::time::{Instant, sleep, sleep_until};
 use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, SecretId, StagingLabel};
 
-use self::registry::{Place, Taken};
+use self::registry::{MarkedState, WatcherRegistration};
 use self::request::WatchRequest;
-use self::visibility::{Sight, has_same_access, may_describe, may_have_grant, must_list, see, view_of};
+use self::visibility::{
+    SecretVisibility, has_same_access, may_describe, may_have_grant, require_list_permission, view_of, visibility_of,
+};
 use super::messages::{
     ChangedSecret, GetSecretValueInput, GetSecretValueOutput, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput,
 };
@@ -53,19 +55,19 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Call, DynRead, DynUseCase, Pipeline, RequestContext};
 use crate::service::Service;
 
-pub(crate) use registry::{Watchers, share};
+pub(crate) use registry::{Watchers, quota_key};
 
 /// Minimum interval between a watcher's checks of its marks. Changes within an interval are coalesced.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
+const SCAN_INTERVAL: Duration = Duration::from_millis(50);
 /// Polling interval while waiting for the followed state to reach the initial read barrier.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 /// Number of secrets to authorize before yielding to the runtime.
-const SECRETS_A_TURN: u32 = 64;
+const SECRETS_PER_YIELD: u32 = 64;
 /// Steps for checking whether a deleted secret was watched.
 const STEPS_PER_GONE_SECRET: u64 = 256;
 
 /// The messages of a watch. The stream ends after an error.
-pub type Watching = BoxStream<'static, Result<WatchMessage, ApiError>>;
+pub type WatchStream = BoxStream<'static, Result<WatchMessage, ApiError>>;
 
 impl Service {
     /// Starts a watch.
@@ -73,7 +75,7 @@ impl Service {
     /// # Errors
     /// Validation for invalid input. AccessDenied if the request has prefixes and the caller may not list secrets.
     /// ServiceUnavailable without a quorum. ServiceUnavailable or Throttling if there are too many watches.
-    pub async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<Watching, ApiError> {
+    pub async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<WatchStream, ApiError> {
         Ok(Watch::begin(self.pipeline.clone(), caller, input).await?.into_stream())
     }
 }
@@ -82,7 +84,7 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     pipeline: Arc<Pipeline<R>>,
     caller: Caller,
     request: WatchRequest,
-    place: Place,
+    place: WatcherRegistration,
     /// Log index of the initial read barrier.
     begun_at: u64,
     /// ID of the history that the indexes belong to. It is sent with the first message.
@@ -95,7 +97,7 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     /// Secrets that the watcher knows of, and whether it may read their values.
     told: BTreeMap<SecretUid, bool>,
     /// Secrets to report, in index order.
-    due: VecDeque<Due>,
+    due: VecDeque<PendingEvent>,
     /// Names and ARNs that a resuming watcher may no longer describe.
     denied: Vec<UnseenSecret>,
     has_progress: bool,
@@ -107,18 +109,18 @@ pub(crate) struct Watch<R: Replicated + 'static> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     /// The watcher must be sent a Reset.
-    Resets,
+    Resetting,
     /// The initial scan has not run yet.
-    Begins,
+    Starting,
     /// The secrets from the initial scan are being reported.
-    Syncs,
+    Syncing,
     /// The watcher is waiting for changes.
-    Waits,
+    Waiting,
 }
 
 /// A secret that may need an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Due {
+struct PendingEvent {
     index: u64,
     uid: SecretUid,
     /// Whether the secret existed when it was checked.
@@ -130,9 +132,9 @@ struct Due {
 }
 
 /// The parts of a watch that are derived from its request.
-struct Begun {
+struct PreparedWatch {
     request: WatchRequest,
-    place: Place,
+    place: WatcherRegistration,
     begun_at: u64,
     history: Vec<u8>,
     stage: Stage,
@@ -152,7 +154,7 @@ impl<R: Replicated + 'static> Watch<R> {
         let action = if input.name_prefixes.is_empty() { Action::DescribeSecret } else { Action::ListSecrets };
         let mut record = pipeline.open_record(action, &caller);
         let begun = prepare(&pipeline, &caller, input, &mut record).await;
-        let Begun { request, place, begun_at, history, stage, known_through } = record.end(begun).await?;
+        let PreparedWatch { request, place, begun_at, history, stage, known_through } = record.end(begun).await?;
         Ok(Self {
             pipeline,
             caller,
@@ -173,7 +175,7 @@ impl<R: Replicated + 'static> Watch<R> {
         })
     }
 
-    fn into_stream(self) -> Watching {
+    fn into_stream(self) -> WatchStream {
         let messages = unfold(Some(self), |watch| async move {
             let mut watch = watch?;
             match watch.next().await {
@@ -192,7 +194,7 @@ impl<R: Replicated + 'static> Watch<R> {
     pub(crate) async fn next(&mut self) -> Result<WatchMessage, ApiError> {
         loop {
             if let Some(due) = self.due.pop_front() {
-                if let Some(event) = self.tell(due).await? {
+                if let Some(event) = self.event_for(due).await? {
                     return Ok(self.message(due.index, event));
                 }
                 continue;
@@ -202,28 +204,28 @@ impl<R: Replicated + 'static> Watch<R> {
                 return Ok(self.message(now, WatchEvent::Gone(denied)));
             }
             match self.stage {
-                Stage::Resets => {
-                    self.stage = Stage::Begins;
+                Stage::Resetting => {
+                    self.stage = Stage::Starting;
                     return Ok(self.message(0, WatchEvent::Reset));
                 }
-                Stage::Begins => {
+                Stage::Starting => {
                     while self.place.followed().applied_index < self.begun_at {
-                        sleep(CATCH_UP_PAUSE).await;
+                        sleep(CATCH_UP_INTERVAL).await;
                     }
-                    self.look().await?;
-                    self.stage = Stage::Syncs;
+                    self.scan_marks().await?;
+                    self.stage = Stage::Syncing;
                 }
-                Stage::Syncs => {
-                    self.stage = Stage::Waits;
+                Stage::Syncing => {
+                    self.stage = Stage::Waiting;
                     return Ok(self.message(now, WatchEvent::Synced));
                 }
-                Stage::Waits if std::mem::take(&mut self.has_progress) => {
+                Stage::Waiting if std::mem::take(&mut self.has_progress) => {
                     return Ok(self.message(now, WatchEvent::Progress));
                 }
-                Stage::Waits => {
-                    self.place.woken().await;
-                    sleep_until(self.last_look + LOOK_PAUSE).await;
-                    self.look().await?;
+                Stage::Waiting => {
+                    self.place.notified().await;
+                    sleep_until(self.last_look + SCAN_INTERVAL).await;
+                    self.scan_marks().await?;
                 }
             }
         }
@@ -235,13 +237,13 @@ impl<R: Replicated + 'static> Watch<R> {
     }
 
     /// Takes the marks and queues the secrets to report, up to the followed state.
-    async fn look(&mut self) -> Result<(), ApiError> {
-        let Taken { state, marks, is_confirmed } = self.place.take();
+    async fn scan_marks(&mut self) -> Result<(), ApiError> {
+        let MarkedState { state, marks, is_confirmed } = self.place.take();
         self.caller.arrived = std::time::Instant::now();
         let ctx = view_of(&self.pipeline, &self.caller, state)?;
-        must_list(&self.request, &ctx)?;
+        require_list_permission(&self.request, &ctx)?;
         let earlier = self.known_through;
-        let (is_first, now) = (self.stage == Stage::Begins, ctx.index());
+        let (is_first, now) = (self.stage == Stage::Starting, ctx.index());
         let is_all = is_first || marks.all;
         let secrets: BTreeSet<SecretUid> = match is_all {
             true => {
@@ -254,13 +256,13 @@ impl<R: Replicated + 'static> Watch<R> {
         let since = if is_first { earlier.unwrap_or_default() } else { self.decided_at };
         let mut due = Vec::new();
         for (count, uid) in secrets.into_iter().enumerate() {
-            if count % request::SECRETS_A_TURN == request::SECRETS_A_TURN - 1 {
+            if count % request::SECRETS_PER_YIELD == request::SECRETS_PER_YIELD - 1 {
                 tokio::task::yield_now().await;
             }
             let Some(secret) = ctx.state().secret(uid) else {
                 if self.told.contains_key(&uid) {
                     let index = ctx.state().gone(uid).map_or(now, |gone| gone.index);
-                    due.push(Due { index, uid, is_there: false, is_news: true, may_be_known: true });
+                    due.push(PendingEvent { index, uid, is_there: false, is_news: true, may_be_known: true });
                 }
                 continue;
             };
@@ -273,10 +275,10 @@ impl<R: Replicated + 'static> Watch<R> {
             }
             let is_news = is_new || is_first && !is_same;
             let index = if is_new { changed } else { now };
-            due.push(Due { index, uid, is_there: true, is_news, may_be_known: is_first && earlier.is_some() });
+            due.push(PendingEvent { index, uid, is_there: true, is_news, may_be_known: is_first && earlier.is_some() });
         }
         if let Some(earlier) = earlier.filter(|_| is_first) {
-            let (allowed, denied) = decide_targets(&self.request, &ctx).await?;
+            let (allowed, denied) = authorize_targets(&self.request, &ctx).await?;
             self.denied = denied;
             due.extend(gone_since(earlier, &self.request, &allowed, &ctx).await?);
         }
@@ -291,43 +293,43 @@ impl<R: Replicated + 'static> Watch<R> {
     }
 
     /// Builds a secret's event from the latest state, or returns `None` if the watcher is already up to date.
-    async fn tell(&mut self, due: Due) -> Result<Option<WatchEvent>, ApiError> {
+    async fn event_for(&mut self, due: PendingEvent) -> Result<Option<WatchEvent>, ApiError> {
         self.decisions = self.decisions.wrapping_add(1);
-        if self.decisions.is_multiple_of(SECRETS_A_TURN) {
+        if self.decisions.is_multiple_of(SECRETS_PER_YIELD) {
             tokio::task::yield_now().await;
         }
         self.caller.arrived = std::time::Instant::now();
         let state = self.place.followed();
         let ctx = view_of(&self.pipeline, &self.caller, state.clone())?;
-        must_list(&self.request, &ctx)?;
-        let sight = see(&self.request, due.uid, &ctx);
+        require_list_permission(&self.request, &ctx)?;
+        let sight = visibility_of(&self.request, due.uid, &ctx);
         // With large policies, a few authorizations can use up a whole time slice.
-        ctx.work.pause().await?;
+        ctx.work.yield_if_needed().await?;
         let (secret, is_readable) = match sight {
-            Sight::Shown { secret, is_readable } => (secret, is_readable),
-            Sight::Missing => {
+            SecretVisibility::Shown { secret, is_readable } => (secret, is_readable),
+            SecretVisibility::Missing => {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
-                let gone = ctx.state().gone(due.uid).map(|gone| unseen(&gone.arn, gone.name.as_str()));
+                let gone = ctx.state().gone(due.uid).map(|gone| gone_event(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
                     // So many secrets have been deleted since that the record of this deletion was pruned.
-                    self.start_over();
+                    self.reset();
                 }
                 return Ok(gone.filter(|_| was_known));
             }
-            Sight::Scheduled(secret) => {
+            SecretVisibility::Scheduled(secret) => {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known && due.is_news;
-                return Ok(was_known.then(|| unseen(&secret.arn, secret.name.as_str())));
+                return Ok(was_known.then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
-            Sight::Denied(secret) => {
+            SecretVisibility::Denied(secret) => {
                 // A caller that may list secrets may know all their names.
                 let may_know = due.may_be_known && due.is_news && self.request.has_prefix_of(&secret.name);
                 let was_told = self.told.remove(&due.uid).is_some();
                 // Only the start of the watch and the loss of access are recorded, not each later change.
-                let is_requested = self.stage == Stage::Syncs && self.request.names(&secret);
+                let is_requested = self.stage == Stage::Syncing && self.request.names(&secret);
                 if self.request.with_values && secret.namespace == ctx.namespace && (was_told || is_requested) {
                     audit::record_denial(&self.pipeline, &secret, &ctx).await;
                 }
-                return Ok((was_told || may_know).then(|| unseen(&secret.arn, secret.name.as_str())));
+                return Ok((was_told || may_know).then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
         };
         let had = self.told.insert(due.uid, is_readable);
@@ -336,10 +338,10 @@ impl<R: Replicated + 'static> Watch<R> {
             return Ok(None);
         }
         let described = describe(&secret, ctx.state());
-        let current_version_id = secret.holder(&StagingLabel::Current).cloned();
+        let current_version_id = secret.version_with_label(&StagingLabel::Current).cloned();
         // A value that the watcher may not read is requested too, so that the denial has a record.
         let with_value = self.request.with_values && (is_readable || current_version_id.is_some());
-        let value = if with_value { value_on(&self.pipeline, &self.caller, state, &secret.arn).await? } else { None };
+        let value = if with_value { read_value(&self.pipeline, &self.caller, state, &secret.arn).await? } else { None };
         let value = value.filter(|_| is_readable);
         Ok(Some(WatchEvent::Changed(Box::new(ChangedSecret {
             secret: described,
@@ -351,8 +353,8 @@ impl<R: Replicated + 'static> Watch<R> {
 
     /// Restarts the watch with a Reset. A watcher that is interrupted during the resync must not resume from an earlier
     /// index.
-    fn start_over(&mut self) {
-        self.stage = Stage::Resets;
+    fn reset(&mut self) {
+        self.stage = Stage::Resetting;
         self.known_through = None;
         self.last_index = 0;
         self.told.clear();
@@ -367,16 +369,16 @@ async fn prepare<R: Replicated + 'static>(
     caller: &Caller,
     input: WatchSecretsInput,
     record: &mut OpenRecord<'_>,
-) -> Result<Begun, ApiError> {
+) -> Result<PreparedWatch, ApiError> {
     let _turn = pipeline.enter(caller)?;
-    let mut ctx = pipeline.view_past_barrier(caller, record).await?;
+    let mut ctx = pipeline.linearizable_view(caller, record).await?;
     pipeline.throttle.charge(&ctx.principal, caller.arrived)?;
     let mut request = WatchRequest::parse(input, &ctx.namespace)?;
     audit::describe(&request, &ctx, record);
-    must_list(&request, &ctx)?;
+    require_list_permission(&request, &ctx)?;
     if ctx.state().history().is_none() {
         begin_history(pipeline, &ctx).await?;
-        ctx = pipeline.view_past_barrier(caller, record).await?;
+        ctx = pipeline.linearizable_view(caller, record).await?;
     }
     let history = *ctx.state().history().ok_or(ErrorCode::ServiceUnavailable)?;
     let name = history_name(&history, &ctx.principal);
@@ -394,8 +396,8 @@ async fn prepare<R: Replicated + 'static>(
     if is_first {
         tasks::spawn(change_feed::follow(pipeline.clone()));
     }
-    let stage = if is_lost { Stage::Resets } else { Stage::Begins };
-    Ok(Begun { request, place, begun_at: ctx.index(), history: name, stage, known_through })
+    let stage = if is_lost { Stage::Resetting } else { Stage::Starting };
+    Ok(PreparedWatch { request, place, begun_at: ctx.index(), history: name, stage, known_through })
 }
 
 /// Makes the cluster start tracking changes.
@@ -415,7 +417,7 @@ async fn begin_history<R: Replicated>(pipeline: &Pipeline<R>, ctx: &RequestConte
 /// same index.
 fn history_name(history: &History, principal: &Principal) -> Vec<u8> {
     let mut hasher = DefaultHasher::new();
-    share(principal).hash(&mut hasher);
+    quota_key(principal).hash(&mut hasher);
     [&history.id[..], &hasher.finish().to_be_bytes()].concat()
 }
 
@@ -428,19 +430,19 @@ fn changed_at(secret: &Secret, request: &WatchRequest, history: Option<&History>
 
 /// Splits a request's names and ARNs into those that the caller may describe and those that it may not. A resuming
 /// watcher may still know the latter, so they are reported as gone whether or not they exist, which reveals nothing.
-async fn decide_targets<'r>(
+async fn authorize_targets<'r>(
     request: &'r WatchRequest,
     ctx: &RequestContext<'_>,
 ) -> Result<(BTreeSet<&'r str>, Vec<UnseenSecret>), ApiError> {
     let (mut allowed, mut denied) = (BTreeSet::new(), Vec::new());
     for target in &request.targets {
-        ctx.work.pause().await?;
+        ctx.work.yield_if_needed().await?;
         match (&target.secret.id, may_describe(target, ctx)) {
             (SecretId::Name(name), true) => _ = allowed.insert(name.as_str()),
             (SecretId::Arn(arn), true) => _ = allowed.insert(arn.as_str()),
             (SecretId::Name(name), false) => denied.push(UnseenSecret { arn: None, name: Some(name.to_string()) }),
             (SecretId::Arn(arn), false) => denied.push(UnseenSecret { arn: Some(arn.clone()), name: None }),
-            (SecretId::Nowhere, _) => {}
+            (SecretId::Unresolvable, _) => {}
         }
     }
     Ok((allowed, denied))
@@ -453,14 +455,20 @@ async fn gone_since(
     request: &WatchRequest,
     allowed: &BTreeSet<&str>,
     ctx: &RequestContext<'_>,
-) -> Result<Vec<Due>, ApiError> {
+) -> Result<Vec<PendingEvent>, ApiError> {
     let mut due = Vec::new();
-    for gone in ctx.state().gone_after(index) {
+    for gone in ctx.state().tombstones_after(index) {
         ctx.work.steps.take(STEPS_PER_GONE_SECRET);
-        ctx.work.pause().await?;
+        ctx.work.yield_if_needed().await?;
         let is_allowed = || allowed.contains(gone.name.as_str()) || allowed.contains(gone.arn.as_str());
-        if request.was_for(gone, &ctx.namespace) && (request.has_prefix_of(&gone.name) || is_allowed()) {
-            due.push(Due { index: gone.index, uid: gone.uid, is_there: false, is_news: true, may_be_known: true });
+        if request.matches_deleted(gone, &ctx.namespace) && (request.has_prefix_of(&gone.name) || is_allowed()) {
+            due.push(PendingEvent {
+                index: gone.index,
+                uid: gone.uid,
+                is_there: false,
+                is_news: true,
+                may_be_known: true,
+            });
         }
     }
     Ok(due)
@@ -468,7 +476,7 @@ async fn gone_since(
 
 /// Sorts secrets into reporting order. Of several changes with the same index only the last keeps it, so that a watch
 /// interrupted between them receives them all again.
-fn in_order(mut due: Vec<Due>) -> VecDeque<Due> {
+fn in_order(mut due: Vec<PendingEvent>) -> VecDeque<PendingEvent> {
     // A deleted secret comes before the one that reuses its name.
     due.sort_unstable_by_key(|due| (due.index, due.is_there, due.uid));
     let next: Vec<u64> = due.iter().skip(1).map(|due| due.index).collect();
@@ -480,7 +488,7 @@ fn in_order(mut due: Vec<Due>) -> VecDeque<Due> {
     due.into()
 }
 
-fn unseen(arn: &SecretArn, name: &str) -> WatchEvent {
+fn gone_event(arn: &SecretArn, name: &str) -> WatchEvent {
     WatchEvent::Gone(UnseenSecret { arn: Some(arn.clone()), name: Some(name.to_owned()) })
 }
 
@@ -489,7 +497,7 @@ fn unseen(arn: &SecretArn, name: &str) -> WatchEvent {
 ///
 /// # Errors
 /// ServiceUnavailable, including when the audit record cannot be written: no value leaves the node unaudited.
-async fn value_on<R: Replicated>(
+async fn read_value<R: Replicated>(
     pipeline: &Pipeline<R>,
     caller: &Caller,
     state: Arc<Published>,
@@ -500,7 +508,7 @@ async fn value_on<R: Replicated>(
     let mut record = pipeline.open_record(Action::GetSecretValue, caller);
     let read = read_recorded(pipeline, caller, state, &mut asked, &mut record).await;
     if let (Ok(applied_index), Some(output)) = (&read, asked.output()) {
-        record.answered(output, *applied_index);
+        record.capture_response(output, *applied_index);
     }
     match record.end(read).await {
         Ok(_) => Ok(asked.output),
@@ -519,7 +527,7 @@ async fn read_recorded<R: Replicated>(
 ) -> Result<u64, ApiError> {
     let ctx = pipeline.context(caller, state, record)?;
     asked.parse(&ctx.namespace, record)?;
-    let ctx = ctx.abroad(Action::GetSecretValue, asked.target()?).unwrap_or(ctx);
+    let ctx = ctx.cross_account(Action::GetSecretValue, asked.target()?).unwrap_or(ctx);
     asked.act(&ctx, &mut record.decision).await?;
     Ok(ctx.index())
 }

@@ -17,7 +17,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretName, limits};
 
 use super::capacity::{Capacity, MarkBytes, Reservation};
 
-const TOO_MANY_OF_ONE: &str = "The caller has reached the per-principal limit of watches on this node.";
+const PRINCIPAL_LIMIT_REACHED: &str = "The caller has reached the per-principal limit of watches on this node.";
 /// Marks are charged in batches of this many. A watch's fixed cost covers the first batch.
 const MARKS_PER_CHARGE: usize = 64;
 /// Bytes of one mark in its set.
@@ -79,7 +79,7 @@ pub(super) struct Marks {
 }
 
 /// A watcher's marks and the state that they refer to.
-pub(super) struct Taken {
+pub(super) struct MarkedState {
     pub(super) state: Arc<Published>,
     pub(super) marks: Marks,
     /// Whether the state has passed a read barrier since the marks were last taken.
@@ -87,7 +87,7 @@ pub(super) struct Taken {
 }
 
 /// A watcher's registration. Dropping it unregisters the watcher.
-pub(super) struct Place {
+pub(super) struct WatcherRegistration {
     watchers: Arc<Watchers>,
     number: u64,
     topics: Vec<(Namespace, Topic)>,
@@ -99,7 +99,7 @@ pub(super) struct Place {
 impl Default for Watchers {
     fn default() -> Self {
         Self(Mutex::new(Inner {
-            followed: nothing(),
+            followed: empty_state(),
             is_followed: false,
             last_number: 0,
             watchers: BTreeMap::new(),
@@ -125,11 +125,11 @@ impl Watchers {
         principal: &Principal,
         topics: Vec<(Namespace, Topic)>,
         bytes: usize,
-    ) -> Result<(Place, bool), ApiError> {
-        let share = share(principal);
+    ) -> Result<(WatcherRegistration, bool), ApiError> {
+        let share = quota_key(principal);
         let mut inner = self.lock();
         if inner.shares.get(&share).is_some_and(|watches| *watches >= limits::WATCHES_PER_PRINCIPAL) {
-            return Err(ApiError::new(ErrorCode::Throttling, TOO_MANY_OF_ONE));
+            return Err(ApiError::new(ErrorCode::Throttling, PRINCIPAL_LIMIT_REACHED));
         }
         let (reservation, mark_bytes) = inner.capacity.reserve(principal, bytes)?;
         let is_first = !std::mem::replace(&mut inner.is_followed, true);
@@ -145,7 +145,7 @@ impl Watchers {
             inner.topics.entry(namespace.clone()).or_default().add(topic, number);
         }
         drop(inner);
-        Ok((Place { watchers: self.clone(), number, topics, share, reservation, wake }, is_first))
+        Ok((WatcherRegistration { watchers: self.clone(), number, topics, share, reservation, wake }, is_first))
     }
 
     /// Returns the state that the marks refer to.
@@ -155,11 +155,11 @@ impl Watchers {
 
     /// Returns whether any watchers remain. If not, stops following and drops the followed state, which would otherwise
     /// keep replaced and deleted data in memory.
-    pub(super) fn are_there(&self) -> bool {
+    pub(super) fn keep_following(&self) -> bool {
         let mut inner = self.lock();
         inner.is_followed = !inner.watchers.is_empty();
         if !inner.is_followed {
-            inner.followed = nothing();
+            inner.followed = empty_state();
         }
         inner.is_followed
     }
@@ -221,7 +221,7 @@ impl Watcher {
             let count = self.marks.secrets.len();
             let is_charged =
                 !count.is_multiple_of(MARKS_PER_CHARGE) || self.mark_bytes.grow(MARKS_PER_CHARGE * MARK_BYTES).is_ok();
-            if count > limits::MARKED_SECRETS || !is_charged {
+            if count > limits::WATCH_PENDING_CHANGES || !is_charged {
                 return self.mark_all();
             }
         }
@@ -293,16 +293,16 @@ impl Topics {
     }
 }
 
-impl Place {
+impl WatcherRegistration {
     /// Takes the marks that accumulated since the last call, with the state that they refer to.
-    pub(super) fn take(&self) -> Taken {
+    pub(super) fn take(&self) -> MarkedState {
         let mut inner = self.watchers.lock();
         let (state, barriers) = (inner.followed.clone(), inner.barriers);
         let Some(watcher) = inner.watchers.get_mut(&self.number) else {
-            return Taken { state, marks: Marks::default(), is_confirmed: false };
+            return MarkedState { state, marks: Marks::default(), is_confirmed: false };
         };
         let is_confirmed = std::mem::replace(&mut watcher.barriers, barriers) != barriers;
-        Taken { state, marks: watcher.take_marks(), is_confirmed }
+        MarkedState { state, marks: watcher.take_marks(), is_confirmed }
     }
 
     /// Returns the state that the marks refer to.
@@ -311,12 +311,12 @@ impl Place {
     }
 
     /// Waits for a new mark or a read barrier confirmation.
-    pub(super) async fn woken(&self) {
+    pub(super) async fn notified(&self) {
         self.wake.notified().await;
     }
 }
 
-impl Drop for Place {
+impl Drop for WatcherRegistration {
     fn drop(&mut self) {
         let mut inner = self.watchers.lock();
         inner.watchers.remove(&self.number);
@@ -338,13 +338,13 @@ impl Drop for Place {
 }
 
 /// Returns the placeholder state used while there are no watchers.
-fn nothing() -> Arc<Published> {
+fn empty_state() -> Arc<Published> {
     Arc::new(Published::new(State::default(), 0))
 }
 
 /// Returns the key under which a principal's watches are counted. Sessions count toward their role, because callers
 /// choose their own session names.
-pub(crate) fn share(principal: &Principal) -> String {
+pub(crate) fn quota_key(principal: &Principal) -> String {
     match principal {
         Principal::Session(session) => session.role.as_str().to_owned(),
         _ => principal.arn(),

@@ -14,9 +14,9 @@ use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::name_bounds;
 use crate::secrets::validate::DescribeSecretRequest;
 
-const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix matches all secrets.";
+const EMPTY_WATCH: &str = "A watch needs a secret ID or a name prefix. An empty prefix matches all secrets.";
 /// Number of secrets to look up before yielding to the runtime.
-pub(super) const SECRETS_A_TURN: usize = 1_000;
+pub(super) const SECRETS_PER_YIELD: usize = 1_000;
 /// Bytes that every watch holds, including its first marks.
 const WATCH_OVERHEAD_BYTES: usize = 2 << 10;
 /// Bytes of the sets and indexes for one name, ARN or prefix.
@@ -41,8 +41,8 @@ pub(super) struct WatchRequest {
 impl WatchRequest {
     pub(super) fn parse(input: WatchSecretsInput, namespace: &Namespace) -> Result<Self, ApiError> {
         let mut constraints = Constraints::default();
-        constraints.members("secretIds", Some(input.secret_ids.len()), 0..=limits::WATCHED_IDS);
-        constraints.members("namePrefixes", Some(input.name_prefixes.len()), 0..=limits::WATCHED_PREFIXES);
+        constraints.list_length("secretIds", Some(input.secret_ids.len()), 0..=limits::WATCHED_IDS);
+        constraints.list_length("namePrefixes", Some(input.name_prefixes.len()), 0..=limits::WATCHED_PREFIXES);
         let mut member = |path, text, least, most| constraints.text(path, Some(text), least..=most);
         let ids = input.secret_ids.into_iter();
         let ids: Vec<_> = ids.filter_map(|id| member("secretIds.member", id, 1, limits::SECRET_ID_CHARS)).collect();
@@ -51,7 +51,7 @@ impl WatchRequest {
         let prefixes: Vec<_> = prefixes.collect();
         constraints.finish()?;
         if ids.is_empty() && prefixes.is_empty() {
-            return Err(ApiError::new(ErrorCode::Validation, NOTHING));
+            return Err(ApiError::new(ErrorCode::Validation, EMPTY_WATCH));
         }
         if prefixes.iter().any(|prefix| name_bounds(Some(prefix)).is_none()) {
             return Err(ApiError::new(ErrorCode::Validation, NameError::SecretName.to_string()));
@@ -68,7 +68,7 @@ impl WatchRequest {
                 SecretId::Arn(arn) => {
                     arns.insert(arn.clone());
                 }
-                SecretId::Nowhere => {}
+                SecretId::Unresolvable => {}
             }
         }
         Ok(Self {
@@ -102,13 +102,13 @@ impl WatchRequest {
     }
 
     /// Returns whether a secret is watched.
-    pub(super) fn is_for(&self, secret: &Secret, home: &Namespace) -> bool {
-        self.is_for_parts(&secret.namespace, &secret.name, &secret.arn, home)
+    pub(super) fn matches_secret(&self, secret: &Secret, home: &Namespace) -> bool {
+        self.matches_parts(&secret.namespace, &secret.name, &secret.arn, home)
     }
 
     /// Returns whether a deleted secret was watched.
-    pub(super) fn was_for(&self, gone: &GoneSecret, home: &Namespace) -> bool {
-        self.is_for_parts(&gone.namespace, &gone.name, &gone.arn, home)
+    pub(super) fn matches_deleted(&self, gone: &GoneSecret, home: &Namespace) -> bool {
+        self.matches_parts(&gone.namespace, &gone.name, &gone.arn, home)
     }
 
     /// Returns whether a name in the caller's namespace matches one of the prefixes.
@@ -116,7 +116,7 @@ impl WatchRequest {
         self.prefixes.iter().any(|prefix| name.as_str().starts_with(prefix))
     }
 
-    fn is_for_parts(&self, namespace: &Namespace, name: &SecretName, arn: &SecretArn, home: &Namespace) -> bool {
+    fn matches_parts(&self, namespace: &Namespace, name: &SecretName, arn: &SecretArn, home: &Namespace) -> bool {
         self.arns.contains(arn) || namespace == home && (self.names.contains(name) || self.has_prefix_of(name))
     }
 
@@ -136,7 +136,7 @@ impl WatchRequest {
         let Some(index) = state.namespace(home) else { return Ok(found) };
         for bounds in self.prefixes.iter().filter_map(|prefix| name_bounds(Some(prefix))) {
             for (count, (_, uid)) in index.by_name.range(bounds).enumerate() {
-                if count % SECRETS_A_TURN == SECRETS_A_TURN - 1 {
+                if count % SECRETS_PER_YIELD == SECRETS_PER_YIELD - 1 {
                     reservation.track_at_least(found.len())?;
                     tokio::task::yield_now().await;
                 }

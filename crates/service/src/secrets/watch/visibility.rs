@@ -12,12 +12,12 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Pipeline, RequestContext};
 use crate::secrets::validate::{DescribeSecretRequest, GetSecretValueRequest};
-use crate::secrets::{has_same_keys, key_of_current, may_have_value_used};
+use crate::secrets::{authorize_delegated_use, key_of_current, keys_unchanged_since};
 
 const SEALED: &str = "The node is sealed.";
 
 /// What a watcher may see of a secret.
-pub(super) enum Sight {
+pub(super) enum SecretVisibility {
     /// The secret does not exist.
     Missing,
     /// The watcher may not describe it.
@@ -49,13 +49,13 @@ pub(super) fn view_of<'a, R: Replicated>(
     let first = || published.state.cluster().map(|cluster| cluster.account);
     let account = proved.principal.account().or_else(first).ok_or(ErrorCode::ServiceUnavailable)?;
     let namespace = Namespace { account, region: caller.region.clone() };
-    let mut ctx = pipeline.own_view(caller, published, namespace);
+    let mut ctx = pipeline.system_view(caller, published, namespace);
     (ctx.principal, ctx.session) = (proved.principal, proved.session);
     Ok(ctx)
 }
 
 /// Fails with AccessDenied if the request has prefixes and the caller may not list secrets.
-pub(super) fn must_list(request: &WatchRequest, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
+pub(super) fn require_list_permission(request: &WatchRequest, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if request.prefixes.is_empty() {
         return Ok(());
     }
@@ -65,28 +65,29 @@ pub(super) fn must_list(request: &WatchRequest, ctx: &RequestContext<'_>) -> Res
 /// Returns whether the caller may describe a secret that it named. This is decided before checking whether the secret
 /// exists.
 pub(super) fn may_describe(target: &DescribeSecretRequest, ctx: &RequestContext<'_>) -> bool {
-    let abroad = ctx.abroad(Action::DescribeSecret, target);
+    let abroad = ctx.cross_account(Action::DescribeSecret, target);
     authorize(abroad.as_ref().unwrap_or(ctx), Action::DescribeSecret, target, &mut None).is_ok()
 }
 
 /// Determines what the watcher may see of a secret.
-pub(super) fn see(request: &WatchRequest, uid: SecretUid, ctx: &RequestContext<'_>) -> Sight {
-    let Some(secret) = ctx.state().secret(uid).filter(|secret| request.is_for(secret, &ctx.namespace)).cloned() else {
-        return Sight::Missing;
+pub(super) fn visibility_of(request: &WatchRequest, uid: SecretUid, ctx: &RequestContext<'_>) -> SecretVisibility {
+    let Some(secret) = ctx.state().secret(uid).filter(|secret| request.matches_secret(secret, &ctx.namespace)).cloned()
+    else {
+        return SecretVisibility::Missing;
     };
     let target = DescribeSecretRequest { secret: target(&secret.arn) };
-    let abroad = ctx.abroad(Action::DescribeSecret, &target);
+    let abroad = ctx.cross_account(Action::DescribeSecret, &target);
     let here = abroad.as_ref().unwrap_or(ctx);
     // If another account's secret denies the caller, the lookup runs in the caller's own account and finds nothing.
     let is_allowed = authorize(here, Action::DescribeSecret, &target, &mut None).is_ok();
     if !is_allowed || here.secret(&target.secret).is_err() {
-        return Sight::Denied(secret);
+        return SecretVisibility::Denied(secret);
     }
     if secret.is_scheduled_for_deletion() {
-        return Sight::Scheduled(secret);
+        return SecretVisibility::Scheduled(secret);
     }
     let is_readable = may_read(&secret, ctx);
-    Sight::Shown { secret, is_readable }
+    SecretVisibility::Shown { secret, is_readable }
 }
 
 fn may_read(secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
@@ -94,16 +95,16 @@ fn may_read(secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
         return false;
     }
     let request = GetSecretValueRequest { secret: target(&secret.arn), version_id: None, version_stage: None };
-    let abroad = ctx.abroad(Action::GetSecretValue, &request);
+    let abroad = ctx.cross_account(Action::GetSecretValue, &request);
     let here = abroad.as_ref().unwrap_or(ctx);
-    may_have_value_used(Action::GetSecretValue, &request, Some(secret.as_ref()), here).is_ok()
+    authorize_delegated_use(Action::GetSecretValue, &request, Some(secret.as_ref()), here).is_ok()
 }
 
 /// Returns whether everything that determines the watcher's access to a secret is unchanged since a log index.
 pub(super) fn has_same_access(secret: &Arc<Secret>, ctx: &RequestContext<'_>, since: u64) -> bool {
     has_same_principal(&ctx.principal, ctx, since)
         && ctx.state().access_unchanged_since(secret, &ctx.principal, since)
-        && has_same_keys(secret, ctx.state(), since)
+        && keys_unchanged_since(secret, ctx.state(), since)
 }
 
 /// Returns whether a KMS grant could allow reading the secret's current value.
@@ -112,7 +113,7 @@ pub(super) fn may_have_grant(secret: &Secret, ctx: &RequestContext<'_>) -> bool 
 }
 
 fn has_same_principal(principal: &Principal, ctx: &RequestContext<'_>, since: u64) -> bool {
-    !ctx.session_rests_on_tags() && ctx.state().principal_unchanged_since(principal, since)
+    !ctx.session_depends_on_tags() && ctx.state().principal_unchanged_since(principal, since)
 }
 
 pub(super) fn target(arn: &SecretArn) -> SecretTarget {

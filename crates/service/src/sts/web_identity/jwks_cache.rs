@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use key_service::Barrier;
-use net::{Asked, FetchError, Trust};
+use net::{FetchError, FetchRequest, Trust};
 use serde::Deserialize;
 use state::OidcProvider;
 use tasks::{FairPool, Permit, PoolLimits};
@@ -20,40 +20,40 @@ use types::{AccountId, ApiError, ErrorCode, limits};
 
 use super::jwks::Keys;
 use super::token_review::{ApiServer, Reviews};
-use crate::pipeline::egress::{LOOK_UP_TIMEOUT, Nodes, Reach};
+use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy, Nodes};
 
 /// The maximum number of cached providers, across all accounts.
-const PROVIDERS: usize = 1_024;
+const MAX_CACHED_PROVIDERS: usize = 1_024;
 /// The maximum number of requests waiting for one provider. Further requests queue for up to [`QUEUE_TIME`].
-const WAITING: usize = 64;
+const MAX_WAITERS_PER_PROVIDER: usize = 64;
 /// How long a request queues for a provider's wait slot, which absorbs bursts. After that, it fails as if the provider
 /// were unreachable.
 const QUEUE_TIME: Duration = Duration::from_secs(1);
 /// The maximum number of requests waiting or queued across all providers, so that an account with many providers cannot
 /// fill the node with waiting requests. Further requests are rejected immediately.
-const ALL_WAITING: usize = 256;
-/// The share of [`ALL_WAITING`] that the providers of one account may use.
+const MAX_TOTAL_WAITERS: usize = 256;
+/// The share of [`MAX_TOTAL_WAITERS`] that the providers of one account may use.
 const ACCOUNT_SHARE_PERCENT: u8 = 75;
 /// The maximum duration of a key fetch, which takes two requests: the discovery document, then the JWKS.
-const LONGEST: Duration = LOOK_UP_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
+const MAX_FETCH_TIME: Duration = DNS_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
 
-/// One request's slot within [`ALL_WAITING`]. It is acquired when the request first waits, and covers every provider
+/// One request's slot within [`MAX_TOTAL_WAITERS`]. It is acquired when the request first waits, and covers every provider
 /// that the request waits for.
-pub(crate) type Seat = OnceCell<Permit<AccountId>>;
+pub(crate) type WaiterSlot = OnceCell<Permit<AccountId>>;
 
 /// This node's cached state for the identity providers of all accounts.
 pub(crate) struct IdentityProviders {
     /// Keyed by provider UID.
     providers: Mutex<HashMap<u64, Arc<Provider>>>,
     waiting: FairPool<AccountId>,
-    reach: OnceLock<Arc<Reach>>,
+    reach: OnceLock<Arc<EgressPolicy>>,
     /// Decrypts the credentials for Kubernetes API servers.
     pub(super) barrier: Arc<Barrier>,
     pub(super) reviews: Reviews,
 }
 
 pub(super) struct Provider {
-    known: Mutex<Known>,
+    known: Mutex<CachedKeys>,
     /// Wakes waiters when a fetch completes.
     answered: Notify,
     waiting: Semaphore,
@@ -62,7 +62,7 @@ pub(super) struct Provider {
 }
 
 #[derive(Default)]
-struct Known {
+struct CachedKeys {
     /// The log index of the provider configuration that these keys belong to.
     changed_at: u64,
     keys: Option<Arc<Keys>>,
@@ -71,21 +71,21 @@ struct Known {
     is_answered: bool,
 }
 
-impl Known {
-    fn is_being_asked(&self) -> bool {
-        !self.is_answered && self.asked.is_some_and(|at| at.elapsed() < LONGEST)
+impl CachedKeys {
+    fn is_fetch_in_flight(&self) -> bool {
+        !self.is_answered && self.asked.is_some_and(|at| at.elapsed() < MAX_FETCH_TIME)
     }
 }
 
 impl IdentityProviders {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
-        let limits = PoolLimits { capacity: ALL_WAITING, share_percent: ACCOUNT_SHARE_PERCENT, waiters: 0 };
+        let limits = PoolLimits { capacity: MAX_TOTAL_WAITERS, share_percent: ACCOUNT_SHARE_PERCENT, waiters: 0 };
         let (providers, waiting) = (Mutex::default(), FairPool::new(limits));
         Self { providers, waiting, reach: OnceLock::new(), barrier, reviews: Reviews::default() }
     }
 
     /// Sets the egress policy for calls to providers. Only the first call has any effect.
-    pub(crate) fn limit(&self, reach: Reach) {
+    pub(crate) fn set_egress_policy(&self, reach: EgressPolicy) {
         _ = self.reach.set(Arc::new(reach));
     }
 
@@ -99,15 +99,15 @@ impl IdentityProviders {
         provider: &OidcProvider,
         key: Option<&str>,
         may_be_here: bool,
-        seat: &Seat,
+        seat: &WaiterSlot,
     ) -> Result<Arc<Keys>, ApiError> {
-        let place = self.place(provider.uid);
+        let place = self.provider_entry(provider.uid);
         // Subscribe first, so that no completed fetch is missed.
         let answered = place.answered.notified();
         let asks = {
             let mut known = place.known();
             if known.changed_at != provider.changed_at {
-                *known = Known { changed_at: provider.changed_at, ..Known::default() };
+                *known = CachedKeys { changed_at: provider.changed_at, ..CachedKeys::default() };
             }
             if let Some(text) = &provider.facts.keys {
                 if known.keys.is_none() {
@@ -117,22 +117,22 @@ impl IdentityProviders {
             }
             let has_key = known.keys.as_ref().is_some_and(|keys| keys.has(key));
             let is_fresh = known.fetched.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_AGE);
-            let rests = known.asked.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_PAUSE);
+            let rests = known.asked.is_some_and(|at| at.elapsed() < limits::IDENTITY_KEYS_MIN_INTERVAL);
             let asks = !(is_fresh && has_key || rests);
             if asks {
                 (known.asked, known.is_answered) = (Some(Instant::now()), false);
             }
-            if !asks && (has_key || !known.is_being_asked()) {
+            if !asks && (has_key || !known.is_fetch_in_flight()) {
                 return known.keys.clone().ok_or_else(unreachable);
             }
             asks
         };
         if asks {
             let (place, provider, barrier) = (place.clone(), provider.clone(), self.barrier.clone());
-            let reach = self.reach();
+            let reach = self.egress_policy();
             tasks::spawn(async move {
-                let calls = Calls::new(&reach, may_be_here).await;
-                place.ask(&provider, &barrier, &calls).await;
+                let calls = ProviderClient::new(&reach, may_be_here).await;
+                place.refresh_keys(&provider, &barrier, &calls).await;
             });
         }
         if let Some(keys) = place.known().keys.clone().filter(|keys| keys.has(key)) {
@@ -140,11 +140,11 @@ impl IdentityProviders {
         }
         let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(unreachable)?;
         // On timeout, fall back to the cached keys.
-        _ = timeout(LONGEST, answered).await;
+        _ = timeout(MAX_FETCH_TIME, answered).await;
         place.known().keys.clone().ok_or_else(unreachable)
     }
 
-    pub(super) fn reach(&self) -> Arc<Reach> {
+    pub(super) fn egress_policy(&self) -> Arc<EgressPolicy> {
         self.reach.get_or_init(Arc::default).clone()
     }
 
@@ -153,22 +153,22 @@ impl IdentityProviders {
         &self,
         place: &'a Provider,
         account: AccountId,
-        seat: &Seat,
+        seat: &WaiterSlot,
     ) -> Option<SemaphorePermit<'a>> {
         let sit_down = || std::future::ready(self.waiting.try_acquire(account, 1));
         _ = seat.get_or_try_init(sit_down).await.ok()?;
         timeout(QUEUE_TIME, place.waiting.acquire()).await.ok()?.ok()
     }
 
-    pub(super) fn place(&self, uid: u64) -> Arc<Provider> {
+    pub(super) fn provider_entry(&self, uid: u64) -> Arc<Provider> {
         let mut providers = self.providers.lock().unwrap_or_else(PoisonError::into_inner);
-        if providers.len() >= PROVIDERS && !providers.contains_key(&uid) {
+        if providers.len() >= MAX_CACHED_PROVIDERS && !providers.contains_key(&uid) {
             providers.clear();
         }
         let new = || Provider {
             known: Mutex::default(),
             answered: Notify::new(),
-            waiting: Semaphore::new(WAITING),
+            waiting: Semaphore::new(MAX_WAITERS_PER_PROVIDER),
             complained: Mutex::default(),
         };
         providers.entry(uid).or_insert_with(|| Arc::new(new())).clone()
@@ -176,13 +176,13 @@ impl IdentityProviders {
 }
 
 impl Provider {
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, CachedKeys> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Rate-limits log messages about the provider's API server. Returns `true`, and restarts the interval, if nothing
     /// was logged within `pause`.
-    pub(super) fn may_complain(&self, pause: Duration) -> bool {
+    pub(super) fn should_log_failure(&self, pause: Duration) -> bool {
         let mut complained = self.complained.lock().unwrap_or_else(PoisonError::into_inner);
         let may = complained.is_none_or(|at| at.elapsed() >= pause);
         if may {
@@ -191,7 +191,7 @@ impl Provider {
         may
     }
 
-    async fn ask(&self, provider: &OidcProvider, barrier: &Barrier, calls: &Calls<'_>) {
+    async fn refresh_keys(&self, provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient<'_>) {
         let keys = fetch(provider, barrier, calls).await;
         let mut known = self.known();
         if known.changed_at == provider.changed_at {
@@ -225,20 +225,20 @@ struct Discovery {
 }
 
 /// An HTTP client for one provider's servers.
-pub(super) struct Calls<'a> {
-    reach: &'a Reach,
+pub(super) struct ProviderClient<'a> {
+    reach: &'a EgressPolicy,
     nodes: Nodes,
     /// Whether the servers may be on this machine.
     may_be_here: bool,
 }
 
-impl<'a> Calls<'a> {
-    pub(super) async fn new(reach: &'a Reach, may_be_here: bool) -> Self {
+impl<'a> ProviderClient<'a> {
+    pub(super) async fn new(reach: &'a EgressPolicy, may_be_here: bool) -> Self {
         Self { reach, nodes: reach.nodes().await, may_be_here }
     }
 
     /// Sends a request, subject to the egress policy.
-    pub(super) async fn make(&self, asked: Asked<'_>) -> Result<Vec<u8>, FetchError> {
+    pub(super) async fn send(&self, asked: FetchRequest<'_>) -> Result<Vec<u8>, FetchError> {
         let may_reach =
             |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.may_be_here);
         net::fetch(&asked, may_reach).await
@@ -246,24 +246,26 @@ impl<'a> Calls<'a> {
 }
 
 /// Builds an unauthenticated GET request.
-pub(super) fn asked<'a>(address: &'a str, trust: Trust<'a>) -> Asked<'a> {
+pub(super) fn get_request<'a>(address: &'a str, trust: Trust<'a>) -> FetchRequest<'a> {
     let (most, limit) = (limits::IDENTITY_DOCUMENT_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
-    Asked { address, trust, bearer: None, message: None, most, limit }
+    FetchRequest { address, trust, bearer: None, message: None, most, limit }
 }
 
 /// Formats a fetch error and its cause for the log.
-pub(super) fn told(error: &FetchError) -> String {
+pub(super) fn describe_fetch_error(error: &FetchError) -> String {
     let cause = std::error::Error::source(error);
     cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }
 
-async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &Calls<'_>) -> Result<Keys, String> {
+async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &ProviderClient<'_>) -> Result<Keys, String> {
     let facts = &provider.facts;
     let trust = match &facts.authorities {
         Some(authorities) => Trust::Authorities(authorities),
         None => Trust::System { thumbprints: &facts.thumbprints },
     };
-    let get = async |address: &str| calls.make(asked(address, trust)).await.map_err(|error| told(&error));
+    let get = async |address: &str| {
+        calls.send(get_request(address, trust)).await.map_err(|error| describe_fetch_error(&error))
+    };
     let text = match (&facts.keys_url, &provider.review) {
         (Some(url), _) => get(url).await?,
         // The API server serves its keys to any service account, but usually not to anonymous clients.
@@ -328,10 +330,10 @@ mod tests {
         let jwks =
             r#"{"keys":[{"kty":"OKP","kid":"old","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
         let known = Some(Arc::new(Keys::parse(jwks.as_bytes()).unwrap()));
-        *keys.place(1).known() = Known { changed_at: 7, keys: known, ..Known::default() };
+        *keys.provider_entry(1).known() = CachedKeys { changed_at: 7, keys: known, ..CachedKeys::default() };
         for _ in 0..2 {
-            keys.keys(&provider, Some("old"), true, &Seat::new()).await.unwrap();
-            assert!(keys.place(1).known().is_being_asked());
+            keys.keys(&provider, Some("old"), true, &WaiterSlot::new()).await.unwrap();
+            assert!(keys.provider_entry(1).known().is_fetch_in_flight());
         }
     }
 
@@ -341,16 +343,16 @@ mod tests {
         let keys = Arc::new(providers());
         let wait = || {
             let (keys, provider) = (keys.clone(), provider.clone());
-            tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &Seat::new()).await.map(drop) })
+            tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &WaiterSlot::new()).await.map(drop) })
         };
-        let waiting: Vec<_> = (0..WAITING).map(|_| wait()).collect();
-        while keys.place(1).waiting.available_permits() > 0 {
+        let waiting: Vec<_> = (0..MAX_WAITERS_PER_PROVIDER).map(|_| wait()).collect();
+        while keys.provider_entry(1).waiting.available_permits() > 0 {
             tokio::task::yield_now().await;
         }
         assert_eq!(wait().await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
         assert!(waiting.iter().all(|one| !one.is_finished()));
         // A completed fetch wakes all waiters.
-        keys.place(1).answered.notify_waiters();
+        keys.provider_entry(1).answered.notify_waiters();
         for one in waiting {
             assert_eq!(one.await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
         }
@@ -359,8 +361,8 @@ mod tests {
     #[tokio::test]
     async fn request_queues_for_provider_slot() {
         let keys = providers();
-        let (place, seat) = (keys.place(1), Seat::new());
-        let all = place.waiting.acquire_many(WAITING.try_into().unwrap()).await.unwrap();
+        let (place, seat) = (keys.provider_entry(1), WaiterSlot::new());
+        let all = place.waiting.acquire_many(MAX_WAITERS_PER_PROVIDER.try_into().unwrap()).await.unwrap();
         // No slot is free at first.
         let (waits, ()) = tokio::join!(keys.wait(&place, other_account(), &seat), async { drop(all) });
         assert!(waits.is_some());
@@ -369,9 +371,9 @@ mod tests {
     #[tokio::test]
     async fn one_slot_covers_all_providers() {
         let keys = providers();
-        let seat = Seat::new();
+        let seat = WaiterSlot::new();
         for uid in 0..8 {
-            let place = keys.place(uid);
+            let place = keys.provider_entry(uid);
             assert!(keys.wait(&place, other_account(), &seat).await.is_some());
             assert_eq!(keys.waiting.in_use(), 1);
         }
@@ -385,14 +387,14 @@ mod tests {
         let keys = Arc::new(providers());
         let wait = |uid| {
             let (keys, provider) = (keys.clone(), OidcProvider { uid, ..provider.clone() });
-            tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &Seat::new()).await.map(drop) })
+            tokio::spawn(async move { keys.keys(&provider, Some("new"), true, &WaiterSlot::new()).await.map(drop) })
         };
-        let share = ALL_WAITING * usize::from(ACCOUNT_SHARE_PERCENT) / 100;
+        let share = MAX_TOTAL_WAITERS * usize::from(ACCOUNT_SHARE_PERCENT) / 100;
         let _waiting: Vec<_> = (0..share).map(|one| wait(one as u64 / 32)).collect();
         while keys.waiting.in_use() < share {
             tokio::task::yield_now().await;
         }
         assert_eq!(wait(1_000).await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
-        assert!(keys.wait(&keys.place(1_001), other_account(), &Seat::new()).await.is_some());
+        assert!(keys.wait(&keys.provider_entry(1_001), other_account(), &WaiterSlot::new()).await.is_some());
     }
 }

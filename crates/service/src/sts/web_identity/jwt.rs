@@ -15,7 +15,7 @@ use super::session_claims::SessionClaims;
 /// Allowed clock skew between a provider and this node.
 const LEEWAY_SECS: f64 = 60.0;
 /// How far in the future `nbf` may be. Some providers set it to the token's expected arrival time.
-const EARLY_SECS: f64 = 300.0;
+const NOT_BEFORE_LEEWAY_SECS: f64 = 300.0;
 /// The maximum length of token text quoted in an error.
 const ECHOED_CHARS: usize = 255;
 
@@ -35,12 +35,12 @@ struct Header {
 /// A string or an array of strings.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
-enum Texts {
+enum OneOrMany {
     One(String),
     Many(Vec<String>),
 }
 
-impl Texts {
+impl OneOrMany {
     fn as_slice(&self) -> &[String] {
         match self {
             Self::One(text) => std::slice::from_ref(text),
@@ -53,7 +53,7 @@ impl Texts {
 struct Body {
     iss: String,
     sub: Option<String>,
-    aud: Option<Texts>,
+    aud: Option<OneOrMany>,
     exp: Option<f64>,
     nbf: Option<f64>,
     iat: Option<f64>,
@@ -78,7 +78,7 @@ pub(crate) struct TokenClaims {
 
 /// The subject and audience of a verified token.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Vouched {
+pub(crate) struct VerifiedIdentity {
     pub(crate) subject: String,
     /// The token's first audience that is one of the provider's client IDs.
     pub(crate) audience: String,
@@ -132,7 +132,12 @@ impl<'t> Token<'t> {
     ///
     /// # Errors
     /// InvalidIdentityToken, ExpiredIdentityToken, IdentityProviderRejectedClaim.
-    pub(crate) fn verify(&self, keys: &Keys, audiences: &[Arc<str>], now: Timestamp) -> Result<Vouched, ApiError> {
+    pub(crate) fn verify(
+        &self,
+        keys: &Keys,
+        audiences: &[Arc<str>],
+        now: Timestamp,
+    ) -> Result<VerifiedIdentity, ApiError> {
         let Self { header, body, signed, signature, .. } = self;
         let algorithm = Algorithm::named(&header.alg).filter(|_| header.crit.is_none());
         let algorithm = algorithm.filter(|_| keys.has(header.kid.as_deref())).ok_or_else(|| invalid(NO_KEY))?;
@@ -154,13 +159,14 @@ impl<'t> Token<'t> {
                 format!("Token expired: current date/time {now:.0} must be before the expiration date/time {ends:.0}");
             return Err(ApiError::new(ErrorCode::ExpiredIdentityToken, text));
         }
-        if body.nbf.is_some_and(|from| from > now + EARLY_SECS) || body.iat.is_some_and(|made| made > now + LEEWAY_SECS)
+        if body.nbf.is_some_and(|from| from > now + NOT_BEFORE_LEEWAY_SECS)
+            || body.iat.is_some_and(|made| made > now + LEEWAY_SECS)
         {
             let text = "The token is not valid yet: its nbf or iat claim is in the future.";
             return Err(ApiError::new(ErrorCode::IdentityProviderRejectedClaim, text));
         }
         let subject = body.sub.clone().filter(|subject| !subject.is_empty()).ok_or_else(|| missing("sub"))?;
-        Ok(Vouched { subject, audience })
+        Ok(VerifiedIdentity { subject, audience })
     }
 
     /// Returns all claims. Call [`Self::verify`] first, so that an unauthenticated client cannot cause this work.

@@ -17,8 +17,8 @@ mod token_review;
 impl Service {
     /// Restricts identity provider key fetches to `sources`, always excluding the cluster itself. `ports` are this
     /// node's ports that are not in its membership entry. Call this once, before serving requests.
-    pub fn fetch_keys_from(&self, sources: Destinations, ports: Vec<u16>) {
-        self.pipeline.extension::<IdentityProviders>().limit(self.reach(sources, ports));
+    pub fn restrict_key_sources(&self, sources: Destinations, ports: Vec<u16>) {
+        self.pipeline.extension::<IdentityProviders>().set_egress_policy(self.reach(sources, ports));
     }
 }
 
@@ -29,16 +29,16 @@ use futures_util::stream::FuturesUnordered;
 use state::{OidcProvider, State};
 use types::{AccountId, ApiError, ErrorCode, Principal, SessionName};
 
-use super::credentials::{Beginning, Begun, SessionAsked, begin};
+use super::credentials::{IssueContext, IssuedSession, SessionParams, issue_session};
 use super::messages::{AssumeRoleWithWebIdentityInput, AssumeRoleWithWebIdentityOutput};
 use super::operations::{assumed_role_user, policies, seconds};
 use super::validate::{WebIdentityRequest, assume_role_with_web_identity};
-use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authenticate::must_be_bound;
 use crate::pipeline::authenticate::session::{Federation, Holder};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::authorize::web_identity::may_assume_with_web_identity;
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::egress::Destinations;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, deadline};
@@ -47,8 +47,8 @@ use crate::service::Service;
 pub(crate) use claim_keys::Claim;
 pub(crate) use jwks::Keys;
 pub(crate) use jwks_cache::IdentityProviders;
-use jwks_cache::Seat;
-use jwt::{Token, TokenClaims, Vouched, invalid, no_provider};
+use jwks_cache::WaiterSlot;
+use jwt::{Token, TokenClaims, VerifiedIdentity, invalid, no_provider};
 
 /// Steps charged per byte of a verified token, for parsing and flattening its claims.
 const STEPS_PER_TOKEN_BYTE: u64 = 200;
@@ -73,12 +73,12 @@ impl<R: Replicated> Pipeline<R> {
         &self,
         caller: &Caller,
         mut input: AssumeRoleWithWebIdentityInput,
-    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+    ) -> Result<ServiceResponse<AssumeRoleWithWebIdentityOutput>, ApiError> {
         let mut record = self.open_record(Action::AssumeRoleWithWebIdentity, caller);
         input.show(&mut record);
         let result = self.assume_recorded(caller, input, &mut record).await;
         if let Ok(answer) = &result {
-            record.answered(&answer.output, answer.applied_index);
+            record.capture_response(&answer.output, answer.applied_index);
         }
         record.end(result).await
     }
@@ -88,51 +88,54 @@ impl<R: Replicated> Pipeline<R> {
         caller: &Caller,
         input: AssumeRoleWithWebIdentityInput,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+    ) -> Result<ServiceResponse<AssumeRoleWithWebIdentityOutput>, ApiError> {
         let _turn = self.enter(caller)?;
         let request = assume_role_with_web_identity(input)?;
-        let token = Token::parse(request.token.expose_secret()).map_err(|error| self.nameless(caller.peer, error))?;
+        let token =
+            Token::parse(request.token.expose_secret()).map_err(|error| self.reject_anonymous(caller.peer, error))?;
         // Many pods share one address, so throttle only the claimed identities that keep failing, before any lookup or
         // verification.
         let claimed = (&request.role_arn, token.issuer(), token.claimed_subject());
         let claim = self.throttle.enter_claim(caller, &claimed)?;
-        let result = self.assume_vouched(caller, &request, token, record).await;
+        let result = self.assume_with_token(caller, &request, token, record).await;
         match &result {
-            Ok(_) => self.throttle.claim_held(caller, claim),
-            Err(error) if is_failed_proof(error.code) => self.throttle.claim_failed(caller, claim),
+            Ok(_) => self.throttle.claim_verified(caller, claim),
+            Err(error) if is_authentication_failure(error.code) => self.throttle.claim_failed(caller, claim),
             Err(_) => {}
         }
         result
     }
 
     /// Issues the session if a provider verifies the token and the role trusts its subject.
-    async fn assume_vouched(
+    async fn assume_with_token(
         &self,
         caller: &Caller,
         request: &WebIdentityRequest,
         token: Token<'_>,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+    ) -> Result<ServiceResponse<AssumeRoleWithWebIdentityOutput>, ApiError> {
         // Look up providers first, because their keys may have to be fetched. Authorization uses a newer state, read
         // afterwards.
         let before = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
         must_be_bound(&caller.credential, &before.state)
-            .inspect_err(|_| self.authenticator.tell_unbound(caller, &before.state))?;
+            .inspect_err(|_| self.authenticator.warn_if_unbound(caller, &before.state))?;
         let providers = providers(&before.state, &request.role_arn, token.issuer());
-        let seat = Seat::new();
-        let vouch = |provider| Box::pin(self.vouch(provider, request, &token, &before.state, &seat));
+        let seat = WaiterSlot::new();
+        let vouch = |provider| Box::pin(self.verify_with_provider(provider, request, &token, &before.state, &seat));
         let mut vouching: FuturesUnordered<_> = providers.map(vouch).collect();
         let mut refusal = None;
         while let Some(vouched) = vouching.next().await {
             let begun = match vouched {
                 Ok((provider, vouched)) => {
-                    self.begin_vouched(caller, request, &provider, &token, vouched, record).await
+                    self.issue_verified_session(caller, request, &provider, &token, vouched, record).await
                 }
                 Err(error) => Err(error),
             };
             match begun {
                 Ok(answer) => return Ok(answer),
-                Err(error) if refusal.as_ref().is_none_or(|known| says(&error) >= says(known)) => refusal = Some(error),
+                Err(error) if refusal.as_ref().is_none_or(|known| error_rank(&error) >= error_rank(known)) => {
+                    refusal = Some(error)
+                }
                 Err(_) => {}
             }
         }
@@ -141,14 +144,14 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Verifies a token against one provider: with its keys, and with its Kubernetes API server if token review is
     /// enabled.
-    async fn vouch(
+    async fn verify_with_provider(
         &self,
         provider: Arc<OidcProvider>,
         request: &WebIdentityRequest,
         token: &Token<'_>,
         state: &State,
-        seat: &Seat,
-    ) -> Result<(Arc<OidcProvider>, Vouched), ApiError> {
+        seat: &WaiterSlot,
+    ) -> Result<(Arc<OidcProvider>, VerifiedIdentity), ApiError> {
         // Only operators may reach services on a node's own machine.
         let may_be_here = state.is_first_account(provider.account);
         let keys = self.extension::<IdentityProviders>().keys(&provider, token.key(), may_be_here, seat).await?;
@@ -158,21 +161,21 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Issues a session for a verified subject, if the role trusts it.
-    async fn begin_vouched(
+    async fn issue_verified_session(
         &self,
         caller: &Caller,
         request: &WebIdentityRequest,
         provider: &OidcProvider,
         token: &Token<'_>,
-        vouched: Vouched,
+        vouched: VerifiedIdentity,
         record: &mut OpenRecord<'_>,
-    ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
+    ) -> Result<ServiceResponse<AssumeRoleWithWebIdentityOutput>, ApiError> {
         // These checks come before the role is looked up, so that their errors do not reveal whether it exists.
         if policy::is_reserved_issuer(provider.facts.issuer()) {
             return Err(invalid(RESERVED_ISSUER));
         }
         record.work.steps.take(STEPS_PER_TOKEN_BYTE * request.token.len() as u64);
-        record.work.pause().await?;
+        record.work.yield_if_needed().await?;
         let claims = token.claims()?;
         let attributes = &claims.session.attributes;
         let is_role_authorized = claims.session.authorizes_role(&request.role_arn)?;
@@ -184,7 +187,7 @@ impl<R: Replicated> Pipeline<R> {
         let is_same = |known: &&Arc<OidcProvider>| known.changed_at == provider.changed_at;
         state.oidc_provider(&provider.facts.arn).filter(is_same).ok_or_else(denied)?;
         let role = state.role_of_arn(&request.role_arn).ok_or_else(denied)?;
-        let Vouched { subject, audience } = vouched;
+        let VerifiedIdentity { subject, audience } = vouched;
         let federation = Federation {
             provider: provider.facts.arn.clone(),
             issuer: provider.facts.issuer().into(),
@@ -196,14 +199,14 @@ impl<R: Replicated> Pipeline<R> {
         may_assume_with_web_identity(caller, now, state, role, &identity, &record.work.steps, &mut record.decision)
             .map_err(not_authorized)?;
 
-        let beginning = Beginning {
+        let beginning = IssueContext {
             barrier: self.barrier(),
             credential: &caller.credential,
             index: published.applied_index,
             lineage: published.state.lineage(),
             now,
         };
-        let asked = SessionAsked {
+        let asked = SessionParams {
             account: role.account,
             holder: Holder::Role { role: role.id, session: session.clone() },
             seconds: seconds(&request.limits, role)?,
@@ -215,7 +218,7 @@ impl<R: Replicated> Pipeline<R> {
             policies: policies(&request.limits, role, state)?,
             federation: Some(federation),
         };
-        let Begun { credentials, packed_percent } = begin(&beginning, asked)?;
+        let IssuedSession { credentials, packed_percent } = issue_session(&beginning, asked)?;
         let principal: Principal = role.session(session.clone());
         record.principal = Some(principal);
         record.token_parameters = claims.session.audit_parameters();
@@ -228,7 +231,7 @@ impl<R: Replicated> Pipeline<R> {
             audience,
             source_identity: attributes.source_identity.as_deref().map(str::to_owned),
         };
-        Ok(Answer { output, applied_index: published.applied_index, age: None })
+        Ok(ServiceResponse { output, applied_index: published.applied_index, age: None })
     }
 }
 
@@ -241,7 +244,7 @@ fn providers(state: &State, role_arn: &str, issuer: &str) -> impl Iterator<Item 
 
 /// Ranks errors from several providers by how informative they are. A provider that lacks the token's key ranks lowest,
 /// and an unreachable one ranks below one that checked the token.
-fn says(error: &ApiError) -> u8 {
+fn error_rank(error: &ApiError) -> u8 {
     match error.code {
         ErrorCode::InvalidIdentityToken if error.message == jwt::NO_KEY => 0,
         ErrorCode::IdentityProviderUnreachable => 1,
@@ -255,7 +258,7 @@ fn not_authorized(action: Action) -> ApiError {
 
 /// Returns whether the error counts as a failed authentication attempt, as an attacker guessing tokens would see. An
 /// expired token costs as much to verify as a valid one.
-const fn is_failed_proof(code: ErrorCode) -> bool {
+const fn is_authentication_failure(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::InvalidIdentityToken

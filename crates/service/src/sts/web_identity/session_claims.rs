@@ -24,7 +24,7 @@ pub(crate) struct SessionClaims {
 
 /// Session claims before their values are validated.
 #[derive(Default)]
-struct Collected {
+struct RawSessionClaims {
     name: Option<String>,
     source_identity: Option<String>,
     tags: Vec<TagInput>,
@@ -43,13 +43,13 @@ impl SessionClaims {
             let name = echoed(name, "for AWS");
             return Err(invalid(format!("The token's claim {name} is a distributed claim, which is not supported.")));
         }
-        let mut collected = Collected::default();
+        let mut collected = RawSessionClaims::default();
         for (name, value) in claims.iter().filter(|(name, value)| is_in_namespace(name) && !value.is_null()) {
             name.strip_prefix(NAMESPACE).and_then(|claim| collected.add(claim, value)).ok_or_else(|| {
                 invalid(format!("The token's claim {} is malformed or not supported.", echoed(name, "for AWS")))
             })?;
         }
-        let Collected { name, source_identity, tags, transitive, roles } = collected;
+        let RawSessionClaims { name, source_identity, tags, transitive, roles } = collected;
         let attributes = SessionAttributes::parse(name, source_identity, tags, transitive)
             .map_err(|error| invalid(format!("The token's session claims are invalid: {}", error.message)))?;
         Ok(Self { attributes, roles })
@@ -84,7 +84,7 @@ impl SessionClaims {
     }
 }
 
-impl Collected {
+impl RawSessionClaims {
     /// Adds a claim, named without the namespace; `None` if it is unknown or has the wrong type.
     fn add(&mut self, claim: &str, value: &Value) -> Option<()> {
         match claim {

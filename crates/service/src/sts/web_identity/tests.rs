@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use types::{ErrorCode, Timestamp};
 
 use super::jwks::Keys;
-use super::jwt::{Token, Vouched};
+use super::jwt::{Token, VerifiedIdentity};
 
 const NOW: u64 = 1_700_000_000;
 
@@ -85,7 +85,7 @@ fn claims() -> Value {
     })
 }
 
-fn verify(keys: &Keys, token: &str) -> Result<Vouched, ErrorCode> {
+fn verify(keys: &Keys, token: &str) -> Result<VerifiedIdentity, ErrorCode> {
     let now = Timestamp::from_millis(NOW * 1_000);
     let verified =
         Token::parse(token.as_bytes()).and_then(|token| token.verify(keys, &["sts.amazonaws.com".into()], now));

@@ -10,23 +10,23 @@ use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{Context, SHA256};
 use key_service::{Barrier, SealedKind};
-use net::{Asked, FetchError, Trust};
+use net::{FetchError, FetchRequest, Trust};
 use serde::{Deserialize, Serialize};
 use state::{OidcProvider, TokenReview};
 use types::{ApiError, ErrorCode, Plaintext, limits};
 use zeroize::Zeroizing;
 
-use super::jwks_cache::{Calls, IdentityProviders, Seat, asked, told};
-use super::jwt::{Vouched, invalid};
+use super::jwks_cache::{IdentityProviders, ProviderClient, WaiterSlot, describe_fetch_error, get_request};
+use super::jwt::{VerifiedIdentity, invalid};
 
 /// The minimum interval between log messages about the same server.
-const COMPLAIN_EVERY: Duration = Duration::from_mins(1);
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_mins(1);
 /// The space to reserve for a request body, in addition to the token and its audience.
 const MESSAGE_BYTES: usize = 256;
 
 const REFUSED: &str =
     "The Kubernetes API server rejected the token. Its pod or its service account may have been deleted.";
-const NO_ANSWER: &str =
+const API_SERVER_UNAVAILABLE: &str =
     "The Kubernetes API server that reviews this identity provider's tokens is unavailable. Try again later.";
 
 /// Recent review results, keyed by a digest of the provider and the token.
@@ -34,17 +34,17 @@ const NO_ANSWER: &str =
 pub(super) struct Reviews(Mutex<HashMap<[u8; 32], (Instant, bool)>>);
 
 impl Reviews {
-    fn answers(&self) -> MutexGuard<'_, HashMap<[u8; 32], (Instant, bool)>> {
+    fn lock_results(&self) -> MutexGuard<'_, HashMap<[u8; 32], (Instant, bool)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn answer(&self, name: &[u8; 32]) -> Option<bool> {
-        let answers = self.answers();
+    fn cached_result(&self, name: &[u8; 32]) -> Option<bool> {
+        let answers = self.lock_results();
         answers.get(name).filter(|(at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE).map(|(_, answer)| *answer)
     }
 
-    fn keep(&self, name: [u8; 32], answer: bool) {
-        let mut answers = self.answers();
+    fn store_result(&self, name: [u8; 32], answer: bool) {
+        let mut answers = self.lock_results();
         if answers.len() >= limits::IDENTITY_REVIEWS {
             answers.retain(|_, (at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE);
         }
@@ -64,43 +64,43 @@ impl IdentityProviders {
         &self,
         provider: &OidcProvider,
         token: &Plaintext,
-        vouched: &Vouched,
+        vouched: &VerifiedIdentity,
         may_be_here: bool,
-        seat: &Seat,
+        seat: &WaiterSlot,
     ) -> Result<(), ApiError> {
         if provider.review.is_none() {
             return Ok(());
         }
-        let name = name(provider, token);
-        let answer = match self.reviews.answer(&name) {
+        let name = review_cache_key(provider, token);
+        let answer = match self.reviews.cached_result(&name) {
             Some(answer) => answer,
             None => {
-                let answer = self.ask(provider, token, vouched, may_be_here, seat).await?;
-                self.reviews.keep(name, answer);
+                let answer = self.request_review(provider, token, vouched, may_be_here, seat).await?;
+                self.reviews.store_result(name, answer);
                 answer
             }
         };
         if answer { Ok(()) } else { Err(invalid(REFUSED)) }
     }
 
-    async fn ask(
+    async fn request_review(
         &self,
         provider: &OidcProvider,
         token: &Plaintext,
-        vouched: &Vouched,
+        vouched: &VerifiedIdentity,
         may_be_here: bool,
-        seat: &Seat,
+        seat: &WaiterSlot,
     ) -> Result<bool, ApiError> {
-        let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, NO_ANSWER);
-        let place = self.place(provider.uid);
+        let no_answer = || ApiError::new(ErrorCode::IdentityProviderUnreachable, API_SERVER_UNAVAILABLE);
+        let place = self.provider_entry(provider.uid);
         let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
-        let reach = self.reach();
+        let reach = self.egress_policy();
         let answer = match ApiServer::open(provider, &self.barrier) {
-            Ok(server) => server.accepts(token, vouched, &Calls::new(&reach, may_be_here).await).await,
+            Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, may_be_here).await).await,
             Err(error) => Err(error),
         };
         answer.map_err(|error| {
-            if place.may_complain(COMPLAIN_EVERY) {
+            if place.should_log_failure(FAILURE_LOG_INTERVAL) {
                 let url = &*provider.facts.url;
                 tracing::warn!(provider = url, error, "token review failed for identity provider");
             }
@@ -110,7 +110,7 @@ impl IdentityProviders {
 }
 
 /// Returns the cache key for a token's review. Any change to the provider changes the key.
-fn name(provider: &OidcProvider, token: &Plaintext) -> [u8; 32] {
+fn review_cache_key(provider: &OidcProvider, token: &Plaintext) -> [u8; 32] {
     let mut digest = Context::new(&SHA256);
     digest.update(&provider.uid.to_be_bytes());
     digest.update(&provider.changed_at.to_be_bytes());
@@ -129,7 +129,7 @@ pub(super) struct ApiServer<'a> {
 /// A `TokenReview` of `authentication.k8s.io/v1`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Message<'a> {
+struct ReviewRequest<'a> {
     api_version: &'static str,
     kind: &'static str,
     spec: Spec<'a>,
@@ -143,7 +143,7 @@ struct Spec<'a> {
 
 /// The response fields that we use.
 #[derive(Deserialize)]
-struct Reviewed {
+struct ReviewResponse {
     #[serde(default)]
     status: Status,
 }
@@ -175,14 +175,19 @@ impl<'a> ApiServer<'a> {
     }
 
     /// Fetches the keys with which the Kubernetes cluster signs tokens.
-    pub(super) async fn keys(&self, calls: &Calls<'_>) -> Result<Vec<u8>, String> {
+    pub(super) async fn keys(&self, calls: &ProviderClient<'_>) -> Result<Vec<u8>, String> {
         self.call(calls, "/openid/v1/jwks", None).await
     }
 
     /// Returns whether the server still accepts a token, for the same subject and audience.
-    async fn accepts(&self, token: &Plaintext, vouched: &Vouched, calls: &Calls<'_>) -> Result<bool, String> {
+    async fn accepts(
+        &self,
+        token: &Plaintext,
+        vouched: &VerifiedIdentity,
+        calls: &ProviderClient<'_>,
+    ) -> Result<bool, String> {
         let token = str::from_utf8(token.expose_secret().trim_ascii()).map_err(|_| "the token is not valid UTF-8")?;
-        let message = Message {
+        let message = ReviewRequest {
             api_version: "authentication.k8s.io/v1",
             kind: "TokenReview",
             spec: Spec { token, audiences: [&vouched.audience] },
@@ -195,25 +200,30 @@ impl<'a> ApiServer<'a> {
         // The response echoes the token.
         let answer =
             Zeroizing::new(self.call(calls, "/apis/authentication.k8s.io/v1/tokenreviews", Some(&message)).await?);
-        let Reviewed { status } =
+        let ReviewResponse { status } =
             serde_json::from_slice(&answer).map_err(|_| "the response is not a valid TokenReview")?;
         let is_same = status.user.username == vouched.subject && status.audiences.contains(&vouched.audience);
         Ok(status.authenticated && is_same)
     }
 
-    async fn call(&self, calls: &Calls<'_>, path: &str, message: Option<&Plaintext>) -> Result<Vec<u8>, String> {
+    async fn call(
+        &self,
+        calls: &ProviderClient<'_>,
+        path: &str,
+        message: Option<&Plaintext>,
+    ) -> Result<Vec<u8>, String> {
         let trust = match &self.review.authorities {
             Some(authorities) => Trust::Authorities(authorities),
             None => Trust::System { thumbprints: &[] },
         };
         let address = format!("{}{path}", self.review.server);
-        let asked = Asked { bearer: Some(&self.credential), message, ..asked(&address, trust) };
-        calls.make(asked).await.map_err(|error| match &error {
+        let asked = FetchRequest { bearer: Some(&self.credential), message, ..get_request(&address, trust) };
+        calls.send(asked).await.map_err(|error| match &error {
             FetchError::Status(status) if [401, 403].contains(&status.as_u16()) => format!(
                 "the API server rejected Conclave's credential ({status}): set a new one with `conclave iam \
                  oidc-provider review-tokens`"
             ),
-            _ => format!("{}: {}", self.review.server, told(&error)),
+            _ => format!("{}: {}", self.review.server, describe_fetch_error(&error)),
         })
     }
 }

@@ -12,7 +12,7 @@ use state::SealedKey;
 use tempfile::TempDir;
 use types::{ClusterId, NodeId, Timestamp};
 
-use crate::admin::barrier_terms::{ChangedTerms, Members, TermKeeper, Terms, TermsHealth, Turns};
+use crate::admin::barrier_terms::{ChangedTerms, KeyringEditor, Members, TermMaintenance, Terms, TermsHealth};
 use crate::iam::messages::{CreateOpenIDConnectProviderInput, UpdateOpenIDConnectProviderTokenReviewInput};
 use crate::iam::{CreateOpenIDConnectProvider, UpdateOpenIDConnectProviderTokenReview};
 use crate::kms::CreateKey;
@@ -54,7 +54,7 @@ impl Replicated for Nodes {
     }
 
     fn leading_term(&self) -> Option<u64> {
-        self.leads_in()
+        self.raft_term_if_leader()
     }
 
     async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
@@ -75,7 +75,7 @@ impl Replicated for Nodes {
 }
 
 impl Members for Nodes {
-    fn leads_in(&self) -> Option<u64> {
+    fn raft_term_if_leader(&self) -> Option<u64> {
         Some(self.raft_term.load(Ordering::Relaxed)).filter(|term| *term > 0)
     }
 
@@ -92,20 +92,20 @@ impl Members for Nodes {
 }
 
 /// A node's keyring, with its keyfile.
-struct Keeper {
+struct KeyfileKeyring {
     _dir: TempDir,
     keyfile: Keyfile,
     first: Keyring,
     is_attended: AtomicBool,
 }
 
-impl Keeper {
+impl KeyfileKeyring {
     fn keyring(&self, current: Option<&state::Keyring>) -> Keyring {
         current.map_or_else(|| self.first.clone(), |current| Keyring::decode(&current.sealed).unwrap())
     }
 }
 
-impl TermKeeper for Keeper {
+impl KeyringEditor for KeyfileKeyring {
     fn terms(&self, current: Option<&state::Keyring>) -> Result<Terms, String> {
         let keyring = self.keyring(current);
         let newest = keyring.newest_term();
@@ -128,7 +128,7 @@ impl TermKeeper for Keeper {
         let mut keyring = self.keyring(current);
         keyring.retire_terms_before(oldest);
         let chain = current.map_or(&[][..], |current| &current.terms);
-        Ok(ChangedTerms { terms: Barrier::cut_chain(chain, oldest).unwrap(), sealed: keyring.encode() })
+        Ok(ChangedTerms { terms: Barrier::trim_chain(chain, oldest).unwrap(), sealed: keyring.encode() })
     }
 }
 
@@ -136,9 +136,9 @@ struct Leader {
     world: World,
     nodes: Nodes,
     pipeline: Pipeline<Nodes>,
-    keeper: Arc<Keeper>,
+    keeper: Arc<KeyfileKeyring>,
     health: Arc<TermsHealth>,
-    turns: Turns,
+    turns: TermMaintenance,
 }
 
 impl Leader {
@@ -147,7 +147,7 @@ impl Leader {
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let (first, unsealed) = Keyring::create(CLUSTER, &[&keyfile], START).unwrap();
         let world = World::with_barrier(ServiceLimits::default(), Arc::new(unsealed.barrier));
-        let keeper = Arc::new(Keeper { _dir: dir, keyfile, first, is_attended: AtomicBool::new(false) });
+        let keeper = Arc::new(KeyfileKeyring { _dir: dir, keyfile, first, is_attended: AtomicBool::new(false) });
         let said = Holdings {
             applied: 1,
             log_from: 1,
@@ -176,13 +176,13 @@ impl Leader {
             RelaxedReads::default(),
         );
         let health = Arc::<TermsHealth>::default();
-        let turns = Turns::new(keeper.clone(), bounds, Some(Duration::ZERO), health.clone());
+        let turns = TermMaintenance::new(keeper.clone(), bounds, Some(Duration::ZERO), health.clone());
         Self { world, nodes, pipeline, keeper, health, turns }
     }
 
     /// Runs one iteration, after which every responsive node has loaded the applied keyring.
     async fn turn(&mut self) -> bool {
-        let goes_on = self.turns.take(&self.pipeline).await;
+        let goes_on = self.turns.tick(&self.pipeline).await;
         self.settle();
         goes_on
     }
@@ -250,7 +250,7 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     assert_eq!(leader.terms_of_keys(), [1]);
 
     // The test keyring dates every new term at `START`, so disable the age limit from here on.
-    leader.turns = Turns::new(
+    leader.turns = TermMaintenance::new(
         leader.keeper.clone(),
         TermBounds { age: Duration::MAX, ..TermBounds::default() },
         Some(Duration::ZERO),
@@ -341,13 +341,13 @@ async fn with_two_terms() -> Leader {
 }
 
 /// Alters a member's report.
-type Told = dyn Fn(&Holdings) -> Result<Holdings, String>;
+type ReportOverride = dyn Fn(&Holdings) -> Result<Holdings, String>;
 
 #[tokio::test]
 async fn term_is_kept_while_member_may_need_it() {
     let silent = |_: &Holdings| Err("no answer".to_owned());
     let behind = |said: &Holdings| Ok(Holdings { active_term: 1, ..*said });
-    let cases: [&Told; 2] = [&silent, &behind];
+    let cases: [&ReportOverride; 2] = [&silent, &behind];
     for case in cases {
         let mut leader = with_two_terms().await;
         for _ in 0..8 {
@@ -356,7 +356,7 @@ async fn term_is_kept_while_member_may_need_it() {
                 leader.nodes.told.lock().unwrap().insert(NodeId(2), case(&said));
             }
             // Calling `turn` here would make the member load the new term.
-            assert!(!leader.turns.take(&leader.pipeline).await);
+            assert!(!leader.turns.tick(&leader.pipeline).await);
         }
         assert_eq!(leader.oldest_and_newest(), (1, 2));
         assert!(leader.nodes.compacted.lock().unwrap().is_empty());
@@ -369,7 +369,7 @@ async fn term_is_kept_until_its_sessions_expire() {
     let (keeper, health) = (leader.keeper.clone(), leader.health.clone());
     let longest = Duration::from_secs(129_600);
     leader.turns =
-        Turns::new(keeper, TermBounds { age: Duration::MAX, ..TermBounds::default() }, Some(longest), health);
+        TermMaintenance::new(keeper, TermBounds { age: Duration::MAX, ..TermBounds::default() }, Some(longest), health);
     leader.world.pass_days(1);
     assert!(!leader.turn().await);
     assert!(leader.nodes.compacted.lock().unwrap().is_empty());

@@ -16,7 +16,7 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::secret_target;
 use crate::secrets::backed_up::SavedSecret;
 use crate::secrets::messages::{DeleteResourcePolicyInput, TagInput, TagResourceInput};
-use crate::secrets::{DeleteResourcePolicy, TagResource, saved_value};
+use crate::secrets::{DeleteResourcePolicy, TagResource, decrypt_backup_value};
 use crate::tests::support::principals::{People, USER_KEY, denied, id};
 use crate::tests::support::world::{START, World, home, text, token};
 
@@ -120,10 +120,10 @@ async fn deleted_key_cannot_decrypt_backup() {
     let seen = find(open(&backup), &world.barrier, named("db"), &Arc::downgrade(&waiting)).unwrap();
     assert_eq!(seen.at, START);
     let other = World::without_bootstrap();
-    let mut ctx = other.pipeline.own_view(&other.caller, other.cluster.local_state(), home());
+    let mut ctx = other.pipeline.system_view(&other.caller, other.cluster.local_state(), home());
     ctx.principal = types::Principal::Root(home().account);
     let saved = SavedSecret::new("db", seen.secret.unwrap(), None, seen.current).unwrap();
-    let refused = saved_value(&authorize(&ctx, Action::GetSecretValue, &saved, &mut None).unwrap(), &ctx);
+    let refused = decrypt_backup_value(&authorize(&ctx, Action::GetSecretValue, &saved, &mut None).unwrap(), &ctx);
     assert_eq!(refused.unwrap_err().code, ErrorCode::DecryptionFailure);
 
     let nobody = Arc::downgrade(&Arc::new(()));
@@ -210,7 +210,7 @@ async fn restored_policy_grants_nothing_to_a_new_user_of_the_same_name() {
     let backup = backup_and_delete(&people).await;
     people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
     people.change(IdentityChange::DeleteUser(people.user)).unwrap();
-    people.make_user(id(IdentityKind::User, b'C'));
+    people.create_user(id(IdentityKind::User, b'C'));
     assert!(by_root(&people, &backup, None).await.unwrap());
     assert!(denied(people.get("db").await).is_some());
 }

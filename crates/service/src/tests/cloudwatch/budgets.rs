@@ -131,7 +131,7 @@ async fn alarm_evicts_only_as_many_messages_as_it_needs() {
             NoticeText { id: "".into(), subject: None, message: "a".repeat(bytes).into(), attributes: Vec::new() };
         world.cluster.lock().commit(Command::Publish(Publish { home: home(), topic: "topic".into(), decided_on, text }))
     };
-    let sizes = [1, 1, 100_000, 1, limits::NOTICE_BYTES_PER_REGION - 100_003];
+    let sizes = [1, 1, 100_000, 1, limits::NOTIFICATION_BYTES_PER_REGION - 100_003];
     assert!(sizes.into_iter().all(|bytes| publish(bytes).is_ok()) && publish(1).is_err());
 
     let (alarm_name, alarm_actions) = (text("alarm"), Some(vec![Topic::arn_of(&home(), "topic")]));

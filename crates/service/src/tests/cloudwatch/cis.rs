@@ -4,7 +4,7 @@
 
 use ::cloudwatch::{Pattern, Text};
 use api::Operation;
-use audit::{Located, cloudtrail};
+use audit::{LocatedRecord, cloudtrail};
 use serde_json::{Value, json};
 use totp_rs::{Algorithm, Secret, TOTP};
 use types::{ErrorCode, Plaintext, Steps};
@@ -16,7 +16,7 @@ use crate::kms::messages::{DisableKeyInput, ScheduleKeyDeletionInput};
 use crate::kms::{DisableKey, ScheduleKeyDeletion};
 use crate::sts::messages::AssumeRoleInput;
 use crate::sts::operations::AssumeRole;
-use crate::tests::console::sign_in::{PASSWORD, TIMES, access_key, give_password, password, people, sign_in};
+use crate::tests::console::sign_in::{PASSWORD, TIMES, access_key, password, people, set_password, sign_in};
 use crate::tests::support::principals::{People, USER_SECRET};
 use crate::tests::support::world::{START, text};
 
@@ -43,7 +43,7 @@ fn any_event(names: &str) -> String {
 fn found(people: &People, filter: &str) -> Vec<Value> {
     let pattern = Pattern::parse(filter).unwrap();
     pattern.check_against_records().unwrap();
-    let is_match = |record: &Located| pattern.matches(&Text::of_record(record), &Steps::default()).unwrap();
+    let is_match = |record: &LocatedRecord| pattern.matches(&Text::from_record(record), &Steps::default()).unwrap();
     let records = people.world.trail.records().into_iter().filter(is_match);
     records.map(|record| serde_json::from_str(&cloudtrail(&record)).unwrap()).collect()
 }
@@ -78,7 +78,7 @@ fn with_code(code: &str) -> SignIn {
 #[tokio::test]
 async fn sign_in_filters_find_failures_and_missing_mfa() {
     let people = people();
-    give_password(&people, "ann", PASSWORD).await.unwrap();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
     let counts = || [FAILED_SIGN_IN, WITHOUT_MFA].map(|filter| found(&people, filter).len());
     for (way, expected) in [
         (password("ann", "a guess"), [1, 0]),

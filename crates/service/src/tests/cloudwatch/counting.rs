@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ::cloudwatch::{FilterBudgets, Tally, float};
 use api::logs::{MetricTransformationInput, PutMetricFilterInput};
 use api::monitoring::{MetricDatumInput, PutMetricDataInput};
-use audit::{Kind, Located, Place, Record, Trail};
+use audit::{Kind, LocatedRecord, Record, RecordPosition, Trail};
 use state::{Command, Level, SetLevel};
 use types::{Month, NodeId, Timestamp, limits};
 
@@ -17,7 +17,7 @@ use crate::tests::support::world::{ROOT_URI, START, World, account, caller, cert
 const DESCRIBES: &str = "{ $.eventName = DescribeSecret }";
 
 async fn count_trail(world: &World) {
-    let (node, end) = world.trail.ends().pop_first().unwrap();
+    let (node, end) = world.trail.last_sequences().pop_first().unwrap();
     count(&world.pipeline, node, end).await;
 }
 
@@ -38,7 +38,7 @@ async fn put_filter(world: &World, name: &str, pattern: &str, dimension: Option<
     };
     world.write::<PutMetricFilter>(input).await.unwrap();
     // Log time runs ahead of the clock that stamps audit records.
-    world.pass_days_here(1);
+    world.pass_days_locally(1);
 }
 
 async fn exhaust_series(world: &World) {
@@ -58,11 +58,11 @@ fn sum(world: &World, name: &str) -> f64 {
 }
 
 /// A record of the first account, some seconds after its filters were created.
-fn located(seconds: u64, request_id: String) -> Located {
+fn located(seconds: u64, request_id: String) -> LocatedRecord {
     let time = Timestamp::from_millis(START.plus_days(10).start_of_day().as_millis() + seconds * 1_000);
     let mut record = Record::new(time, Kind::Call, "secretsmanager:DescribeSecret".to_owned());
     (record.account, record.region, record.request_id) = (Some(account()), home().region.to_string(), request_id);
-    Located { place: Place { time, node: 1, sequence: 1 }, event_id: String::new(), record }
+    LocatedRecord { place: RecordPosition { time, node: 1, sequence: 1 }, event_id: String::new(), record }
 }
 
 #[tokio::test]

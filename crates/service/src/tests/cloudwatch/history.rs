@@ -97,7 +97,7 @@ async fn evicted_message_is_a_failure_and_is_counted() {
     fire(&world, "first").await;
     let decided_on = world.state().monitoring().topic(&home(), "topic").unwrap().changed_at;
     let queued = world.state().monitoring().notices().next().unwrap().text.bytes();
-    let message = "a".repeat(limits::NOTICE_BYTES_PER_REGION - queued).into();
+    let message = "a".repeat(limits::NOTIFICATION_BYTES_PER_REGION - queued).into();
     let text = NoticeText { id: "filler".into(), subject: None, message, attributes: Vec::new() };
     let filler = Publish { home: home(), topic: "topic".into(), decided_on, text };
     world.cluster.lock().commit(Command::Publish(filler)).unwrap();

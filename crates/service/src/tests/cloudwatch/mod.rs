@@ -49,7 +49,7 @@ fn tidy_after(world: &World, days: u64) {
     world.pass_days(days);
     let not_after = world.cluster.lock().next_stamp();
     world.cluster.lock().commit(Command::TidyMonitoring(TidyMonitoring { not_after })).unwrap();
-    assert!(!world.state().monitoring().has_to_tidy(not_after));
+    assert!(!world.state().monitoring().needs_tidying(not_after));
 }
 
 /// The messages and the next token of one page of events.

@@ -32,7 +32,7 @@ async fn tag(world: &World, name: &str, team: &str) {
 
 /// Counts the audit trail twice, as two leaders unaware of each other would.
 async fn count_twice(world: &World) {
-    let (node, end): (NodeId, u64) = world.trail.ends().pop_first().unwrap();
+    let (node, end): (NodeId, u64) = world.trail.last_sequences().pop_first().unwrap();
     tokio::join!(count(&world.pipeline, node, end), count(&world.pipeline, node, end));
 }
 

@@ -10,7 +10,7 @@ use api::login_profiles::{
 };
 use types::{ApiError, ErrorCode, Plaintext, limits};
 
-use crate::console::{ConsolePlace, CreateConsoleLink, DeleteLoginProfile, GetLoginProfile, SearchSecrets};
+use crate::console::{ConsoleEndpoint, CreateConsoleLink, DeleteLoginProfile, GetLoginProfile, SearchSecrets};
 use crate::iam::messages::DeleteUserInput;
 use crate::iam::{DeleteUser, RevokeUserSessions};
 use crate::pipeline::caller::{Caller, Credential};
@@ -18,10 +18,11 @@ use crate::sts::messages::{AssumeRoleInput, RevokeUserSessionsInput};
 use crate::sts::operations::AssumeRole;
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET, put};
 use crate::tests::support::world::{bytes, caller, text};
-use crate::{SessionTimes, SignIn};
+use crate::{SessionTimeouts, SignIn};
 
 pub(crate) const PASSWORD: &str = "correct horse";
-pub(crate) const TIMES: SessionTimes = SessionTimes { whole: Duration::from_hours(8), idle: Duration::from_mins(30) };
+pub(crate) const TIMES: SessionTimeouts =
+    SessionTimeouts { whole: Duration::from_hours(8), idle: Duration::from_mins(30) };
 
 fn typed(text: &str) -> Plaintext {
     Plaintext::copy_from(text.as_bytes())
@@ -52,18 +53,18 @@ pub(crate) fn people() -> People {
     people
         .world
         .pipeline
-        .extension::<OnceLock<ConsolePlace>>()
-        .get_or_init(|| ConsolePlace { url: String::new(), certificate: Box::new(|| None) });
+        .extension::<OnceLock<ConsoleEndpoint>>()
+        .get_or_init(|| ConsoleEndpoint { url: String::new(), certificate: Box::new(|| None) });
     people
 }
 
-pub(crate) async fn give_password(people: &People, user: &str, password: &str) -> Result<(), ApiError> {
+pub(crate) async fn set_password(people: &People, user: &str, password: &str) -> Result<(), ApiError> {
     let input = CreateLoginProfileInput { user_name: text(user), password: bytes(password), ..Default::default() };
     people.world.pipeline.create_login_profile(&people.world.caller, input).await.map(drop)
 }
 
 /// Signs in and returns a caller that presents the session cookie.
-pub(crate) async fn sign_in(people: &People, way: SignIn, times: SessionTimes) -> Result<Caller, ApiError> {
+pub(crate) async fn sign_in(people: &People, way: SignIn, times: SessionTimeouts) -> Result<Caller, ApiError> {
     let cookie = Box::pin(people.world.pipeline.sign_in(caller(Credential::Nothing, "us-east-1"), way, times)).await?;
     Ok(caller(Credential::Console(cookie), "us-east-1"))
 }
@@ -87,14 +88,14 @@ async fn login_profile_errors_match_iam() {
     };
     assert_eq!(get("nobody").await.unwrap(), "The user with name nobody cannot be found.");
     for unfit in ["1234567".to_owned(), "x".repeat(129)] {
-        assert_eq!(code(give_password(&people, "ann", &unfit).await), Some(ErrorCode::PasswordPolicyViolation));
+        assert_eq!(code(set_password(&people, "ann", &unfit).await), Some(ErrorCode::PasswordPolicyViolation));
     }
     assert_eq!(get("ann").await.unwrap(), "Login Profile for User ann cannot be found.");
 
-    people.make_user_named(crate::tests::support::principals::id(types::IdentityKind::User, b'C'), "bert");
-    give_password(&people, "bert", PASSWORD).await.unwrap();
+    people.create_user_named(crate::tests::support::principals::id(types::IdentityKind::User, b'C'), "bert");
+    set_password(&people, "bert", PASSWORD).await.unwrap();
     assert_eq!(get("bert").await, None);
-    assert_eq!(code(give_password(&people, "bert", PASSWORD).await), Some(ErrorCode::EntityAlreadyExists));
+    assert_eq!(code(set_password(&people, "bert", PASSWORD).await), Some(ErrorCode::EntityAlreadyExists));
     let delete_user = || people.world.write::<DeleteUser>(DeleteUserInput { user_name: text("bert") });
     assert_eq!(code(delete_user().await), Some(ErrorCode::DeleteConflict));
     people.world.write::<DeleteLoginProfile>(DeleteLoginProfileInput { user_name: text("bert") }).await.unwrap();
@@ -106,7 +107,7 @@ async fn session_expires_on_idle_age_or_sign_out() {
     let people = people();
     assert_eq!(code(sign_in(&people, access_key(b"wrong"), TIMES).await), Some(ErrorCode::UnrecognizedClient));
     let idle = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
-    let never_idle = SessionTimes { idle: Duration::from_hours(36), ..TIMES };
+    let never_idle = SessionTimeouts { idle: Duration::from_hours(36), ..TIMES };
     let old = sign_in(&people, access_key(USER_SECRET), never_idle).await.unwrap();
     let signed_out = sign_in(&people, access_key(USER_SECRET), never_idle).await.unwrap();
     people.world.pipeline.sign_out(&signed_out).await.unwrap();
@@ -121,7 +122,7 @@ async fn session_expires_on_idle_age_or_sign_out() {
 async fn password_change_revokes_its_sessions() {
     let people = people();
     let (pipeline, root) = (&people.world.pipeline, &people.world.caller);
-    give_password(&people, "ann", PASSWORD).await.unwrap();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
     let by_key = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
 
     let first = sign_in(&people, password("ann", PASSWORD), TIMES).await.unwrap();
@@ -141,7 +142,7 @@ async fn password_change_revokes_its_sessions() {
 #[tokio::test]
 async fn five_wrong_passwords_trigger_lockout() {
     let people = people();
-    give_password(&people, "ann", PASSWORD).await.unwrap();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
     let unknown = sign_in(&people, password("nobody", PASSWORD), TIMES).await.unwrap_err();
     for tried in ["one", "two", "three", "four", "five", PASSWORD] {
         assert_eq!(sign_in(&people, password("ann", tried), TIMES).await.unwrap_err(), unknown);
@@ -169,9 +170,9 @@ async fn switched_role_expires_with_password_or_session() {
     let people = people();
     let pipeline = &people.world.pipeline;
     people.change(put(people.role, r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#)).unwrap();
-    give_password(&people, "ann", PASSWORD).await.unwrap();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
     let as_role = async |whole| {
-        let user = sign_in(&people, password("ann", PASSWORD), SessionTimes { whole, ..TIMES }).await.unwrap();
+        let user = sign_in(&people, password("ann", PASSWORD), SessionTimeouts { whole, ..TIMES }).await.unwrap();
         let (role_arn, role_session_name) = (text("arn:aws:iam::123456789012:role/app"), text("ann"));
         let input = AssumeRoleInput { role_arn, role_session_name, ..Default::default() };
         let got = pipeline.write::<AssumeRole>(&user, input).await.unwrap().output.credentials;
@@ -201,7 +202,7 @@ async fn switched_role_expires_with_password_or_session() {
 async fn link_quota_is_per_user() {
     let people = people();
     let by_link = async |maker| sign_in(&people, (link(&people, maker).await)(), TIMES).await;
-    for _ in 0..limits::ENDED_SESSIONS_PER_HOLDER {
+    for _ in 0..limits::REVOKED_SESSIONS_PER_PRINCIPAL {
         by_link(&people.ann).await.unwrap();
     }
     assert_eq!(code(by_link(&people.ann).await), Some(ErrorCode::LimitExceeded));

@@ -8,11 +8,11 @@ use key_service::SealedKind;
 use state::{Command, Holder, IdentityChange, Level, SetLevel};
 use types::{AccessKeyId, ErrorCode};
 
-use super::sign_in::{PASSWORD, TIMES, access_key, code, give_password, is_served, link, password, people, sign_in};
+use super::sign_in::{PASSWORD, TIMES, access_key, code, is_served, link, password, people, set_password, sign_in};
 use crate::console::CreateConsoleLink;
 use crate::iam::BindCertificate;
 use crate::iam::messages::BindCertificateInput;
-use crate::pipeline::authenticate::session::{Claims, ConsoleTerms, Person, Purpose};
+use crate::pipeline::authenticate::session::{Claims, ConsoleAttributes, Purpose, SignedInUser};
 use crate::pipeline::caller::{Caller, Credential};
 use crate::tests::support::principals::{People, USER_KEY, USER_SECRET};
 use crate::tests::support::world::{ROOT_URI, START, account, caller, text};
@@ -38,7 +38,7 @@ async fn sign_in_by_key(people: &People) -> Caller {
 #[tokio::test]
 async fn explicit_deny_blocks_every_sign_in_method() {
     let people = people();
-    give_password(&people, "ann", PASSWORD).await.unwrap();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
     let (open, earlier_link) = (sign_in_by_key(&people).await, link(&people, &people.ann).await);
 
     people.allow_all(&format!(r#"{ALLOW_ALL},{{"Effect":"Deny","Action":"signin:*","Resource":"*"}}"#));
@@ -119,8 +119,8 @@ async fn legacy_ticket_is_revoked_with_any_user_key() {
     set_levels(&people, &[2]);
     let (state, begun_on) = (people.world.state(), people.world.cluster.lock().next_index() - 1);
     let principal = state.user(&people.user).unwrap().principal();
-    let claims = Claims { begun_on, ..Claims::continuing(&principal, None, START).unwrap() };
-    let terms = ConsoleTerms { idle_ends: START.plus_days(1), person: Person::of(&claims, false) };
+    let claims = Claims { begun_on, ..Claims::derived_from(&principal, None, START).unwrap() };
+    let terms = ConsoleAttributes { idle_ends: START.plus_days(1), person: SignedInUser::of(&claims, false) };
     let cookie = claims.ticket(&people.world.barrier, &state, Purpose::Cookie, terms).unwrap();
     let session = caller(Credential::Console(cookie), "us-east-1");
     assert!(is_served(&people, &session).await);

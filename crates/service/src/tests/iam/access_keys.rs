@@ -59,10 +59,10 @@ async fn cached_secret_is_dropped_with_its_key() {
     people.allow("*", "*");
     people.get("db").await.unwrap();
     let state = || people.world.cluster.lock().committed_state();
-    people.world.pipeline.forget_unusable(&state());
+    people.world.pipeline.evict_unusable(&state());
     assert_eq!(people.world.pipeline.authenticator.opened(), 1);
     people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
-    people.world.pipeline.forget_unusable(&state());
+    people.world.pipeline.evict_unusable(&state());
     assert_eq!(people.world.pipeline.authenticator.opened(), 0);
 }
 

@@ -35,7 +35,7 @@ impl Writer for Names {
 }
 
 /// Calls an operation on an unsupported resource type and returns the response's field names.
-async fn ask(
+async fn call_absent_operation(
     world: &World,
     caller: &Caller,
     operation: &str,
@@ -64,7 +64,7 @@ async fn unsupported_resources_behave_like_empty_aws_account() {
         ("ListSSHPublicKeys", &[], &["SSHPublicKeys", "IsTruncated"]),
         ("ListSAMLProviders", &[], &["SAMLProviderList"]),
     ] {
-        assert_eq!(ask(world, root, operation, named).await.unwrap(), expected, "{operation}");
+        assert_eq!(call_absent_operation(world, root, operation, named).await.unwrap(), expected, "{operation}");
     }
     for (operation, named, expected) in [
         ("ListInstanceProfilesForRole", &[("RoleName", "nobody")][..], "The role with name nobody cannot be found."),
@@ -72,20 +72,20 @@ async fn unsupported_resources_behave_like_empty_aws_account() {
         ("GetInstanceProfile", &[("InstanceProfileName", "web")], "Instance Profile web cannot be found."),
         ("GetAccountPasswordPolicy", &[], "The Password Policy with domain name 123456789012 cannot be found."),
     ] {
-        let error = ask(world, root, operation, named).await.unwrap_err();
+        let error = call_absent_operation(world, root, operation, named).await.unwrap_err();
         assert_eq!((error.code, &*error.message), (ErrorCode::NoSuchEntity, expected), "{operation}");
     }
-    let unnamed = ask(world, root, "GetInstanceProfile", &[]).await.unwrap_err();
+    let unnamed = call_absent_operation(world, root, "GetInstanceProfile", &[]).await.unwrap_err();
     assert_eq!(unnamed.code, ErrorCode::Validation);
 
     // Authorization comes first, against the user, the role or the resource.
     let of_ann = [("UserName", "ann")];
-    let denied = ask(world, &people.ann, "ListSSHPublicKeys", &of_ann).await.unwrap_err();
+    let denied = call_absent_operation(world, &people.ann, "ListSSHPublicKeys", &of_ann).await.unwrap_err();
     assert_eq!(denied.code, ErrorCode::AccessDenied);
     assert!(denied.message.contains("is not authorized to perform: iam:ListSSHPublicKeys on resource: user ann"));
     people.allow("iam:List*", "arn:aws:iam::123456789012:user/ann");
-    assert!(ask(world, &people.ann, "ListSSHPublicKeys", &of_ann).await.is_ok());
-    assert!(ask(world, &people.ann, "ListSSHPublicKeys", &[("UserName", "bert")]).await.is_err());
+    assert!(call_absent_operation(world, &people.ann, "ListSSHPublicKeys", &of_ann).await.is_ok());
+    assert!(call_absent_operation(world, &people.ann, "ListSSHPublicKeys", &[("UserName", "bert")]).await.is_err());
 }
 
 /// Returns a policy that allows root and the given principal everything.
@@ -100,7 +100,7 @@ const EVERYTHING: &str = r#""*","Resource":"*""#;
 const TO_ASSUME: &str = r#""sts:AssumeRole""#;
 
 /// Returns the non-root principal shown by a secret policy, a key policy, a trust policy and a grant.
-async fn shown(world: &World, key: &str) -> Vec<String> {
+async fn displayed_principals(world: &World, key: &str) -> Vec<String> {
     let secret = GetResourcePolicyInput { secret_id: text("named"), ..Default::default() };
     let secret = world.read::<GetResourcePolicy>(secret).await.unwrap().resource_policy.unwrap();
     let policy = GetKeyPolicyInput { key_id: text(key), ..Default::default() };
@@ -140,7 +140,7 @@ async fn policies_track_renamed_and_deleted_principals() {
         ..Default::default()
     };
     world.write::<CreateGrant>(grant).await.unwrap();
-    assert_eq!(shown(&world, &key).await, [&*anna.arn; 4]);
+    assert_eq!(displayed_principals(&world, &key).await, [&*anna.arn; 4]);
 
     let rename =
         |from: &str, to: &str| UpdateUserInput { user_name: text(from), new_user_name: text(to), ..Default::default() };
@@ -148,12 +148,12 @@ async fn policies_track_renamed_and_deleted_principals() {
     let renamed = anna.arn.replace("anna", "bert");
     let id = anna.user_id.to_string();
     // A grant does not follow a rename.
-    assert_eq!(shown(&world, &key).await, [&*renamed, &*renamed, &*renamed, &*id]);
+    assert_eq!(displayed_principals(&world, &key).await, [&*renamed, &*renamed, &*renamed, &*id]);
 
     world.write::<DeleteUser>(DeleteUserInput { user_name: text("bert") }).await.unwrap();
-    assert_eq!(shown(&world, &key).await, [&*id; 4]);
+    assert_eq!(displayed_principals(&world, &key).await, [&*id; 4]);
     let namesake = world.write::<CreateUser>(user("anna")).await.unwrap().user;
-    assert_eq!(shown(&world, &key).await, [&*id; 4]);
+    assert_eq!(displayed_principals(&world, &key).await, [&*id; 4]);
 
     // A policy that names the deleted user is rejected, but one that names her namesake by ID is accepted.
     let policy = |principal: &str| PutKeyPolicyInput {
@@ -173,7 +173,7 @@ async fn policies_track_renamed_and_deleted_principals() {
     world.write::<PutResourcePolicy>(put(&id)).await.unwrap();
     world.write::<PutKeyPolicy>(policy(&namesake.arn)).await.unwrap();
     world.write::<UpdateAssumeRolePolicy>(trusting(&namesake.arn)).await.unwrap();
-    assert_eq!(shown(&world, &key).await[1..3], [&*namesake.arn; 2]);
+    assert_eq!(displayed_principals(&world, &key).await[1..3], [&*namesake.arn; 2]);
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ async fn key_and_alias_pages_have_no_duplicates() {
     let mut world = World::new();
     for number in 0..5 {
         let key = new_key(&world).await.key_id;
-        name(&world, &format!("alias/{}", ["b", "zz", "a", "aws-not", "c"][number]), &key).await.unwrap();
+        create_alias(&world, &format!("alias/{}", ["b", "zz", "a", "aws-not", "c"][number]), &key).await.unwrap();
     }
     let list_keys = async |world: &World, limit, marker| {
         world.read::<ListKeys>(ListKeysInput { limit, marker, resource_owners: None }).await
@@ -52,8 +52,8 @@ async fn key_and_alias_pages_have_no_duplicates() {
 async fn aliases_are_unique_and_aws_prefix_is_reserved() {
     let world = World::new();
     let (key, other) = (new_key(&world).await.key_id, new_key(&world).await.key_id);
-    name(&world, ALIAS, &key).await.unwrap();
-    let taken = name(&world, ALIAS, &other).await.unwrap_err();
+    create_alias(&world, ALIAS, &key).await.unwrap();
+    let taken = create_alias(&world, ALIAS, &other).await.unwrap_err();
     assert_eq!(
         (taken.code, taken.message.as_ref()),
         (
@@ -61,7 +61,7 @@ async fn aliases_are_unique_and_aws_prefix_is_reserved() {
             "An alias with the name arn:aws:kms:us-east-1:123456789012:alias/app already exists"
         )
     );
-    assert_eq!(code(name(&world, "alias/aws/x", &key).await), Some(ErrorCode::InvalidAliasName));
+    assert_eq!(code(create_alias(&world, "alias/aws/x", &key).await), Some(ErrorCode::InvalidAliasName));
     let delete = async |alias: &str| world.write::<DeleteAlias>(DeleteAliasInput { alias_name: text(alias) }).await;
     assert_eq!(code(delete("alias/aws/secretsmanager").await), Some(ErrorCode::InvalidAliasName));
     assert_eq!(code(delete("alias/none").await), Some(ErrorCode::NotFound));

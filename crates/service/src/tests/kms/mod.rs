@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use types::{ApiError, ErrorCode, Plaintext};
 
 use super::support::world::{World, region, text, token};
-use crate::kms::maintenance::{Turn, Work};
+use crate::kms::maintenance::{KeyMaintenance, Turn};
 use crate::kms::messages::{
     CancelKeyDeletionInput, CreateAliasInput, CreateGrantInput, CreateKeyInput, DecryptInput, DecryptOutput,
     DeleteAliasInput, DescribeKeyInput, DisableKeyInput, DisableKeyRotationInput, EnableKeyInput,
@@ -51,7 +51,7 @@ async fn metadata(world: &World, key: &str) -> Result<KeyMetadata, ApiError> {
     world.read::<DescribeKey>(input).await.map(|output| output.key_metadata)
 }
 
-async fn name(world: &World, alias: &str, key: &str) -> Result<(), ApiError> {
+async fn create_alias(world: &World, alias: &str, key: &str) -> Result<(), ApiError> {
     world.write::<CreateAlias>(CreateAliasInput { alias_name: text(alias), target_key_id: text(key) }).await
 }
 
@@ -126,7 +126,7 @@ async fn data_key(world: &World, key: &str) -> Result<(), ApiError> {
     world.read::<GenerateDataKey>(input).await.map(drop)
 }
 
-async fn hidden_data_key(world: &World, key: &str) -> Result<(), ApiError> {
+async fn data_key_without_plaintext(world: &World, key: &str) -> Result<(), ApiError> {
     let input =
         GenerateDataKeyWithoutPlaintextInput { key_id: text(key), number_of_bytes: Some(64), ..Default::default() };
     world.read::<GenerateDataKeyWithoutPlaintext>(input).await.map(drop)
@@ -155,7 +155,7 @@ async fn policy(world: &World, key: &str, text_of: &str) -> Result<(), ApiError>
     world.write::<PutKeyPolicy>(input).await
 }
 
-async fn under(world: &World, name: &str, key: &str) -> Result<(), ApiError> {
+async fn create_secret_with_key(world: &World, name: &str, key: &str) -> Result<(), ApiError> {
     let input = CreateSecretInput {
         name: text(name),
         client_request_token: text(&token("first")),
@@ -166,7 +166,7 @@ async fn under(world: &World, name: &str, key: &str) -> Result<(), ApiError> {
     world.write::<CreateSecret>(input).await.map(drop)
 }
 
-async fn move_to(world: &World, name: &str, key: &str) -> Result<(), ApiError> {
+async fn change_secret_key(world: &World, name: &str, key: &str) -> Result<(), ApiError> {
     let input = UpdateSecretInput {
         secret_id: text(name),
         client_request_token: text(&token("update")),
@@ -193,6 +193,6 @@ fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
 }
 
 /// Runs one iteration of the leader's background key maintenance.
-async fn work(world: &World) -> Turn {
-    Work::default().turn_here(&world.pipeline).await
+async fn run_key_maintenance(world: &World) -> Turn {
+    KeyMaintenance::default().turn_inline(&world.pipeline).await
 }

@@ -99,7 +99,7 @@ async fn grant_covers_only_its_grantee_and_operations() {
     // A new user with the same name inherits no grants.
     people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
     people.change(IdentityChange::DeleteUser(people.user)).unwrap();
-    people.make_user(id(IdentityKind::User, b'C'));
+    people.create_user(id(IdentityKind::User, b'C'));
     assert!(denied(people.read::<Encrypt>(encrypt()).await).is_some());
 }
 
@@ -123,7 +123,7 @@ async fn reused_name_inherits_no_grants() {
     let early = people.world.write::<CreateGrant>(grant("bob")).await.unwrap_err();
     assert_eq!(early.code, ErrorCode::InvalidArn);
     let bob = id(IdentityKind::User, b'D');
-    people.make_user_named(bob, "bob");
+    people.create_user_named(bob, "bob");
     people.world.write::<CreateGrant>(grant("bob")).await.unwrap();
     people.change(IdentityChange::DeleteUser(bob)).unwrap();
     let name = Some(UserName::parse("bob").unwrap());

@@ -13,7 +13,7 @@ fn world() -> World {
     world
 }
 
-fn go(world: &mut World, to: &str) {
+fn switch_region(world: &mut World, to: &str) {
     world.caller.region = region(to);
 }
 
@@ -44,7 +44,7 @@ async fn promote(world: &World, name: &str) -> Result<(), ApiError> {
 async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
     let mut world = world();
     let (here, there) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
-    under(&world, "s", &here.key_id).await.unwrap();
+    create_secret_with_key(&world, "s", &here.key_id).await.unwrap();
     for version in ["v2", "v3"] {
         world.put("s", &token(version), version, &[]).await.unwrap();
     }
@@ -78,13 +78,13 @@ async fn disabled_key_blocks_only_its_region() {
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 4], vec![None; 4]));
     enable(&world, &here.key_id).await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
     assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![None; 4], vec![SHUT; 4]));
     // Listings show the key that decrypts a version in the request's region.
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn.clone()]; 4]);
     assert_eq!(world.describe("s").await.unwrap().kms_key_id, Some(there.arn));
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![here.arn]; 4]);
 }
 
@@ -103,23 +103,23 @@ async fn create_wraps_data_key_for_every_replica() {
     };
     world.write::<CreateSecret>(input).await.unwrap();
     disable(&world, &here.key_id).await.unwrap();
-    go(&mut world, FAR);
+    switch_region(&mut world, FAR);
     disable(&world, &far.key_id).await.unwrap();
     assert_eq!(code(value(&world, "s").await), SHUT);
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     assert_eq!(value(&world, "s").await.unwrap(), "one");
 }
 
 #[tokio::test]
 async fn promoted_replica_uses_only_its_own_key() {
     let (mut world, here, there) = replicated().await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     promote(&world, "s").await.unwrap();
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn]; 3]);
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 3], vec![None; 3]));
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
     enable(&world, &there.key_id).await.unwrap();
@@ -131,14 +131,14 @@ async fn promoted_replica_uses_only_its_own_key() {
 async fn primary_key_change_keeps_replica_wraps() {
     let (mut world, here, there) = replicated().await;
     let other = new_key(&world).await;
-    move_to(&world, "s", &other.key_id).await.unwrap();
+    change_secret_key(&world, "s", &other.key_id).await.unwrap();
     disable(&world, &here.key_id).await.unwrap();
     // The oldest version has no label, so it stays under the old key in the home region.
     assert_eq!(reads(&mut world, HOME).await, [SHUT, None, None]);
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
 }
@@ -146,23 +146,23 @@ async fn primary_key_change_keeps_replica_wraps() {
 #[tokio::test]
 async fn unusable_replica_key_defers_wraps_not_writes() {
     let (mut world, here, there) = replicated().await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
     assert_eq!(reads(&mut world, HOME).await, [None; 4]);
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 4]);
-    assert_eq!(work(&world).await, Turn::Nothing, "its key is disabled still");
-    go(&mut world, ABROAD);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "its key is disabled still");
+    switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
     // A version with no replica wrap is decrypted through the primary's wrap, as long as both keys are usable.
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
-    assert_eq!(work(&world).await, Turn::Nothing, "the data key is not to be had");
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "the data key is not to be had");
     enable(&world, &here.key_id).await.unwrap();
-    assert_eq!((work(&world).await, work(&world).await), (Turn::Step, Turn::Nothing));
+    assert_eq!((run_key_maintenance(&world).await, run_key_maintenance(&world).await), (Turn::Step, Turn::Nothing));
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 }
@@ -170,28 +170,28 @@ async fn unusable_replica_key_defers_wraps_not_writes() {
 #[tokio::test]
 async fn promotion_adds_missing_wraps() {
     let (mut world, here, there) = replicated().await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
     promote(&world, "s").await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 
     // A version that cannot be wrapped now would stay under the primary's key permanently.
     let (mut world, here, there) = replicated().await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     assert_eq!(code(promote(&world, "s").await), Some(ErrorCode::InvalidRequest));
     enable(&world, &there.key_id).await.unwrap();
     promote(&world, "s").await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 }
@@ -200,12 +200,12 @@ async fn promotion_adds_missing_wraps() {
 #[tokio::test]
 async fn promoted_replica_never_depends_on_primary_key() {
     let (mut world, here, there) = replicated().await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
     disable(&world, &here.key_id).await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
     let refused = promote(&world, "s").await.unwrap_err();
     assert_eq!(refused.code, ErrorCode::InvalidRequest);
@@ -213,7 +213,7 @@ async fn promoted_replica_never_depends_on_primary_key() {
     assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
 
     // Once the version has lost its labels, promotion leaves it behind.
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     let other = new_key(&world).await;
     for version in ["v5", "v6"] {
         let update = UpdateSecretInput {
@@ -225,7 +225,7 @@ async fn promoted_replica_never_depends_on_primary_key() {
         };
         world.write::<UpdateSecret>(update).await.unwrap();
     }
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     promote(&world, "s").await.unwrap();
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn]; 5]);
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
@@ -236,21 +236,21 @@ async fn promoted_replica_never_depends_on_primary_key() {
 async fn replica_with_unusable_key_reports_failure() {
     let mut world = world();
     let there = key_in(&mut world, ABROAD).await;
-    under(&world, "s", "").await.unwrap();
-    go(&mut world, ABROAD);
+    create_secret_with_key(&world, "s", "").await.unwrap();
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     let other = format!("arn:aws:kms:{ABROAD}:123456789012:key/00000000-0000-4000-8000-000000000000");
     for key in [&there.arn, &other, &there.arn] {
         let status = status_of_replica(&world, key).await;
         assert_eq!((status.status, &status.kms_key_id), ("Failed", key));
-        go(&mut world, ABROAD);
+        switch_region(&mut world, ABROAD);
         assert_eq!(code(value(&world, "s").await), Some(ErrorCode::ResourceNotFound));
-        go(&mut world, HOME);
+        switch_region(&mut world, HOME);
     }
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.status, "InSync");
 }
 
@@ -271,7 +271,7 @@ async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages
 async fn replica_key_can_change_in_its_region() {
     let (mut world, _, there) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     let arn = world.describe("s").await.unwrap().arn;
     let update = UpdateSecretInput { secret_id: text("s"), ..Default::default() };
     let described = UpdateSecretInput {
@@ -281,7 +281,7 @@ async fn replica_key_can_change_in_its_region() {
         ..update
     };
     assert_eq!(code(world.write::<UpdateSecret>(described).await), Some(ErrorCode::InvalidParameter));
-    move_to(&world, "s", &other.key_id).await.unwrap();
+    change_secret_key(&world, "s", &other.key_id).await.unwrap();
     let shown = world.describe("s").await.unwrap();
     assert_eq!((shown.arn, shown.kms_key_id), (arn, Some(other.key_id.clone())));
     disable(&world, &there.key_id).await.unwrap();
@@ -291,16 +291,16 @@ async fn replica_key_can_change_in_its_region() {
     assert_eq!(reads(&mut world, HOME).await[..3], [None; 3]);
 
     // The key can also be set from the primary's region.
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, other.key_id, "it cannot be used");
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     let shut = replicate(&world, "s", ABROAD, Some(&there.arn)).await;
     assert_eq!(code(shut), Some(ErrorCode::DecryptionFailure), "nobody may read what is under its own key");
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     enable(&world, &other.key_id).await.unwrap();
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, there.arn);
     assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
 }
@@ -312,10 +312,10 @@ async fn replica_key_change_never_loses_readable_versions() {
     disable(&world, &here.key_id).await.unwrap();
     let refused = replicate(&world, "s", ABROAD, Some(&other.arn)).await;
     assert_eq!(code(refused), Some(ErrorCode::DecryptionFailure));
-    go(&mut world, ABROAD);
-    assert_eq!(code(move_to(&world, "s", &other.key_id).await), Some(ErrorCode::DecryptionFailure));
+    switch_region(&mut world, ABROAD);
+    assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), Some(ErrorCode::DecryptionFailure));
     assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await[..3], [SHUT; 3]);
 }
@@ -324,10 +324,10 @@ async fn replica_key_change_never_loses_readable_versions() {
 async fn replica_recovers_from_deleted_key() {
     let (mut world, _, there) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     destroy(&world, &there).await;
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
-    move_to(&world, "s", &other.key_id).await.unwrap();
+    change_secret_key(&world, "s", &other.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 3]);
@@ -350,12 +350,12 @@ async fn undecryptable_versions_do_not_block_replica_key_change() {
     let far = key_in(&mut world, FAR).await;
     replicate(&world, "s", FAR, Some(&far.arn)).await.unwrap();
     let next = key_in(&mut world, FAR).await;
-    go(&mut world, FAR);
-    move_to(&world, "s", &next.key_id).await.unwrap();
+    switch_region(&mut world, FAR);
+    change_secret_key(&world, "s", &next.key_id).await.unwrap();
     assert_eq!(reads(&mut world, FAR).await, [SHUT, SHUT, SHUT, None]);
     // The first replica can still read every version, and must not lose that access.
-    go(&mut world, ABROAD);
-    assert_eq!(code(move_to(&world, "s", &other.key_id).await), SHUT);
+    switch_region(&mut world, ABROAD);
+    assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), SHUT);
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 }
 
@@ -363,16 +363,16 @@ async fn undecryptable_versions_do_not_block_replica_key_change() {
 async fn new_replica_key_covers_versions_wrapped_later() {
     let (mut world, here, there) = replicated().await;
     let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
-    move_to(&world, "s", &home.key_id).await.unwrap();
+    change_secret_key(&world, "s", &home.key_id).await.unwrap();
     // The unlabelled version is still under this key.
     disable(&world, &here.key_id).await.unwrap();
-    go(&mut world, ABROAD);
-    move_to(&world, "s", &other.key_id).await.unwrap();
+    switch_region(&mut world, ABROAD);
+    change_secret_key(&world, "s", &other.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT, None, None]);
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     enable(&world, &here.key_id).await.unwrap();
-    assert_eq!((work(&world).await, work(&world).await), (Turn::Step, Turn::Nothing));
-    go(&mut world, ABROAD);
+    assert_eq!((run_key_maintenance(&world).await, run_key_maintenance(&world).await), (Turn::Step, Turn::Nothing));
+    switch_region(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
@@ -393,8 +393,8 @@ async fn replica_keeps_key_if_primary_is_corrupt() {
     });
     assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![SHUT; 3], vec![None; 3]));
     assert_eq!(code(replicate(&world, "s", ABROAD, Some(&other.arn)).await), SHUT);
-    go(&mut world, ABROAD);
-    assert_eq!(code(move_to(&world, "s", &other.key_id).await), SHUT);
+    switch_region(&mut world, ABROAD);
+    assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), SHUT);
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
 }
 
@@ -428,16 +428,16 @@ async fn key_rotation_rewraps_replica_data_keys() {
     let materials = |world: &World| {
         let state = world.state();
         let primary = state.secrets_from(state::SecretUid(0)).last().unwrap();
-        let replica = state.replicas_shown(primary).next().unwrap();
+        let replica = state.materialized_replicas(primary).next().unwrap();
         let material = |entry: &state::VersionEntry| state.used_wrap(replica, &entry.version).unwrap().by.material;
         replica.versions.iter().map(material).collect::<Vec<_>>()
     };
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     rotate(&world, &there.key_id).await.unwrap();
     assert_eq!(materials(&world), [1, 1, 1]);
-    while work(&world).await == Turn::Step {}
+    while run_key_maintenance(&world).await == Turn::Step {}
     assert_eq!(materials(&world), [2, 2, 2]);
-    go(&mut world, HOME);
+    switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
 }
@@ -452,9 +452,9 @@ async fn first_replica_creates_default_key() {
         })),
         other => other,
     });
-    under(&world, "s", "").await.unwrap();
+    create_secret_with_key(&world, "s", "").await.unwrap();
     replicate(&world, "s", ABROAD, None).await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     assert_eq!(metadata(&world, "alias/aws/secretsmanager").await.unwrap().key_manager, "AWS");
     assert_eq!(value(&world, "s").await.unwrap(), "one");
 }

@@ -39,22 +39,22 @@ async fn key_rotates_automatically_after_its_period() {
     let first = status().await;
     assert_eq!((first.key_rotation_enabled, first.rotation_period_in_days), (true, Some(90)));
     world.pass_days(89);
-    assert_eq!(work(&world).await, Turn::Nothing);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing);
     disable(&world, &key).await.unwrap();
     world.pass_days(2);
-    assert_eq!(work(&world).await, Turn::Nothing);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing);
     enable(&world, &key).await.unwrap();
-    assert_eq!(work(&world).await, Turn::Step);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Step);
     let record = world.trail.records().pop().unwrap().record;
     assert_eq!((record.action.as_str(), record.resources[0].name.as_ref()), ("kms:RotateKey", Some(&key)));
     assert!(status().await.next_rotation_date > first.next_rotation_date);
     let input = ListKeyRotationsInput { key_id: text(&key), ..Default::default() };
     let rotations = world.read::<ListKeyRotations>(input).await.unwrap().rotations;
     assert_eq!((rotations.len(), rotations[0].rotation_type), (1, Some("AUTOMATIC")));
-    while work(&world).await == Turn::Step {}
+    while run_key_maintenance(&world).await == Turn::Step {}
     world.write::<DisableKeyRotation>(DisableKeyRotationInput { key_id: text(&key) }).await.unwrap();
     world.pass_days(400);
-    assert_eq!(work(&world).await, Turn::Nothing);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing);
     assert!(!status().await.key_rotation_enabled);
 }
 
@@ -65,7 +65,7 @@ async fn rewrap_after_rotation_is_resumable() {
     let key = new_key(&world).await;
     world.create("other", Some("free")).await.unwrap();
     for number in 0..SECRETS {
-        under(&world, &format!("s{number}"), &key.key_id).await.unwrap();
+        create_secret_with_key(&world, &format!("s{number}"), &key.key_id).await.unwrap();
     }
     rotate(&world, &key.key_id).await.unwrap();
     let job = |world: &World| {
@@ -73,7 +73,7 @@ async fn rewrap_after_rotation_is_resumable() {
         let key = state.encryption_key(&key.key_id.parse().unwrap()).unwrap();
         state.rewrap_job(key).unwrap().as_ref().clone()
     };
-    assert_eq!(work(&world).await, Turn::Step);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Step);
     let begun = job(&world);
     let id = begun.key;
     assert!((1..SECRETS as u64).contains(&begun.rewrapped) && begun.finished.is_none(), "{begun:?}");
@@ -84,12 +84,12 @@ async fn rewrap_after_rotation_is_resumable() {
         let change = state::KeyChange::Policy(policy.into());
         replication.commit(state::Command::ChangeKey(state::ChangeKey { key: id, change })).unwrap();
     });
-    assert_eq!(work(&world).await, Turn::Failed);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Failed);
     assert_eq!(job(&world), begun);
     disable(&world, &key.key_id).await.unwrap();
-    assert_eq!(work(&world).await, Turn::Nothing);
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing);
     enable(&world, &key.key_id).await.unwrap();
-    while work(&world).await == Turn::Step {
+    while run_key_maintenance(&world).await == Turn::Step {
         assert_eq!(value(&world, "s0").await.unwrap(), "one");
         assert_eq!(value(&world, &format!("s{}", SECRETS - 1)).await.unwrap(), "one");
     }

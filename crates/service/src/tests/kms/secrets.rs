@@ -6,7 +6,7 @@ use super::*;
 async fn lagging_node_rejects_disabled_key() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
-    under(&world, "s", &key).await.unwrap();
+    create_secret_with_key(&world, "s", &key).await.unwrap();
     let blob = encrypt(&world, &key, &[]).await.unwrap();
     // This read puts the key material in the node's cache.
     assert_eq!(value(&world, "s").await.unwrap(), "one");
@@ -28,18 +28,18 @@ async fn lagging_node_rejects_disabled_key() {
 async fn secret_access_follows_key_state() {
     let world = World::new();
     let key = new_key(&world).await;
-    name(&world, ALIAS, &key.key_id).await.unwrap();
+    create_alias(&world, ALIAS, &key.key_id).await.unwrap();
     world.create("other", Some("free")).await.unwrap();
     for (number, form) in
         [&key.key_id, &key.arn, ALIAS, "arn:aws:kms:us-east-1:123456789012:alias/app"].into_iter().enumerate()
     {
         let name = format!("s{number}");
-        under(&world, &name, form).await.unwrap();
+        create_secret_with_key(&world, &name, form).await.unwrap();
         // The key ID is returned in the form in which it was given.
         assert_eq!(world.describe(&name).await.unwrap().kms_key_id.as_deref(), Some(form));
         assert_eq!(keys_of_versions(&world, &name).await, [vec![key.arn.clone()]]);
     }
-    assert_eq!(code(under(&world, "none", "alias/none").await), Some(ErrorCode::InvalidParameter));
+    assert_eq!(code(create_secret_with_key(&world, "none", "alias/none").await), Some(ErrorCode::InvalidParameter));
     for refused in [ErrorCode::InvalidParameter, ErrorCode::PreconditionNotMet] {
         match refused {
             ErrorCode::InvalidParameter => disable(&world, &key.key_id).await.unwrap(),
@@ -47,7 +47,7 @@ async fn secret_access_follows_key_state() {
         }
         assert_eq!(code(value(&world, "s0").await), Some(ErrorCode::DecryptionFailure));
         assert_eq!(code(world.put("s0", &token("v2"), "two", &[]).await), Some(ErrorCode::EncryptionFailure));
-        assert_eq!(code(under(&world, "new", &key.key_id).await), Some(refused));
+        assert_eq!(code(create_secret_with_key(&world, "new", &key.key_id).await), Some(refused));
         let batch = BatchGetSecretValueInput {
             secret_id_list: Some(vec!["other".to_owned(), "s0".to_owned()]),
             ..Default::default()
@@ -77,12 +77,12 @@ async fn secret_access_follows_key_state() {
 async fn key_change_frees_secret_from_old_key() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
-    under(&world, "s", &old.key_id).await.unwrap();
+    create_secret_with_key(&world, "s", &old.key_id).await.unwrap();
     for version in ["v2", "v3"] {
         world.put("s", &token(version), version, &[]).await.unwrap();
     }
     let versions_before = keys_of_versions(&world, "s").await.len();
-    move_to(&world, "s", &new.arn).await.unwrap();
+    change_secret_key(&world, "s", &new.arn).await.unwrap();
     disable(&world, &old.key_id).await.unwrap();
     assert_eq!(value(&world, "s").await.unwrap(), "v3");
     let previous = world.get_version("s", None, Some("AWSPREVIOUS")).await.unwrap();
@@ -94,7 +94,7 @@ async fn key_change_frees_secret_from_old_key() {
     assert_eq!(listed, [vec![old.arn], vec![new.arn.clone()], vec![new.arn.clone()]]);
     assert_eq!(versions_before, listed.len());
 
-    move_to(&world, "s", "").await.unwrap();
+    change_secret_key(&world, "s", "").await.unwrap();
     assert_eq!(world.describe("s").await.unwrap().kms_key_id, None);
     disable(&world, &new.key_id).await.unwrap();
     assert_eq!(value(&world, "s").await.unwrap(), "v3");
@@ -105,10 +105,10 @@ async fn key_change_frees_secret_from_old_key() {
 async fn leaving_unusable_key_requires_new_value() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
-    under(&world, "s", &old.key_id).await.unwrap();
+    create_secret_with_key(&world, "s", &old.key_id).await.unwrap();
     disable(&world, &old.key_id).await.unwrap();
     // Otherwise the secret would report a key that does not encrypt its value.
-    assert_eq!(code(move_to(&world, "s", &new.key_id).await), Some(ErrorCode::DecryptionFailure));
+    assert_eq!(code(change_secret_key(&world, "s", &new.key_id).await), Some(ErrorCode::DecryptionFailure));
     assert_eq!(world.describe("s").await.unwrap().kms_key_id, Some(old.key_id.clone()));
     let update = UpdateSecretInput {
         secret_id: text("s"),
@@ -139,7 +139,7 @@ async fn undecryptable_version_does_not_block_rewrapping_others() {
     for is_gone in [false, true] {
         let world = World::new();
         let (shut, old, new) = (new_key(&world).await, new_key(&world).await, new_key(&world).await);
-        under(&world, "s", &shut.key_id).await.unwrap();
+        create_secret_with_key(&world, "s", &shut.key_id).await.unwrap();
         disable(&world, &shut.key_id).await.unwrap();
         let update = async |key: &str, version: &str| {
             let update = UpdateSecretInput {
@@ -155,7 +155,7 @@ async fn undecryptable_version_does_not_block_rewrapping_others() {
         match is_gone {
             true => {
                 destroy(&world, &shut).await;
-                move_to(&world, "s", &new.key_id).await.unwrap();
+                change_secret_key(&world, "s", &new.key_id).await.unwrap();
             }
             false => update(&new.key_id, "v3").await,
         }
@@ -170,7 +170,7 @@ async fn undecryptable_version_does_not_block_rewrapping_others() {
 async fn concurrent_key_change_reencrypts_written_value() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
-    under(&world, "s", &old.key_id).await.unwrap();
+    create_secret_with_key(&world, "s", &old.key_id).await.unwrap();
     let state = world.state();
     let target = state.secrets_from(state::SecretUid(0)).last().unwrap().arn.clone();
     let arn = new.arn.clone();
@@ -218,7 +218,7 @@ async fn first_secret_creates_default_key() {
 async fn concurrently_moved_alias_is_resolved_again() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
-    name(&world, ALIAS, &old.key_id).await.unwrap();
+    create_alias(&world, ALIAS, &old.key_id).await.unwrap();
     let moves = |world: &World, to: &KeyMetadata| {
         let key = to.key_id.parse().unwrap();
         world.before_next_proposal(move |replication| {
@@ -228,10 +228,10 @@ async fn concurrently_moved_alias_is_resolved_again() {
         });
     };
     moves(&world, &new);
-    under(&world, "s", ALIAS).await.unwrap();
+    create_secret_with_key(&world, "s", ALIAS).await.unwrap();
     assert_eq!(keys_of_versions(&world, "s").await, [[new.arn]]);
     moves(&world, &old);
-    move_to(&world, "s", ALIAS).await.unwrap();
+    change_secret_key(&world, "s", ALIAS).await.unwrap();
     assert_eq!(keys_of_versions(&world, "s").await, [[old.arn]]);
 }
 
@@ -246,10 +246,10 @@ async fn unusable_key_is_evicted_from_cache() {
         std::sync::Arc::downgrade(&world.pipeline.vault().material(key, 1).unwrap())
     };
     let kept = opened();
-    world.pipeline.vault().forget_unusable(&world.state());
+    world.pipeline.vault().evict_unusable(&world.state());
     assert!(kept.upgrade().is_some());
     disable(&world, &key).await.unwrap();
-    world.pipeline.vault().forget_unusable(&world.state());
+    world.pipeline.vault().evict_unusable(&world.state());
     assert!(kept.upgrade().is_none());
     enable(&world, &key).await.unwrap();
     assert!(decrypt(&world, None, &blob, &[]).await.is_ok());

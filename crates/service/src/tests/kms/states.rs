@@ -14,7 +14,7 @@ async fn created_key_has_requested_metadata() {
     assert_eq!(made.arn, format!("arn:aws:kms:us-east-1:123456789012:key/{}", made.key_id));
     assert_eq!((made.enabled, made.key_state, made.key_manager), (true, "Enabled", "CUSTOMER"));
     assert_eq!(made.current_key_material_id.as_ref().unwrap().len(), 64);
-    name(&world, ALIAS, &made.key_id).await.unwrap();
+    create_alias(&world, ALIAS, &made.key_id).await.unwrap();
     for form in [&made.key_id, &made.arn, ALIAS, "arn:aws:kms:us-east-1:123456789012:alias/app"] {
         assert_eq!(metadata(&world, form).await.unwrap(), made, "{form}");
     }
@@ -87,8 +87,8 @@ async fn operations_follow_key_state_table() {
         for (state, expected) in expected.into_iter().enumerate() {
             let world = World::new();
             let (key, other) = (new_key(&world).await.key_id, new_key(&world).await.key_id);
-            name(&world, ALIAS, &key).await.unwrap();
-            name(&world, "alias/other", &other).await.unwrap();
+            create_alias(&world, ALIAS, &key).await.unwrap();
+            create_alias(&world, "alias/other", &other).await.unwrap();
             let blob = encrypt(&world, &key, &[]).await.unwrap();
             let others = encrypt(&world, &other, &[]).await.unwrap();
             let grant_id = grant(&world, &key, None, false).await.unwrap().1;
@@ -106,7 +106,7 @@ async fn operations_follow_key_state_table() {
                 "re-encrypt from" => re_encrypt(&world, &blob, &other).await.map(drop),
                 "re-encrypt to" => re_encrypt(&world, &others, &key).await.map(drop),
                 "data key" => data_key(&world, &key).await,
-                "hidden data key" => hidden_data_key(&world, &key).await,
+                "hidden data key" => data_key_without_plaintext(&world, &key).await,
                 "create grant" => grant(&world, &key, None, false).await.map(drop),
                 "enable rotation" => {
                     let input = EnableKeyRotationInput { key_id: id, rotation_period_in_days: Some(90) };
@@ -121,7 +121,7 @@ async fn operations_follow_key_state_table() {
                 "disable" => disable(&world, &key).await,
                 "schedule deletion" => schedule(&world, &key).await,
                 "cancel deletion" => cancel(&world, &key).await,
-                "create alias" => name(&world, "alias/new", &key).await,
+                "create alias" => create_alias(&world, "alias/new", &key).await,
                 "update alias" => {
                     let input = UpdateAliasInput { alias_name: text("alias/other"), target_key_id: id };
                     world.write::<UpdateAlias>(input).await
@@ -203,7 +203,7 @@ async fn aws_managed_key_rejects_direct_use() {
     assert_eq!(code(disable(&world, &own.key_id).await), denied);
     assert_eq!(code(schedule(&world, &own.key_id).await), denied);
     assert_eq!(code(rotate(&world, &own.key_id).await), denied);
-    assert_eq!(code(name(&world, ALIAS, &own.key_id).await), denied);
+    assert_eq!(code(create_alias(&world, ALIAS, &own.key_id).await), denied);
     let input = GetKeyPolicyInput { key_id: text(&own.key_id), policy_name: None };
     assert!(world.read::<GetKeyPolicy>(input).await.unwrap().policy.contains("kms:ViaService"));
 }

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use api::audit::{LookupAttributeInput, LookupEventsInput, SearchEventsInput};
 use api::{Output, Value as Told, Writer};
 use audit::{
-    ActorKind, Attribute, Kind, Located, NodeTrail, Page, Record, Search, Ticket, Trail, TrailFuture, TrailOptions,
-    Unavailable, Value,
+    ActorKind, Attribute, Kind, LocatedRecord, NodeTrail, Page, Record, Search, Ticket, Trail, TrailFuture,
+    TrailOptions, Unavailable, Value,
 };
 use types::{ApiError, ErrorCode, NodeId, Timestamp};
 
@@ -27,27 +27,27 @@ use crate::tests::support::world::{
 };
 
 /// An audit trail whose writes fail.
-struct Full {
+struct FullTrail {
     /// Whether `ready` reports the failure in advance.
     is_known: AtomicBool,
 }
 
 const REASON: &str = "the disk is full";
 
-impl Trail for Full {
+impl Trail for FullTrail {
     fn ready(&self) -> Result<(), Unavailable> {
         if self.is_known.load(Ordering::Relaxed) { Err(Unavailable(REASON.to_owned())) } else { Ok(()) }
     }
 
     fn add(&self, _: Record) -> Ticket {
-        Ticket::ended(Err(Unavailable(REASON.to_owned())))
+        Ticket::completed(Err(Unavailable(REASON.to_owned())))
     }
 
-    fn ends(&self) -> BTreeMap<NodeId, u64> {
+    fn last_sequences(&self) -> BTreeMap<NodeId, u64> {
         BTreeMap::new()
     }
 
-    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&LocatedRecord) -> bool) -> Result<u64, Unavailable> {
         Ok(after)
     }
 
@@ -72,7 +72,7 @@ fn shown(text: &str) -> Value {
 async fn failed_audit_blocks_reads_and_writes() {
     let mut world = World::new();
     world.create("db", Some("one")).await.unwrap();
-    let full = Arc::new(Full { is_known: AtomicBool::new(true) });
+    let full = Arc::new(FullTrail { is_known: AtomicBool::new(true) });
     world.pipeline.recording.trail = full.clone();
     let is_told = |error: ApiError, code| {
         assert_eq!(error.code, code, "{error}");
@@ -97,26 +97,26 @@ async fn failed_audit_blocks_reads_and_writes() {
 }
 
 /// An audit trail whose process crashes after writing intent records and before writing outcomes.
-struct CutOff(NodeTrail);
+struct CrashingTrail(NodeTrail);
 
-impl Trail for CutOff {
+impl Trail for CrashingTrail {
     fn add(&self, _: Record) -> Ticket {
-        Ticket::ended(Ok(()))
+        Ticket::completed(Ok(()))
     }
 
-    fn has_beginnings(&self) -> bool {
-        self.0.has_beginnings()
+    fn intents_enabled(&self) -> bool {
+        self.0.intents_enabled()
     }
 
     fn begin(&self, beginning: &Record) -> Option<Ticket> {
         self.0.begin(beginning)
     }
 
-    fn ends(&self) -> BTreeMap<NodeId, u64> {
+    fn last_sequences(&self) -> BTreeMap<NodeId, u64> {
         BTreeMap::new()
     }
 
-    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable> {
+    fn each_after(&self, _: NodeId, after: u64, _: &mut dyn FnMut(&LocatedRecord) -> bool) -> Result<u64, Unavailable> {
         Ok(after)
     }
 
@@ -136,7 +136,7 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
         now: || START,
     };
     let trail = NodeTrail::open(dir.join("audit"), NodeId(1), world.barrier.clone(), options).unwrap();
-    trail.write_beginnings(|| true);
+    trail.enable_intents(|| true);
     trail
 }
 
@@ -145,7 +145,7 @@ async fn read_interrupted_by_crash_is_audited_once() {
     let (dir, mut people) = (tempfile::tempdir().unwrap(), People::new());
     people.world.create("prod/db", Some("one")).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
-    people.world.pipeline.recording.trail = Arc::new(CutOff(on_disk(dir.path(), &people.world)));
+    people.world.pipeline.recording.trail = Arc::new(CrashingTrail(on_disk(dir.path(), &people.world)));
     people.get("prod/db").await.unwrap();
 
     let everything = Search {
@@ -162,14 +162,14 @@ async fn read_interrupted_by_crash_is_audited_once() {
         people.world.pipeline.recording.trail = people.world.trail.clone();
         let trail = Arc::new(on_disk(dir.path(), &people.world));
         people.world.pipeline.recording.trail = trail.clone();
-        people.world.pipeline.recording.end_unfinished(&people.world.state());
+        people.world.pipeline.recording.complete_interrupted(&people.world.state());
         if start == 2 {
             people.get("prod/db").await.unwrap();
         }
         trail.flush().durable().await.unwrap();
         let found = trail.find(&everything).await.unwrap().records;
         let unknown: Vec<_> = found.iter().filter(|located| located.record.failure.is_some()).collect();
-        let [Located { record, .. }] = &unknown[..] else { panic!("start {start}: {found:?}") };
+        let [LocatedRecord { record, .. }] = &unknown[..] else { panic!("start {start}: {found:?}") };
         assert_eq!(found.len(), if start == 1 { 1 } else { 2 }, "{found:?}");
         assert_eq!(record.failure.as_ref().unwrap().code, "OutcomeUnknown");
         assert_eq!((record.actor.kind, record.actor.name.as_deref()), (ActorKind::User, Some("ann")));
@@ -348,18 +348,18 @@ async fn lookup_supports_cloudtrail_attributes() {
 }
 
 /// Looks up events as the user.
-async fn look_up(people: &People, change: impl FnOnce(&mut LookupEventsInput)) -> Result<Answer, ApiError> {
+async fn look_up(people: &People, change: impl FnOnce(&mut LookupEventsInput)) -> Result<EventIdPage, ApiError> {
     let mut input = LookupEventsInput::default();
     change(&mut input);
-    people.read::<LookupEvents>(input).await.map(|events| answer(&events))
+    people.read::<LookupEvents>(input).await.map(|events| event_id_page(&events))
 }
 
 /// Event IDs and the token for the next page.
-type Answer = (Vec<String>, Option<String>);
+type EventIdPage = (Vec<String>, Option<String>);
 
-fn answer(events: &dyn Output) -> Answer {
+fn event_id_page(events: &dyn Output) -> EventIdPage {
     #[derive(Default)]
-    struct Reader(Answer);
+    struct Reader(EventIdPage);
 
     impl Writer for Reader {
         fn is_aws(&self) -> bool {
@@ -461,5 +461,5 @@ async fn only_operators_search_all_accounts() {
     people.allow_all(r#"{"Effect":"Allow","Action":["cloudtrail:*","conclave:DescribeEvents"],"Resource":"*"}"#);
     assert!(people.read::<SearchEvents>(search(true)).await.is_ok());
     let errors = SearchEventsInput { error_code: text("AccessDenied"), ..Default::default() };
-    assert_eq!(answer(&people.read::<SearchEvents>(errors).await.ok().unwrap()).0.len(), 1);
+    assert_eq!(event_id_page(&people.read::<SearchEvents>(errors).await.ok().unwrap()).0.len(), 1);
 }

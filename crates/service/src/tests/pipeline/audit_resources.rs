@@ -39,7 +39,7 @@ fn fill(message: &Message, input: &mut dyn Input, value: &str) {
         match input.slot(place).unwrap() {
             Slot::Text(given) => *given = text(value),
             Slot::Texts(texts) => *texts = Some(vec![value.to_owned(); 3]),
-            Slot::Whole(number) => *number = Some(7),
+            Slot::Integer(number) => *number = Some(7),
             Slot::One(structure) => fill(field.message.unwrap(), structure.fill(), value),
             Slot::Many(structures) => fill(field.message.unwrap(), structures.push(), value),
             mut other => other.fill(),
@@ -54,7 +54,7 @@ async fn denied_record(world: &World, operation: &'static Operation, value: &str
     let mut record = world.pipeline.open_record(action_of(operation), &world.caller);
     record.principal = Some(Principal::Root(account()));
     record.decision = Some(Decision::without_policy(Effect::Deny, policy::Layer::Identity));
-    record.asked(operation, request.input());
+    record.capture_request(operation, request.input());
     record.end::<()>(Err(ErrorCode::AccessDenied.into())).await.unwrap_err();
     last(world)
 }
@@ -112,7 +112,7 @@ async fn padded_policy_is_recorded_with_its_statements() {
     for expected in [
         ("secretId".to_owned(), Value::Text("db".to_owned())),
         ("resourcePolicy".to_owned(), Value::Text(policy.replace('界', "?"))),
-        ("truncated".to_owned(), Value::Flag(true)),
+        ("truncated".to_owned(), Value::Bool(true)),
     ] {
         assert!(record.parameters.contains(&expected), "{}", expected.0);
     }
@@ -127,7 +127,7 @@ async fn client_ca_record_has_fingerprint_and_subject() {
     people.write::<SetClientAuthority>(input).await.unwrap_err();
     let (record, (fingerprint, _)) = (last(&people.world), net::pki::fingerprints_and_subjects(pem).remove(0));
     assert_eq!(record.resources[0].arn, format!("arn:aws:conclave:::client-ca/{fingerprint}"));
-    assert!(record.parameters.contains(&("trusted".to_owned(), Value::Flag(true))));
+    assert!(record.parameters.contains(&("trusted".to_owned(), Value::Bool(true))));
     assert!(format!("{:?}", record.parameters).contains("CN=Intruder CA"), "{record:?}");
 }
 

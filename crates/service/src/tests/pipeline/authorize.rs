@@ -366,7 +366,7 @@ async fn resource_policy_combines_with_identity_policy() {
     people.get("db").await.unwrap();
     people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
     people.change(IdentityChange::DeleteUser(people.user)).unwrap();
-    people.make_user(id(IdentityKind::User, b'C'));
+    people.create_user(id(IdentityKind::User, b'C'));
     assert!(denied(people.get("db").await).is_some());
 }
 

@@ -16,7 +16,7 @@ const BLUE: &str = r#"{"Effect":"Allow","Action":"secretsmanager:*","Resource":"
     {"Effect":"Allow","Action":"conclave:StaleRead","Resource":"*"}"#;
 
 /// Creates a secret tagged for the blue team, to which the user belongs.
-async fn of_the_blue_team() -> (People, impl Fn(&str) -> Command) {
+async fn blue_team_secret() -> (People, impl Fn(&str) -> Command) {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     let target = people.world.describe("db").await.unwrap().arn;
@@ -31,7 +31,7 @@ async fn of_the_blue_team() -> (People, impl Fn(&str) -> Command) {
 
 #[tokio::test]
 async fn removed_tag_does_not_authorize_write() {
-    let (people, tag) = of_the_blue_team().await;
+    let (people, tag) = blue_team_secret().await;
     people.put_value("db", "second").await.unwrap();
     let red = tag("red");
     people.world.before_next_proposal(move |cluster| drop(cluster.commit(red).unwrap()));
@@ -46,7 +46,7 @@ async fn removed_tag_does_not_authorize_write() {
 
 #[tokio::test]
 async fn removed_tag_does_not_authorize_stale_read() {
-    let (mut people, tag) = of_the_blue_team().await;
+    let (mut people, tag) = blue_team_secret().await;
     people.world.pipeline.relaxed_reads =
         RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
     people.ann.consistency = Some("stale; max-age=60".to_owned());
@@ -58,7 +58,7 @@ async fn removed_tag_does_not_authorize_stale_read() {
 
 #[tokio::test]
 async fn stale_read_respects_resource_policy_deny() {
-    let (mut people, tag) = of_the_blue_team().await;
+    let (mut people, tag) = blue_team_secret().await;
     let secret_id = people.world.describe("db").await.unwrap().arn;
     people.allow_all(r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*"],"Resource":"*"}"#);
     let red = r#"{"Effect":"Deny","Principal":"*","Action":"secretsmanager:GetSecretValue","Resource":"*",
@@ -101,7 +101,7 @@ async fn new_key_alias_can_deny_write() {
 
 #[tokio::test]
 async fn tagging_cannot_remove_own_access() {
-    let (people, _) = of_the_blue_team().await;
+    let (people, _) = blue_team_secret().await;
     let tag = async |key: &str, value: &str| {
         let tags = Some(vec![TagInput { key: text(key), value: text(value) }]);
         people.write::<TagResource>(TagResourceInput { secret_id: text("db"), tags }).await

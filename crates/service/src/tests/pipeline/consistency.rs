@@ -6,7 +6,7 @@ use state::{Binding, CertificateName, Holder, Record};
 use types::{ApiError, ErrorCode};
 
 use crate::pipeline::Read;
-use crate::pipeline::caller::Answer;
+use crate::pipeline::caller::ServiceResponse;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::secrets::messages::{
     DescribeSecretInput, GetRandomPasswordInput, GetSecretValueInput, ListSecretVersionIdsInput, ListSecretsInput,
@@ -18,7 +18,7 @@ const STALE: &str = "stale; max-age=60";
 
 /// Returns a node that has not yet applied the value `new` of the secret `s`, with a caller that requests
 /// `consistency`.
-async fn behind(consistency: &str) -> World {
+async fn lagging_world(consistency: &str) -> World {
     let mut world = World::new();
     world.create_with("s", &token("v1"), Some("old")).await.unwrap();
     world.lag();
@@ -27,11 +27,11 @@ async fn behind(consistency: &str) -> World {
     world
 }
 
-fn switched_on() -> RelaxedReads {
+fn all_enabled() -> RelaxedReads {
     RelaxedReads { lease: true, stale_max_age: Some(Duration::from_secs(3_600)) }
 }
 
-async fn answer<U: Read>(world: &World, input: U::Input) -> Result<Answer<U::Output>, ApiError> {
+async fn read_with_age<U: Read>(world: &World, input: U::Input) -> Result<ServiceResponse<U::Output>, ApiError> {
     world.pipeline.read::<U>(&world.caller, input).await
 }
 
@@ -41,7 +41,7 @@ fn secret_id() -> Option<String> {
 
 async fn value(world: &World) -> Result<(Vec<u8>, Option<Duration>), ApiError> {
     let input = GetSecretValueInput { secret_id: secret_id(), ..GetSecretValueInput::default() };
-    let answer = answer::<GetSecretValue>(world, input).await?;
+    let answer = read_with_age::<GetSecretValue>(world, input).await?;
     let bytes = match answer.output.value {
         crate::pipeline::vault::SecretValue::String(value) | crate::pipeline::vault::SecretValue::Binary(value) => {
             value
@@ -53,14 +53,14 @@ async fn value(world: &World) -> Result<(Vec<u8>, Option<Duration>), ApiError> {
 #[tokio::test]
 async fn disabled_read_mode_is_rejected_with_config_key() {
     for (consistency, key) in [("stale", "stale_max_age_ms"), (STALE, "stale_max_age_ms"), ("lease", "lease")] {
-        let mut world = behind(consistency).await;
+        let mut world = lagging_world(consistency).await;
         let error = value(&world).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidRequest);
         assert!(error.message.contains("switched off") && error.message.contains(key), "{}", error.message);
         // Enabling one mode does not enable the other.
         world.pipeline.relaxed_reads = match consistency {
-            "lease" => RelaxedReads { lease: false, ..switched_on() },
-            _ => RelaxedReads { stale_max_age: None, ..switched_on() },
+            "lease" => RelaxedReads { lease: false, ..all_enabled() },
+            _ => RelaxedReads { stale_max_age: None, ..all_enabled() },
         };
         assert_eq!(value(&world).await.unwrap_err().code, ErrorCode::InvalidRequest);
     }
@@ -68,8 +68,8 @@ async fn disabled_read_mode_is_rejected_with_config_key() {
 
 #[tokio::test]
 async fn stale_read_returns_old_data_with_age() {
-    let mut world = behind(STALE).await;
-    world.pipeline.relaxed_reads = switched_on();
+    let mut world = lagging_world(STALE).await;
+    world.pipeline.relaxed_reads = all_enabled();
     assert_eq!(value(&world).await.unwrap(), (b"old".to_vec(), Some(AGE)));
     world.caller.consistency = Some("stale; max-age=4".to_owned());
     assert_eq!(value(&world).await.unwrap(), (b"new".to_vec(), Some(Duration::ZERO)));
@@ -78,7 +78,7 @@ async fn stale_read_returns_old_data_with_age() {
 #[tokio::test]
 async fn max_age_is_capped_by_node_config() {
     for consistency in ["stale", STALE] {
-        let mut world = behind(consistency).await;
+        let mut world = lagging_world(consistency).await;
         world.pipeline.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(AGE / 2) };
         assert_eq!(value(&world).await.unwrap().0, b"new");
     }
@@ -87,8 +87,8 @@ async fn max_age_is_capped_by_node_config() {
 #[tokio::test]
 async fn default_and_lease_reads_are_linearizable() {
     for consistency in [None, Some("linearizable"), Some("lease")] {
-        let mut world = behind("stale").await;
-        world.pipeline.relaxed_reads = switched_on();
+        let mut world = lagging_world("stale").await;
+        world.pipeline.relaxed_reads = all_enabled();
         world.caller.consistency = consistency.map(str::to_owned);
         assert_eq!(value(&world).await.unwrap(), (b"new".to_vec(), None));
     }
@@ -96,13 +96,13 @@ async fn default_and_lease_reads_are_linearizable() {
 
 #[tokio::test]
 async fn invalid_consistency_is_reported_after_authentication() {
-    let mut world = behind("eventual").await;
-    world.pipeline.relaxed_reads = switched_on();
+    let mut world = lagging_world("eventual").await;
+    world.pipeline.relaxed_reads = all_enabled();
     let error = value(&world).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Validation);
     assert!(error.message.contains("x-conclave-consistency") && !error.message.contains("eventual"));
     assert_eq!(world.put("s", &token("v3"), "x", &[]).await.unwrap_err().code, ErrorCode::Validation);
-    let password = answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await;
+    let password = read_with_age::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await;
     assert_eq!(password.unwrap_err().code, ErrorCode::Validation);
     world.caller.credential = crate::pipeline::caller::Credential::Certificate("urn:conclave:user/other".to_owned());
     assert_eq!(value(&world).await.unwrap_err().code, ErrorCode::UnrecognizedClient);
@@ -110,29 +110,30 @@ async fn invalid_consistency_is_reported_after_authentication() {
 
 #[tokio::test]
 async fn only_secret_reads_can_be_stale() {
-    let mut world = behind(STALE).await;
-    world.pipeline.relaxed_reads = switched_on();
-    let described = answer::<DescribeSecret>(&world, DescribeSecretInput { secret_id: secret_id() }).await.unwrap();
+    let mut world = lagging_world(STALE).await;
+    world.pipeline.relaxed_reads = all_enabled();
+    let described =
+        read_with_age::<DescribeSecret>(&world, DescribeSecretInput { secret_id: secret_id() }).await.unwrap();
     assert_eq!((described.age, described.output.version_ids_to_stages.len()), (Some(AGE), 1));
-    let listed = answer::<ListSecrets>(&world, ListSecretsInput::default()).await.unwrap();
+    let listed = read_with_age::<ListSecrets>(&world, ListSecretsInput::default()).await.unwrap();
     assert_eq!((listed.age, listed.output.secrets.len()), (Some(AGE), 1));
     let input = ListSecretVersionIdsInput { secret_id: secret_id(), ..ListSecretVersionIdsInput::default() };
-    let versions = answer::<ListSecretVersionIds>(&world, input).await.unwrap();
+    let versions = read_with_age::<ListSecretVersionIds>(&world, input).await.unwrap();
     assert_eq!((versions.age, versions.output.versions.len()), (Some(AGE), 1));
 
-    let password = answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.unwrap();
+    let password = read_with_age::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.unwrap();
     assert_eq!(password.age, None);
     // An operation that has no relaxed mode ignores the header, even if the mode is disabled.
     world.pipeline.relaxed_reads = RelaxedReads::default();
-    assert!(answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.is_ok());
+    assert!(read_with_age::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.is_ok());
     world.put("s", &token("v3"), "newer", &[]).await.unwrap();
 }
 
 /// The caller has been deleted in the meantime.
 #[tokio::test]
 async fn stale_read_is_denied_to_revoked_caller() {
-    let mut world = behind(STALE).await;
-    world.pipeline.relaxed_reads = switched_on();
+    let mut world = lagging_world(STALE).await;
+    world.pipeline.relaxed_reads = all_enabled();
     value(&world).await.unwrap();
     world.cluster.lock().rewrite(|record| match record {
         Record::Binding(binding) => {
@@ -147,8 +148,8 @@ async fn stale_read_is_denied_to_revoked_caller() {
 #[tokio::test]
 async fn relaxed_reads_need_their_own_permission() {
     for (consistency, action) in [(STALE, "conclave:StaleRead"), ("lease", "conclave:LeaseRead")] {
-        let mut world = behind(consistency).await;
-        world.pipeline.relaxed_reads = switched_on();
+        let mut world = lagging_world(consistency).await;
+        world.pipeline.relaxed_reads = all_enabled();
         world.cluster.lock().commit(powerless_user(user_id())).unwrap();
         world.cluster.lock().rewrite(|record| match record {
             Record::Binding(binding) => {

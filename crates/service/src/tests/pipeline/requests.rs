@@ -7,7 +7,7 @@ use std::task::{Context, Waker};
 use state::{Command, DeleteMode, Owner, Record, RecordKind};
 use types::{ApiError, ErrorCode, Principal, SecretArn, limits};
 
-use crate::pipeline::audit::Ending;
+use crate::pipeline::audit::RequestOutcome;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::Credential;
 use crate::pipeline::consistency::RelaxedReads;
@@ -36,7 +36,7 @@ async fn certificate_and_signature_reach_same_account() {
     assert!(world.get("s").await.is_ok());
     world.put("s", &token("v2"), "two", &[]).await.unwrap();
     let root = Some(Principal::Root(account()));
-    assert!(world.seen().iter().all(|seen| seen.principal == root && seen.ending == Ending::Answered));
+    assert!(world.seen().iter().all(|seen| seen.principal == root && seen.ending == RequestOutcome::Succeeded));
 }
 
 #[tokio::test]
@@ -101,7 +101,9 @@ async fn denial_does_not_reveal_existence() {
         assert_eq!(world.force_delete(id).await.unwrap_err().code, ErrorCode::AccessDenied);
     }
     assert!(
-        world.seen()[1..].iter().all(|seen| seen.decided && seen.ending == Ending::Refused(ErrorCode::AccessDenied))
+        world.seen()[1..]
+            .iter()
+            .all(|seen| seen.decided && seen.ending == RequestOutcome::Failed(ErrorCode::AccessDenied))
     );
 }
 
@@ -228,16 +230,19 @@ async fn changed_access_key_rejects_old_secret() {
 async fn quorum_loss_and_lost_responses_are_reported() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
-    world.lose_answers();
+    world.lose_responses();
     let error = world.put("s", &token("v2"), "two", &[]).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::OutcomeUnknown);
     world.lose_quorum();
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::ServiceUnavailable);
     assert_eq!(world.put("s", &token("v2"), "two", &[]).await.unwrap_err().code, ErrorCode::ServiceUnavailable);
     assert_eq!(world.get("missing").await.unwrap_err().code, ErrorCode::ServiceUnavailable);
-    let endings: Vec<Ending> = world.seen().iter().map(|seen| seen.ending).collect();
-    let unavailable = Ending::Refused(ErrorCode::ServiceUnavailable);
-    assert_eq!(endings[1..], [Ending::Refused(ErrorCode::OutcomeUnknown), unavailable, unavailable, unavailable]);
+    let endings: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.ending).collect();
+    let unavailable = RequestOutcome::Failed(ErrorCode::ServiceUnavailable);
+    assert_eq!(
+        endings[1..],
+        [RequestOutcome::Failed(ErrorCode::OutcomeUnknown), unavailable, unavailable, unavailable]
+    );
 }
 
 #[tokio::test]
@@ -271,9 +276,9 @@ async fn abandoned_requests_are_still_audited() {
     assert_eq!(
         seen,
         [
-            ("secretsmanager:CreateSecret", Ending::Answered),
-            ("secretsmanager:GetSecretValue", Ending::Refused(ErrorCode::ResourceNotFound)),
-            ("secretsmanager:GetSecretValue", Ending::Abandoned),
+            ("secretsmanager:CreateSecret", RequestOutcome::Succeeded),
+            ("secretsmanager:GetSecretValue", RequestOutcome::Failed(ErrorCode::ResourceNotFound)),
+            ("secretsmanager:GetSecretValue", RequestOutcome::Abandoned),
         ]
     );
 }
@@ -424,6 +429,9 @@ async fn request_errors_require_authentication() {
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
         .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidSignature);
-    let endings: Vec<Ending> = world.seen().iter().map(|seen| seen.ending).collect();
-    assert_eq!(endings, [Ending::Refused(ErrorCode::Serialization), Ending::Refused(ErrorCode::InvalidSignature)]);
+    let endings: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.ending).collect();
+    assert_eq!(
+        endings,
+        [RequestOutcome::Failed(ErrorCode::Serialization), RequestOutcome::Failed(ErrorCode::InvalidSignature)]
+    );
 }

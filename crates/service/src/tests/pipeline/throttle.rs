@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use types::{AccessKeyId, ApiError, ErrorCode};
 
-use crate::pipeline::audit::Ending;
+use crate::pipeline::audit::RequestOutcome;
 use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Credential, SignatureCheck};
 use crate::pipeline::throttle::{Rate, ServiceLimits};
@@ -53,7 +53,8 @@ async fn throttled_request_is_audited_and_has_no_effect() {
         .await;
     assert_eq!(refused.unwrap_err().code, ErrorCode::Throttling);
     assert_eq!(world.cluster.lock().proposals, proposals);
-    let throttled = world.seen().into_iter().filter(|seen| seen.ending == Ending::Refused(ErrorCode::Throttling));
+    let throttled =
+        world.seen().into_iter().filter(|seen| seen.ending == RequestOutcome::Failed(ErrorCode::Throttling));
     assert!(throttled.clone().all(|seen| seen.principal.is_some() && !seen.decided));
     assert_eq!(throttled.count(), 3);
 }

@@ -9,18 +9,18 @@ use types::StagingLabel;
 use crate::rotation::RotationSettings;
 use crate::rotation::rotate_secret::RotateSecret;
 use crate::secrets::messages::RotateSecretInput;
-use crate::tests::support::rotation::{Act, Stage};
+use crate::tests::support::rotation::{RotationFixture, StepBehaviour};
 use crate::tests::support::world::{text, token};
 
 const STEPS: [Step; 4] = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
 
 #[tokio::test(start_paused = true)]
 async fn secret_rotates_end_to_end() {
-    let stage = Stage::new().await;
+    let stage = RotationFixture::new().await;
     for (round, start) in (2..).zip(["one", "two", "three"]) {
         stage.rotate(start).await;
-        assert_eq!(stage.ended().await, RotationResult::Succeeded);
-        stage.agrees(round).await;
+        assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+        stage.assert_consistent(round).await;
         assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token(start));
     }
     // The final step is a login with AWSCURRENT.
@@ -33,29 +33,29 @@ async fn secret_rotates_end_to_end() {
 
 #[tokio::test(start_paused = true)]
 async fn due_window_rotates_once() {
-    let stage = Stage::new().await;
-    stage.every(30).await;
-    stage.agrees(1).await;
+    let stage = RotationFixture::new().await;
+    stage.schedule_every(30).await;
+    stage.assert_consistent(1).await;
     stage.world.pass_days(29);
     stage.settle().await;
     assert_eq!(stage.job().unwrap().task, RotationTask::Test);
     // The rotation starts at some point in the first quarter of its due day.
     stage.world.pass_days(2);
-    let job = stage.until(|job| job.task == RotationTask::Rotate && !job.is_under_way()).await;
+    let job = stage.until(|job| job.task == RotationTask::Rotate && !job.is_in_progress()).await;
     assert!(job.until.is_some());
-    stage.agrees(2).await;
+    stage.assert_consistent(2).await;
     stage.settle().await;
-    stage.agrees(2).await;
+    stage.assert_consistent(2).await;
     stage.world.pass_days(31);
-    stage.until(|next| next.token != job.token && !next.is_under_way()).await;
-    stage.agrees(3).await;
+    stage.until(|next| next.token != job.token && !next.is_in_progress()).await;
+    stage.assert_consistent(3).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_step_retries_with_same_value() {
-    let stage = Stage::new().await;
-    stage.every(30).await;
-    (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, Act::Fail));
+    let stage = RotationFixture::new().await;
+    stage.schedule_every(30).await;
+    (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, StepBehaviour::Fail));
     stage.world.pass_days(31);
     let mut token = None;
     for (failures, minutes) in [(1, 1), (2, 5), (3, 25)] {
@@ -66,59 +66,59 @@ async fn failed_step_retries_with_same_value() {
         assert_eq!(stage.job().unwrap().failures, failures, "it was tried before its time");
         stage.world.pass_minutes(minutes + 1);
     }
-    let failed = stage.until(|job| !job.is_under_way()).await;
+    let failed = stage.until(|job| !job.is_in_progress()).await;
     assert_eq!(failed.ended.unwrap().1, RotationResult::Failed);
     assert_eq!(&*failed.last_failure.unwrap().reason, "told to fail");
     // AWSCURRENT is unchanged, and the new value is still pending.
     assert_eq!(stage.value().await, b"v1");
     let made = stage.world.get_version("a", None, Some("AWSPENDING")).await.unwrap().value;
     stage.world.pass_days(1);
-    let again = stage.ends(RotationResult::Succeeded).await;
+    let again = stage.wait_until_finished_with(RotationResult::Succeeded).await;
     assert_eq!(Some(again.token), token);
     assert_eq!(stage.value().await, made.plaintext().expose_secret());
-    stage.agrees(2).await;
+    stage.assert_consistent(2).await;
     let events = stage.events.0.lock().unwrap().clone();
     assert!(events.contains(&"RotationFailed") && events.contains(&"TestRotationSucceeded"), "{events:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn changed_password_is_retried_before_next_window() {
-    let stage = Stage::new().await;
+    let stage = RotationFixture::new().await;
     stage.fail_at_test("one").await;
     assert_ne!(stage.value().await, stage.password());
     stage.settle().await;
-    assert!(!stage.job().unwrap().is_under_way(), "it was taken up before its time");
+    assert!(!stage.job().unwrap().is_in_progress(), "it was taken up before its time");
     stage.world.pass_minutes(26);
-    stage.ends(RotationResult::Succeeded).await;
-    stage.agrees(2).await;
+    stage.wait_until_finished_with(RotationResult::Succeeded).await;
+    stage.assert_consistent(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn fast_leader_clock_neither_starts_nor_blocks_rotation() {
-    let stage = Stage::new().await;
-    stage.every(30).await;
+    let stage = RotationFixture::new().await;
+    stage.schedule_every(30).await;
     // Advance only the clocks of the nodes that can lead, not the quorum's.
-    stage.world.pass_days_here(31);
+    stage.world.pass_days_locally(31);
     stage.settle().await;
     assert_eq!(stage.job().unwrap().task, RotationTask::Test);
-    stage.agrees(1).await;
+    stage.assert_consistent(1).await;
 
     // Once the clock is corrected, a change stamped 400 days ahead counts as long past.
-    let stage = Stage::new().await;
-    stage.every(30).await;
+    let stage = RotationFixture::new().await;
+    stage.schedule_every(30).await;
     stage.world.set_leader_ahead(400);
     stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
     stage.rotator.set_password(&stage.arn(), b"mine");
     stage.world.set_leader_ahead(0);
     stage.world.pass_days(1);
-    stage.until(|job| job.task == RotationTask::Rotate && !job.is_under_way()).await;
-    stage.agrees(3).await;
+    stage.until(|job| job.task == RotationTask::Rotate && !job.is_in_progress()).await;
+    stage.assert_consistent(3).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn hanging_rotator_times_out() {
-    let stage = Stage::new().await;
-    for act in [Act::HangBefore, Act::HangAfter] {
+    let stage = RotationFixture::new().await;
+    for act in [StepBehaviour::HangBefore, StepBehaviour::HangAfter] {
         stage.rotator.then(Step::SetSecret, act);
     }
     stage.rotate("one").await;
@@ -128,40 +128,40 @@ async fn hanging_rotator_times_out() {
         assert_eq!(stage.value().await, b"v1");
         stage.world.pass_minutes(6);
     }
-    assert_eq!(stage.ended().await, RotationResult::Succeeded);
-    stage.agrees(2).await;
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+    stage.assert_consistent(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn rotator_crash_counts_as_one_failure() {
-    let stage = Stage::new().await;
-    stage.rotator.then(Step::TestSecret, Act::Crash);
+    let stage = RotationFixture::new().await;
+    stage.rotator.then(Step::TestSecret, StepBehaviour::Crash);
     stage.rotate("one").await;
     let job = stage.until(|job| job.failures == 1).await;
     assert_eq!(&*job.last_failure.unwrap().reason, "the rotator has crashed in testSecret");
     stage.settle().await;
     assert_eq!(stage.rotator.steps().len(), 3);
     stage.world.pass_minutes(2);
-    assert_eq!(stage.ended().await, RotationResult::Succeeded);
-    stage.agrees(2).await;
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+    stage.assert_consistent(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn new_leader_resumes_step_without_counting_failure() {
     for step in STEPS {
-        for act in [Act::HangBefore, Act::HangAfter, Act::LoseLeadership] {
-            let stage = Stage::new().await;
+        for act in [StepBehaviour::HangBefore, StepBehaviour::HangAfter, StepBehaviour::LoseLeadership] {
+            let stage = RotationFixture::new().await;
             stage.rotator.then(step, act);
             stage.rotate("one").await;
-            if act != Act::LoseLeadership {
+            if act != StepBehaviour::LoseLeadership {
                 stage.until(|_| stage.rotator.steps().contains(&step)).await;
                 stage.settle().await;
                 assert_eq!(stage.job().unwrap().step, step);
                 *stage.leader.lock().unwrap() = (2, 2);
             }
-            assert_eq!(stage.ended().await, RotationResult::Succeeded, "{step:?} {act:?}");
+            assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded, "{step:?} {act:?}");
             assert_eq!(stage.job().unwrap().last_failure, None, "{step:?} {act:?}");
-            stage.agrees(2).await;
+            stage.assert_consistent(2).await;
             let calls = stage.rotator.calls.lock().unwrap().clone();
             assert!(calls.iter().all(|(_, version)| version.as_str() == token("one")), "{calls:?}");
             // No earlier step is repeated.
@@ -173,8 +173,8 @@ async fn new_leader_resumes_step_without_counting_failure() {
 
 #[tokio::test(start_paused = true)]
 async fn database_step_waits_out_former_leader() {
-    let stage = Stage::new().await;
-    stage.rotator.then(Step::SetSecret, Act::HangBefore);
+    let stage = RotationFixture::new().await;
+    stage.rotator.then(Step::SetSecret, StepBehaviour::HangBefore);
     stage.rotate("one").await;
     stage.until(|_| stage.rotator.steps().contains(&Step::SetSecret)).await;
     *stage.leader.lock().unwrap() = (2, 2);
@@ -182,55 +182,55 @@ async fn database_step_waits_out_former_leader() {
     let is_repeated = || stage.rotator.steps().iter().filter(|step| **step == Step::SetSecret).count() == 2;
     stage.until(|_| is_repeated()).await;
     assert!(since.elapsed() >= rotators::FENCE, "{:?}", since.elapsed());
-    assert_eq!(stage.ended().await, RotationResult::Succeeded);
-    stage.agrees(2).await;
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+    stage.assert_consistent(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn late_statement_from_former_leader_is_repaired() {
-    let stage = Stage::new().await;
-    stage.rotator.then(Step::FinishSecret, Act::LateStatement);
+    let stage = RotationFixture::new().await;
+    stage.rotator.then(Step::FinishSecret, StepBehaviour::LateStatement);
     stage.rotate("one").await;
-    assert_eq!(stage.ended().await, RotationResult::Succeeded);
-    stage.agrees(2).await;
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+    stage.assert_consistent(2).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn configuration_test_tries_only_current_value() {
-    let stage = Stage::new().await;
-    let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("test") };
+    let stage = RotationFixture::new().await;
+    let later = RotateSecretInput { rotate_immediately: Some(false), ..RotationFixture::input("test") };
     stage.world.write::<RotateSecret>(later).await.unwrap();
-    assert_eq!(stage.ended().await, RotationResult::Succeeded);
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     assert_eq!(stage.rotator.steps(), [Step::TestSecret]);
-    stage.agrees(1).await;
+    stage.assert_consistent(1).await;
 
     // The response was lost, and the SDK retries while the test is in progress.
-    stage.rotator.then(Step::TestSecret, Act::HangBefore);
+    stage.rotator.then(Step::TestSecret, StepBehaviour::HangBefore);
     for _ in 0..2 {
-        let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("twice") };
+        let later = RotateSecretInput { rotate_immediately: Some(false), ..RotationFixture::input("twice") };
         stage.world.write::<RotateSecret>(later).await.unwrap();
         stage.until(|job| job.token.as_str() == token("twice")).await;
         stage.settle().await;
     }
-    stage.until(|job| !job.is_under_way()).await;
+    stage.until(|job| !job.is_in_progress()).await;
 
     stage.rotator.set_password(&stage.arn(), b"another");
-    let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("again") };
+    let later = RotateSecretInput { rotate_immediately: Some(false), ..RotationFixture::input("again") };
     stage.world.write::<RotateSecret>(later).await.unwrap();
-    let failed = stage.until(|job| job.token.as_str() == token("again") && !job.is_under_way()).await;
+    let failed = stage.until(|job| job.token.as_str() == token("again") && !job.is_in_progress()).await;
     assert_eq!(failed.ended.unwrap().1, RotationResult::Failed);
     let secret = stage.secret("a");
-    assert_eq!((secret.versions.len(), secret.holder(&StagingLabel::Pending)), (1, None));
+    assert_eq!((secret.versions.len(), secret.version_with_label(&StagingLabel::Pending)), (1, None));
 }
 
 #[tokio::test(start_paused = true)]
 async fn leader_churn_completes_each_rotation_once() {
     const SECRETS: usize = 100;
-    let stage = Stage::with_settings(RotationSettings { at_once: 16, ..RotationSettings::default() }).await;
+    let stage = RotationFixture::with_settings(RotationSettings { at_once: 16, ..RotationSettings::default() }).await;
     let names: Vec<String> = (0..SECRETS).map(|number| format!("s{number}")).collect();
     for name in &names {
         stage.world.create(name, Some("v1")).await.unwrap();
-        let input = RotateSecretInput { secret_id: text(name), ..Stage::input("storm") };
+        let input = RotateSecretInput { secret_id: text(name), ..RotationFixture::input("storm") };
         stage.world.write::<RotateSecret>(input).await.unwrap();
     }
     for term in 2..60 {
@@ -252,17 +252,17 @@ async fn leader_churn_completes_each_rotation_once() {
 /// When the leader dies, one rotation has changed its database and a hundred others are queued.
 #[tokio::test(start_paused = true)]
 async fn interrupted_rotation_resumes_before_queued_ones() {
-    let stage = Stage::new().await;
+    let stage = RotationFixture::new().await;
     let names: Vec<String> = (0..100).map(|number| format!("s{number}")).collect();
     for name in &names {
         stage.world.create(name, Some("v1")).await.unwrap();
     }
     let rotate = async |name: &str| {
-        let input = RotateSecretInput { secret_id: text(name), ..Stage::input("one") };
+        let input = RotateSecretInput { secret_id: text(name), ..RotationFixture::input("one") };
         stage.world.write::<RotateSecret>(input).await.unwrap();
     };
     let (interrupted, others) = names.split_last().unwrap();
-    stage.rotator.then(Step::TestSecret, Act::HangBefore);
+    stage.rotator.then(Step::TestSecret, StepBehaviour::HangBefore);
     rotate(interrupted).await;
     while !stage.rotator.steps().contains(&Step::TestSecret) {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -273,7 +273,7 @@ async fn interrupted_rotation_resumes_before_queued_ones() {
     *stage.leader.lock().unwrap() = (2, 2);
     let has_ended = |name: &String| {
         let uid = stage.secret(name).uid;
-        stage.world.state().rotation_job(uid).is_some_and(|job| !job.is_under_way())
+        stage.world.state().rotation_job(uid).is_some_and(|job| !job.is_in_progress())
     };
     while !has_ended(interrupted) {
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -285,31 +285,31 @@ async fn interrupted_rotation_resumes_before_queued_ones() {
 #[tokio::test(start_paused = true)]
 async fn half_done_rotation_backs_off_with_retries_disabled() {
     let settings = RotationSettings { retry_after: Vec::new(), ..RotationSettings::default() };
-    let stage = Stage::with_settings(settings).await;
-    stage.rotator.then(Step::TestSecret, Act::Fail);
+    let stage = RotationFixture::with_settings(settings).await;
+    stage.rotator.then(Step::TestSecret, StepBehaviour::Fail);
     stage.rotate("one").await;
-    assert_eq!(stage.ended().await, RotationResult::Failed);
+    assert_eq!(stage.wait_for_result().await, RotationResult::Failed);
     stage.settle().await;
-    assert!(!stage.job().unwrap().is_under_way());
+    assert!(!stage.job().unwrap().is_in_progress());
     stage.world.pass_minutes(26);
-    stage.ends(RotationResult::Succeeded).await;
-    stage.agrees(2).await;
+    stage.wait_until_finished_with(RotationResult::Succeeded).await;
+    stage.assert_consistent(2).await;
 }
 
 /// AWSCURRENT has moved, and the final login hangs.
 #[tokio::test(start_paused = true)]
 async fn rotation_superseded_after_finishing_counts_as_success() {
-    let stage = Stage::new().await;
-    stage.rotator.then(Step::FinishSecret, Act::HangAfter);
+    let stage = RotationFixture::new().await;
+    stage.rotator.then(Step::FinishSecret, StepBehaviour::HangAfter);
     stage.rotate("one").await;
     stage.until(|_| stage.rotator.steps().contains(&Step::FinishSecret)).await;
     stage.settle().await;
-    let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("test") };
+    let later = RotateSecretInput { rotate_immediately: Some(false), ..RotationFixture::input("test") };
     stage.world.write::<RotateSecret>(later).await.unwrap();
     assert_eq!(stage.job().unwrap().token.as_str(), token("one"), "a test has put an end to more than a test");
     stage.rotate("two").await;
-    assert_eq!(stage.ended().await, RotationResult::Succeeded);
-    stage.agrees(3).await;
+    assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
+    stage.assert_consistent(3).await;
     stage.settle().await;
     let both = ["RotationStarted", "RotationSucceeded", "RotationStarted", "RotationSucceeded"];
     assert_eq!(stage.events.0.lock().unwrap()[..], both);

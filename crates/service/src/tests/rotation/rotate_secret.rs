@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rotation::{Answering, Invocation, Rotator, Store};
+use rotation::{Invocation, RotationFuture, Rotator, Store};
 use state::State;
 use types::{ErrorCode, Namespace, Timestamp};
 
@@ -25,9 +25,9 @@ const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda fu
 
 /// A single rotation function in a single namespace.
 #[derive(Debug)]
-struct One;
+struct SingleFunction;
 
-impl RotationFunctions for One {
+impl RotationFunctions for SingleFunction {
     fn function(&self, _: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
         (*namespace == home() && arn == FUNCTION).then(|| Function {
             rotator: Arc::new(Self),
@@ -40,8 +40,8 @@ impl RotationFunctions for One {
 }
 
 /// The rotator is never invoked, because these tests have no leader.
-impl Rotator for One {
-    fn invoke<'a>(&'a self, _: &'a Invocation, _: &'a dyn Store) -> Answering<'a, ()> {
+impl Rotator for SingleFunction {
+    fn invoke<'a>(&'a self, _: &'a Invocation, _: &'a dyn Store) -> RotationFuture<'a, ()> {
         Box::pin(std::future::ready(Ok(())))
     }
 }
@@ -49,7 +49,7 @@ impl Rotator for One {
 /// Returns a world with the function registered and the secret `a`, whose value is `v1`.
 async fn world() -> World {
     let mut world = World::new();
-    world.pipeline.extensions.insert(RotationState::new(Arc::new(One)));
+    world.pipeline.extensions.insert(RotationState::new(Arc::new(SingleFunction)));
     world.create("a", Some("v1")).await.unwrap();
     world
 }

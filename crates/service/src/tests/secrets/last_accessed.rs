@@ -117,7 +117,7 @@ async fn concurrent_reads_share_bounded_command() {
 #[tokio::test]
 async fn fast_clock_records_no_future_date() {
     let world = two_versions().await;
-    world.pass_days_here(400);
+    world.pass_days_locally(400);
     for _ in 0..2 {
         world.get("s").await.unwrap();
         assert_eq!(world.date("s").await, Some(day(0)));

@@ -15,7 +15,7 @@ fn refused<T: std::fmt::Debug>(result: Result<T, ApiError>) -> (ErrorCode, Strin
     (error.code, error.message.into_owned())
 }
 
-fn is(code: ErrorCode, message: &str) -> (ErrorCode, String) {
+fn expected_error(code: ErrorCode, message: &str) -> (ErrorCode, String) {
     (code, message.to_owned())
 }
 
@@ -86,7 +86,7 @@ async fn empty_secret_has_no_version_until_put() {
     assert_eq!(created.version_id, None);
     assert!(world.describe("empty").await.unwrap().version_ids_to_stages.is_empty());
     let expected = "Secrets Manager can't find the specified secret value for staging label: AWSCURRENT";
-    assert_eq!(refused(world.get("empty").await), is(ErrorCode::ResourceNotFound, expected));
+    assert_eq!(refused(world.get("empty").await), expected_error(ErrorCode::ResourceNotFound, expected));
 
     let put = world.put("empty", &token("v1"), "one", &["AWSPENDING"]).await.unwrap();
     assert_eq!(labels(&put.version_stages), ["AWSCURRENT", "AWSPENDING"]);
@@ -122,11 +122,11 @@ async fn not_found_error_names_the_version() {
     let mismatch = "You provided a VersionStage that is not associated to the provided VersionId.";
     let v1 = token("v1");
     let cases = [
-        (None, Some("green"), is(ErrorCode::ResourceNotFound, by_stage)),
-        (Some(unknown.as_str()), None, is(ErrorCode::ResourceNotFound, &by_id)),
-        (Some(unknown.as_str()), Some("AWSCURRENT"), is(ErrorCode::ResourceNotFound, &by_id)),
-        (Some(v1.as_str()), Some("AWSCURRENT"), is(ErrorCode::InvalidRequest, mismatch)),
-        (Some(v1.as_str()), Some("green"), is(ErrorCode::InvalidRequest, mismatch)),
+        (None, Some("green"), expected_error(ErrorCode::ResourceNotFound, by_stage)),
+        (Some(unknown.as_str()), None, expected_error(ErrorCode::ResourceNotFound, &by_id)),
+        (Some(unknown.as_str()), Some("AWSCURRENT"), expected_error(ErrorCode::ResourceNotFound, &by_id)),
+        (Some(v1.as_str()), Some("AWSCURRENT"), expected_error(ErrorCode::InvalidRequest, mismatch)),
+        (Some(v1.as_str()), Some("green"), expected_error(ErrorCode::InvalidRequest, mismatch)),
     ];
     for (version, stage, expected) in cases {
         assert_eq!(refused(world.get_version("s", version, stage).await), expected, "{version:?} {stage:?}");
@@ -145,10 +145,10 @@ async fn create_is_idempotent_per_token() {
         token("first"),
         first.arn
     );
-    assert_eq!(refused(world.create("s", Some("two")).await), is(ErrorCode::ResourceExists, &in_use));
+    assert_eq!(refused(world.create("s", Some("two")).await), expected_error(ErrorCode::ResourceExists, &in_use));
     let exists = "The operation failed because the secret s already exists.";
     let other = world.create_with("s", &token("other"), Some("one")).await;
-    assert_eq!(refused(other), is(ErrorCode::ResourceExists, exists));
+    assert_eq!(refused(other), expected_error(ErrorCode::ResourceExists, exists));
 }
 
 #[tokio::test]
@@ -165,7 +165,10 @@ async fn put_is_idempotent_per_token() {
         "You can't use ClientRequestToken {} because that value is already in use for a version of secret {arn}.",
         token("v2")
     );
-    assert_eq!(refused(world.put("s", &token("v2"), "three", &[]).await), is(ErrorCode::ResourceExists, &in_use));
+    assert_eq!(
+        refused(world.put("s", &token("v2"), "three", &[]).await),
+        expected_error(ErrorCode::ResourceExists, &in_use)
+    );
     let as_binary = PutSecretValueInput {
         secret_id: text("s"),
         client_request_token: text(&token("v2")),
@@ -173,7 +176,7 @@ async fn put_is_idempotent_per_token() {
         ..PutSecretValueInput::default()
     };
     let as_binary = world.write::<PutSecretValue>(as_binary).await;
-    assert_eq!(refused(as_binary), is(ErrorCode::ResourceExists, &in_use));
+    assert_eq!(refused(as_binary), expected_error(ErrorCode::ResourceExists, &in_use));
 }
 
 #[tokio::test]
@@ -184,14 +187,23 @@ async fn put_reports_errors_in_aws_order() {
         client_request_token: text(&token("t")),
         ..PutSecretValueInput::default()
     };
-    assert_eq!(refused(world.write::<PutSecretValue>(empty("s")).await), is(ErrorCode::ResourceNotFound, NOT_FOUND));
+    assert_eq!(
+        refused(world.write::<PutSecretValue>(empty("s")).await),
+        expected_error(ErrorCode::ResourceNotFound, NOT_FOUND)
+    );
     world.create("s", Some("one")).await.unwrap();
     let expected = "You must provide either SecretString or SecretBinary.";
-    assert_eq!(refused(world.write::<PutSecretValue>(empty("s")).await), is(ErrorCode::InvalidRequest, expected));
+    assert_eq!(
+        refused(world.write::<PutSecretValue>(empty("s")).await),
+        expected_error(ErrorCode::InvalidRequest, expected)
+    );
     let without_token = PutSecretValueInput { client_request_token: None, ..empty("missing") };
     assert_eq!(world.write::<PutSecretValue>(without_token).await.unwrap_err().code, ErrorCode::InvalidRequest);
     world.delete("s", None).await.unwrap();
-    assert_eq!(refused(world.write::<PutSecretValue>(empty("s")).await), is(ErrorCode::InvalidRequest, MARKED));
+    assert_eq!(
+        refused(world.write::<PutSecretValue>(empty("s")).await),
+        expected_error(ErrorCode::InvalidRequest, MARKED)
+    );
 }
 
 #[tokio::test]
@@ -200,7 +212,7 @@ async fn missing_secret_is_not_found() {
     let foreign = "arn:aws:secretsmanager:us-east-2:123456789012:secret:s-a1b2c3";
     world.create("s", Some("one")).await.unwrap();
     for id in ["missing", foreign] {
-        let expected = is(ErrorCode::ResourceNotFound, NOT_FOUND);
+        let expected = expected_error(ErrorCode::ResourceNotFound, NOT_FOUND);
         assert_eq!(refused(world.get(id).await), expected);
         assert_eq!(refused(world.describe(id).await), expected);
         assert_eq!(refused(world.put(id, &token("t"), "v", &[]).await), expected);
@@ -218,18 +230,21 @@ async fn secret_pending_deletion_is_describable_but_unreadable() {
     let asked = described.deleted_date.unwrap();
     assert_eq!(deleted.deletion_date, asked.plus_days(7));
 
-    assert_eq!(refused(world.get("s").await), is(ErrorCode::InvalidRequest, MARKED));
-    assert_eq!(refused(world.put("s", &token("v2"), "two", &[]).await), is(ErrorCode::InvalidRequest, MARKED));
+    assert_eq!(refused(world.get("s").await), expected_error(ErrorCode::InvalidRequest, MARKED));
+    assert_eq!(
+        refused(world.put("s", &token("v2"), "two", &[]).await),
+        expected_error(ErrorCode::InvalidRequest, MARKED)
+    );
     let again = world.delete("s", Some(12)).await.unwrap().deletion_date;
     assert_eq!(again, world.describe("s").await.unwrap().deleted_date.unwrap().plus_days(12));
     let taken = "You can't create this secret because a secret with this name is already scheduled for deletion.";
-    assert_eq!(refused(world.create("s", Some("one")).await), is(ErrorCode::InvalidRequest, taken));
+    assert_eq!(refused(world.create("s", Some("one")).await), expected_error(ErrorCode::InvalidRequest, taken));
 
     world.force_delete("s").await.unwrap();
-    assert_eq!(refused(world.describe("s").await), is(ErrorCode::ResourceNotFound, NOT_FOUND));
+    assert_eq!(refused(world.describe("s").await), expected_error(ErrorCode::ResourceNotFound, NOT_FOUND));
     let next = world.create("s", Some("one")).await.unwrap();
     assert_ne!(next.arn, arn);
-    assert_eq!(refused(world.get(arn.as_str()).await), is(ErrorCode::ResourceNotFound, NOT_FOUND));
+    assert_eq!(refused(world.get(arn.as_str()).await), expected_error(ErrorCode::ResourceNotFound, NOT_FOUND));
 }
 
 #[tokio::test]
@@ -242,7 +257,7 @@ async fn force_deleting_missing_secret_succeeds() {
     let arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:missing-a1b2c3";
     assert_eq!(world.force_delete(arn).await.unwrap().arn, arn);
     let window = "The RecoveryWindowInDays value must be between 7 and 30 days (inclusive).";
-    assert_eq!(refused(world.delete("missing", Some(0)).await), is(ErrorCode::InvalidParameter, window));
+    assert_eq!(refused(world.delete("missing", Some(0)).await), expected_error(ErrorCode::InvalidParameter, window));
 }
 
 #[tokio::test]
@@ -304,7 +319,10 @@ async fn default_key_is_accepted_in_every_form() {
     for (key, message) in bad {
         assert_eq!(
             refused(world.write::<CreateSecret>(input(99, key)).await),
-            is(ErrorCode::InvalidParameter, &format!("The operation failed because of an invalid KMS key: {message}"))
+            expected_error(
+                ErrorCode::InvalidParameter,
+                &format!("The operation failed because of an invalid KMS key: {message}")
+            )
         );
     }
 }
@@ -314,7 +332,7 @@ async fn regions_are_isolated() {
     let mut world = World::new();
     world.create("s", Some("here")).await.unwrap();
     world.caller.region = crate::tests::support::world::region("eu-central-1");
-    assert_eq!(refused(world.get("s").await), is(ErrorCode::ResourceNotFound, NOT_FOUND));
+    assert_eq!(refused(world.get("s").await), expected_error(ErrorCode::ResourceNotFound, NOT_FOUND));
     world.create("s", Some("there")).await.unwrap();
     assert_eq!(string(&world.get("s").await.unwrap().value), "there");
 }

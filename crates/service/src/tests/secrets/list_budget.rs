@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use types::{ApiError, ErrorCode, Steps};
 
 use crate::pipeline::authorize::{Action, authorize};
-use crate::pipeline::budget::Work;
+use crate::pipeline::budget::RequestBudget;
 use crate::pipeline::{Read, UseCase};
 use crate::secrets::ListSecrets;
 use crate::secrets::messages::{FilterInput, ListSecretsInput, ListSecretsOutput};
@@ -25,8 +25,8 @@ async fn world() -> World {
 /// Lists secrets with a budget of `steps`.
 async fn list(world: &World, steps: u64, input: ListSecretsInput) -> Result<ListSecretsOutput, ApiError> {
     let mut record = world.pipeline.open_record(Action::ListSecrets, &world.caller);
-    let mut ctx = world.pipeline.view_past_barrier(&world.caller, &mut record).await?;
-    ctx.work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_secs(3_600)));
+    let mut ctx = world.pipeline.linearizable_view(&world.caller, &mut record).await?;
+    ctx.work = Arc::new(RequestBudget::new(Steps::new(steps), Instant::now() + Duration::from_secs(3_600)));
     let request = ListSecrets::parse(input, &ctx.namespace)?;
     let request = authorize(&ctx, Action::ListSecrets, &request, &mut record.decision)?;
     ListSecrets::act(request, &ctx).await

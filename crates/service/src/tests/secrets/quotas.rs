@@ -22,7 +22,7 @@ async fn world() -> World {
 }
 
 #[track_caller]
-fn is_refused<T: std::fmt::Debug>(result: Result<T, ApiError>, code: ErrorCode) {
+fn assert_rejected<T: std::fmt::Debug>(result: Result<T, ApiError>, code: ErrorCode) {
     assert_eq!(result.unwrap_err().code, code);
 }
 
@@ -34,8 +34,8 @@ async fn value_size_is_limited_in_bytes() {
     world.put("s", &token("two bytes each"), &two_bytes_each, &[]).await.unwrap();
     world.put("s", &token("one byte each"), &ascii, &[]).await.unwrap();
     // AWS's API model counts characters, so this value passes validation.
-    is_refused(world.put("s", &token("p1"), &(two_bytes_each + "v"), &[]).await, ErrorCode::LimitExceeded);
-    is_refused(world.put("s", &token("p2"), &(ascii.clone() + "v"), &[]).await, ErrorCode::Validation);
+    assert_rejected(world.put("s", &token("p1"), &(two_bytes_each + "v"), &[]).await, ErrorCode::LimitExceeded);
+    assert_rejected(world.put("s", &token("p2"), &(ascii.clone() + "v"), &[]).await, ErrorCode::Validation);
     let binary = |start: &str, value: &str| UpdateSecretInput {
         secret_id: text("s"),
         client_request_token: text(&token(start)),
@@ -43,7 +43,7 @@ async fn value_size_is_limited_in_bytes() {
         ..UpdateSecretInput::default()
     };
     world.write::<UpdateSecret>(binary("u1", &ascii)).await.unwrap();
-    is_refused(world.write::<UpdateSecret>(binary("u2", &(ascii + "v"))).await, ErrorCode::Validation);
+    assert_rejected(world.write::<UpdateSecret>(binary("u2", &(ascii + "v"))).await, ErrorCode::Validation);
     assert_eq!(world.get("s").await.unwrap().version_id.as_str(), token("u1"));
 }
 
@@ -67,7 +67,7 @@ async fn name_description_and_token_limits_count_characters() {
         create(1, 1, shortest - 1),
         create(1, 1, longest + 1),
     ] {
-        is_refused(world.write::<CreateSecret>(outside).await, ErrorCode::Validation);
+        assert_rejected(world.write::<CreateSecret>(outside).await, ErrorCode::Validation);
     }
     for inside in [create(names, descriptions, shortest), create(1, 0, longest)] {
         world.write::<CreateSecret>(inside).await.unwrap();
@@ -84,7 +84,7 @@ async fn version_quota_evicts_only_old_versions() {
         world.state().find(&crate::tests::support::world::home(), &secret_id()).unwrap().versions[0].version.created;
     let past = world.put("s", &token("past"), "past", &[]).await.unwrap_err();
     assert_eq!(past.code, ErrorCode::LimitExceeded);
-    let accepted = i64::try_from(first.as_millis() / 1_000 + limits::YOUNG_VERSION_AGE.as_secs() + 1).unwrap();
+    let accepted = i64::try_from(first.as_millis() / 1_000 + limits::MIN_VERSION_RETENTION.as_secs() + 1).unwrap();
     let accepted = jiff::Timestamp::from_second(accepted).unwrap();
     assert!(past.message.contains(&format!("accepted from {accepted} on")), "{}", past.message);
     assert!(past.message.contains("cluster set-quota versions-per-secret"), "{}", past.message);
@@ -92,14 +92,14 @@ async fn version_quota_evicts_only_old_versions() {
     // A retry creates no version.
     world.put("s", &token("v1"), "more", &[]).await.unwrap();
 
-    let hours = limits::YOUNG_VERSION_AGE.as_secs() / 3_600;
+    let hours = limits::MIN_VERSION_RETENTION.as_secs() / 3_600;
     world.pass_hours(hours - 1);
-    is_refused(world.put("s", &token("past"), "past", &[]).await, ErrorCode::LimitExceeded);
+    assert_rejected(world.put("s", &token("past"), "past", &[]).await, ErrorCode::LimitExceeded);
     world.pass_hours(2);
     world.put("s", &token("past"), "past", &[]).await.unwrap();
     assert_eq!(world.state().find(&crate::tests::support::world::home(), &secret_id()).unwrap().versions.len(), 100);
     let oldest = world.get_version("s", Some(&token("first")), None).await;
-    is_refused(oldest, ErrorCode::ResourceNotFound);
+    assert_rejected(oldest, ErrorCode::ResourceNotFound);
     assert_eq!(world.get("s").await.unwrap().version_id.as_str(), token("past"));
 }
 
@@ -112,19 +112,19 @@ async fn labels_are_limited_per_request_and_secret() {
     let world = world().await;
     let labels: Vec<String> = (0..=limits::STAGING_LABELS_PER_REQUEST).map(|number| format!("l{number}")).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
-    is_refused(world.put("s", &token("v2"), "two", &labels).await, ErrorCode::Validation);
+    assert_rejected(world.put("s", &token("v2"), "two", &labels).await, ErrorCode::Validation);
     // AWSCURRENT, on the first version, does not count toward the quota.
     let all = limits::STAGING_LABELS_PER_SECRET;
     let put = world.put("s", &token("v2"), "two", &labels[..all]).await.unwrap();
     assert_eq!(put.version_stages.len(), all);
-    is_refused(world.put("s", &token("v3"), "three", &["more"]).await, ErrorCode::LimitExceeded);
+    assert_rejected(world.put("s", &token("v3"), "three", &["more"]).await, ErrorCode::LimitExceeded);
     // Moving labels does not increase their number.
     world.put("s", &token("v3"), "three", &labels[..all]).await.unwrap();
 
     let longest = "l".repeat(limits::STAGING_LABEL_CHARS);
     let world = self::world().await;
     world.put("s", &token("v2"), "two", &[&longest]).await.unwrap();
-    is_refused(world.put("s", &token("v3"), "three", &[&(longest + "l")]).await, ErrorCode::Validation);
+    assert_rejected(world.put("s", &token("v3"), "three", &[&(longest + "l")]).await, ErrorCode::Validation);
 }
 
 #[tokio::test]
@@ -133,11 +133,11 @@ async fn tag_quota_applies_to_every_operation() {
     let most = limits::TAGS_PER_SECRET;
     let world = world().await;
     let tagged = |tags| world.write::<TagResource>(TagResourceInput { secret_id: text("s"), tags });
-    is_refused(tagged(tags(0, most + 1)).await, ErrorCode::InvalidRequest);
+    assert_rejected(tagged(tags(0, most + 1)).await, ErrorCode::InvalidRequest);
     tagged(tags(0, most - 1)).await.unwrap();
-    is_refused(tagged(tags(most - 1, most + 1)).await, ErrorCode::InvalidRequest);
+    assert_rejected(tagged(tags(most - 1, most + 1)).await, ErrorCode::InvalidRequest);
     tagged(tags(most - 1, most)).await.unwrap();
-    is_refused(tagged(tags(most, most + 1)).await, ErrorCode::InvalidRequest);
+    assert_rejected(tagged(tags(most, most + 1)).await, ErrorCode::InvalidRequest);
     // Overwriting existing keys does not increase the number of tags.
     tagged(tags(0, most)).await.unwrap();
     assert_eq!(world.describe("s").await.unwrap().tags.map(|tags| tags.len()), Some(most));
@@ -154,8 +154,8 @@ async fn tag_quota_applies_to_every_operation() {
 
     let (key, value) = ("k".repeat(limits::TAG_KEY_CHARS), "v".repeat(limits::TAG_VALUE_CHARS));
     let one = |key: &str, value: &str| create("one", Some(vec![tag(key, value)]));
-    is_refused(world.write::<CreateSecret>(one(&(key.clone() + "k"), "")).await, ErrorCode::Validation);
-    is_refused(world.write::<CreateSecret>(one("k", &(value.clone() + "v"))).await, ErrorCode::Validation);
+    assert_rejected(world.write::<CreateSecret>(one(&(key.clone() + "k"), "")).await, ErrorCode::Validation);
+    assert_rejected(world.write::<CreateSecret>(one("k", &(value.clone() + "v"))).await, ErrorCode::Validation);
     world.write::<CreateSecret>(one(&key, &value)).await.unwrap();
 }
 
@@ -181,15 +181,15 @@ async fn changed_quota_is_enforced_and_reported() {
     assert!(past.message.contains("can have 10 versions"), "{}", past.message);
     world.pass_hours(25);
     world.put("s", &token("past"), "past", &[]).await.unwrap();
-    is_refused(world.get_version("s", Some(&token("first")), None).await, ErrorCode::ResourceNotFound);
+    assert_rejected(world.get_version("s", Some(&token("first")), None).await, ErrorCode::ResourceNotFound);
 
     set("tags-per-secret", 3).await.unwrap();
     let tags = |count: usize| Some((0..count).map(|number| tag(&format!("k{number}"), "v")).collect());
     let tagged = |count| world.write::<TagResource>(TagResourceInput { secret_id: text("s"), tags: tags(count) });
-    is_refused(tagged(4).await, ErrorCode::InvalidRequest);
+    assert_rejected(tagged(4).await, ErrorCode::InvalidRequest);
     set("tags-per-secret", 60).await.unwrap();
     tagged(60).await.unwrap();
-    is_refused(tagged(limits::TAGS_PER_REQUEST + 1).await, ErrorCode::InvalidRequest);
+    assert_rejected(tagged(limits::TAGS_PER_REQUEST + 1).await, ErrorCode::InvalidRequest);
 
     for (name, value, code) in [
         ("versions-per-secret", 9, ErrorCode::InvalidParameter),
@@ -198,7 +198,7 @@ async fn changed_quota_is_enforced_and_reported() {
         ("no-such-quota", 10, ErrorCode::Validation),
         ("", 10, ErrorCode::Validation),
     ] {
-        is_refused(set(name, value).await, code);
+        assert_rejected(set(name, value).await, code);
     }
     assert!(world.read::<ListQuotas>(ListQuotasInput::default()).await.unwrap().quotas.contains(&shown));
 }
@@ -218,7 +218,7 @@ async fn policy_length_is_limited() {
     };
     world.write::<PutResourcePolicy>(put(limits::RESOURCE_POLICY_CHARS)).await.unwrap();
     let past = world.write::<PutResourcePolicy>(put(limits::RESOURCE_POLICY_CHARS + 1)).await;
-    is_refused(past, ErrorCode::InvalidParameter);
+    assert_rejected(past, ErrorCode::InvalidParameter);
 }
 
 #[tokio::test]
@@ -226,7 +226,7 @@ async fn recovery_window_is_bounded() {
     let world = world().await;
     let (fewest, most) = limits::RECOVERY_WINDOW_DAYS.into_inner();
     for outside in [fewest - 1, most + 1] {
-        is_refused(world.delete("s", Some(outside)).await, ErrorCode::InvalidParameter);
+        assert_rejected(world.delete("s", Some(outside)).await, ErrorCode::InvalidParameter);
     }
     for inside in [Some(fewest), Some(most), None] {
         let deleted = world.delete("s", inside).await.unwrap();
@@ -251,10 +251,10 @@ async fn replica_regions_are_validated_and_deduplicated() {
     let region = |chars: usize| format!("{}-1", "a".repeat(chars - 2));
     // First a valid region that is not served, then an invalid one.
     let at = world.write::<ReplicateSecretToRegions>(replicate(&[region(limits::REGION_CHARS)])).await;
-    is_refused(at, ErrorCode::InvalidParameter);
+    assert_rejected(at, ErrorCode::InvalidParameter);
     let past = world.write::<ReplicateSecretToRegions>(replicate(&[region(limits::REGION_CHARS + 1)])).await;
-    is_refused(past, ErrorCode::Validation);
-    is_refused(world.write::<ReplicateSecretToRegions>(replicate(&[])).await, ErrorCode::Validation);
+    assert_rejected(past, ErrorCode::Validation);
+    assert_rejected(world.write::<ReplicateSecretToRegions>(replicate(&[])).await, ErrorCode::Validation);
     // Duplicates are ignored, so there are never more replicas than regions.
     let often = vec!["eu-central-1".to_owned(); 1_000];
     let replicated = world.write::<ReplicateSecretToRegions>(replicate(&often)).await.unwrap();
@@ -278,7 +278,7 @@ async fn regions_removed_per_request_are_bounded() {
     // Regions that the cluster does not serve are rejected, however few there are.
     for past in [1, most + 1, limits::REQUEST_BODY_BYTES / 10] {
         let refused = world.write::<RemoveRegionsFromReplication>(remove(past)).await;
-        is_refused(refused, ErrorCode::InvalidParameter);
+        assert_rejected(refused, ErrorCode::InvalidParameter);
     }
     assert_eq!(world.cluster.lock().proposals, proposals);
 }

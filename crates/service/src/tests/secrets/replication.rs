@@ -58,12 +58,12 @@ async fn remove(world: &World, id: &str, region: &str) -> Result<ReplicationOutp
 }
 
 /// Directs subsequent requests to this region.
-fn go(world: &mut World, to: &str) {
+fn switch_region(world: &mut World, to: &str) {
     world.caller.region = region(to);
 }
 
 /// Returns the secret `s` as stored in a region.
-fn lies(world: &World, at: &str) -> Option<Arc<Secret>> {
+fn stored_in(world: &World, at: &str) -> Option<Arc<Secret>> {
     let namespace = Namespace { region: region(at), ..home() };
     world.state().find(&namespace, &SecretId::parse("s", &namespace).unwrap()).cloned()
 }
@@ -80,14 +80,14 @@ async fn replicated() -> World {
     world.put("s", &token("second"), "two", &[]).await.unwrap();
     world.put("s", &token("third"), "three", &["AWSPENDING"]).await.unwrap();
     assert_eq!(replicate(&world, ABROAD).await.unwrap().replication_status[0].status, "InSync");
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     world
 }
 
 #[tokio::test]
 async fn replica_serves_every_version() {
     let mut world = replicated().await;
-    let arn = lies(&world, ABROAD).unwrap().arn.clone();
+    let arn = stored_in(&world, ABROAD).unwrap().arn.clone();
     for (version, label, expected) in [
         (None, None, "two"),
         (None, Some("AWSPREVIOUS"), "one"),
@@ -105,11 +105,11 @@ async fn replica_serves_every_version() {
     let batch = world.read::<BatchGetSecretValue>(batch).await.unwrap();
     assert_eq!((value(&batch.secret_values[0]), batch.errors.len()), (&b"two"[..], 0));
     // The primary's ARN belongs to another region.
-    let elsewhere = lies(&world, HERE).unwrap().arn.clone();
+    let elsewhere = stored_in(&world, HERE).unwrap().arn.clone();
     assert_eq!(world.get(elsewhere.as_str()).await.unwrap_err().code, ErrorCode::ResourceNotFound);
 
     // Later writes, string or binary, are visible immediately. LastAccessedDate is tracked per region.
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     let binary = UpdateSecretInput {
         secret_id: text("s"),
         client_request_token: text(&token("fourth")),
@@ -118,7 +118,7 @@ async fn replica_serves_every_version() {
     };
     world.write::<UpdateSecret>(binary).await.unwrap();
     assert_eq!(world.describe("s").await.unwrap().last_accessed_date, None);
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     let got = world.get("s").await.unwrap();
     assert!(matches!(got.value, SecretValue::Binary(_)) && value(&got) == b"four");
     assert_eq!(world.describe("s").await.unwrap().last_accessed_date, Some(day(0)));
@@ -128,7 +128,7 @@ async fn replica_serves_every_version() {
 async fn replica_rejects_every_write() {
     let world = replicated().await;
     let id = || text("s");
-    let before = (lies(&world, HERE), lies(&world, ABROAD), world.cluster.lock().proposals);
+    let before = (stored_in(&world, HERE), stored_in(&world, ABROAD), world.cluster.lock().proposals);
     let own_policy = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":"*","Resource":"*"}]}"#;
     let update = UpdateSecretInput { secret_id: id(), client_request_token: text(&token("new")), ..Default::default() };
     let stage = UpdateSecretVersionStageInput {
@@ -169,7 +169,7 @@ async fn replica_rejects_every_write() {
         let error = refused.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA), "{number}");
     }
-    assert_eq!((lies(&world, HERE), lies(&world, ABROAD), world.cluster.lock().proposals), before);
+    assert_eq!((stored_in(&world, HERE), stored_in(&world, ABROAD), world.cluster.lock().proposals), before);
     // The policy can be read in both regions.
     world.read::<GetResourcePolicy>(GetResourcePolicyInput { secret_id: id(), policy_name: None }).await.unwrap();
     let list = ListResourcePoliciesInput { secret_id: id(), ..Default::default() };
@@ -183,19 +183,19 @@ async fn replica_rejects_every_write() {
         let error = refused.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA));
     }
-    assert_eq!((lies(&world, HERE), lies(&world, ABROAD)), (before.0, before.1));
+    assert_eq!((stored_in(&world, HERE), stored_in(&world, ABROAD)), (before.0, before.1));
 }
 
 #[tokio::test]
 async fn promoted_replica_keeps_versions_and_accepts_writes() {
     let mut world = replicated().await;
     let arn = stop(&world, "s").await.unwrap().arn;
-    assert_eq!(lies(&world, ABROAD).unwrap().arn, arn);
+    assert_eq!(stored_in(&world, ABROAD).unwrap().arn, arn);
     // The promoted secret no longer depends on the primary.
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     world.put("s", &token("fourth"), "elsewhere", &[]).await.unwrap();
     world.force_delete("s").await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     for (version, expected) in [("first", "one"), ("second", "two"), ("third", "three")] {
         let got = world.get_version(arn.as_str(), Some(&token(version)), None).await.unwrap();
         assert_eq!(value(&got), expected.as_bytes(), "{version}");
@@ -228,16 +228,16 @@ async fn promoted_replica_keeps_versions_and_accepts_writes() {
 
     // The promoted secret can have its own replicas, whose versions are then encrypted under three different ARNs.
     replicate(&world, HERE).await.unwrap();
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     for (version, expected) in [("first", "one"), ("third", "three"), ("fifth", "five"), ("sixth", "six")] {
         let got = world.get_version("s", Some(&token(version)), None).await.unwrap();
         assert_eq!(value(&got), expected.as_bytes(), "{version}");
     }
     // The same holds after one of those replicas is promoted.
     stop(&world, "s").await.unwrap();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     world.force_delete("s").await.unwrap();
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     assert_eq!(value(&world.get_version("s", Some(&token("first")), None).await.unwrap()), b"one");
     assert_eq!(value(&world.get("s").await.unwrap()), b"six");
 }
@@ -259,24 +259,24 @@ async fn replicas_and_pending_deletion_are_mutually_exclusive() {
     ] {
         assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidRequest);
     }
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::ResourceNotFound);
 }
 
 #[tokio::test]
 async fn replacing_secret_pending_deletion_requires_force() {
     let mut world = World::new();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     world.create("s", Some("theirs")).await.unwrap();
     world.delete("s", None).await.unwrap();
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     world.create("s", Some("ours")).await.unwrap();
     let status = replicate(&world, ABROAD).await.unwrap().replication_status;
     assert_eq!((status[0].status, status.len()), ("Failed", 1));
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::InvalidRequest);
 
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     let to = ReplicaRegionInput { region: text(ABROAD), kms_key_id: None };
     let forced = ReplicateSecretToRegionsInput {
         secret_id: text("s"),
@@ -285,7 +285,7 @@ async fn replacing_secret_pending_deletion_requires_force() {
     };
     let status = world.write::<ReplicateSecretToRegions>(forced).await.unwrap().replication_status;
     assert_eq!((status[0].status, status.len()), ("InSync", 1));
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     assert_eq!(value(&world.get("s").await.unwrap()), b"ours");
 }
 
@@ -335,9 +335,9 @@ async fn deny_on_the_primary_arn_covers_its_replicas() {
 #[tokio::test]
 async fn forced_replica_audits_overwritten_secret() {
     let mut world = World::new();
-    go(&mut world, ABROAD);
+    switch_region(&mut world, ABROAD);
     let overwritten = world.create("s", Some("old")).await.unwrap().arn;
-    go(&mut world, HERE);
+    switch_region(&mut world, HERE);
     world.create("s", Some("new")).await.unwrap();
     for _ in 0..2 {
         let input = ReplicateSecretToRegionsInput {

@@ -20,7 +20,7 @@ fn refused<T: std::fmt::Debug>(result: Result<T, ApiError>) -> (ErrorCode, Strin
     (error.code, error.message.into_owned())
 }
 
-fn is(code: ErrorCode, message: &str) -> (ErrorCode, String) {
+fn expected_error(code: ErrorCode, message: &str) -> (ErrorCode, String) {
     (code, message.to_owned())
 }
 
@@ -118,7 +118,7 @@ async fn update_accepts_default_key_and_rejects_unknown() {
     let other = UpdateSecretInput { kms_key_id: text("alias/mine"), ..update("s", "u") };
     let expected = "The operation failed because of an invalid KMS key: Alias \
                     arn:aws:kms:us-east-1:123456789012:alias/mine is not found.";
-    assert_eq!(refused(world.update(other).await), is(ErrorCode::InvalidParameter, expected));
+    assert_eq!(refused(world.update(other).await), expected_error(ErrorCode::InvalidParameter, expected));
 }
 
 #[tokio::test]
@@ -132,13 +132,13 @@ async fn update_reports_errors_in_aws_order() {
     };
     let without_token = UpdateSecretInput { client_request_token: None, ..both("missing") };
     let no_token = "You must provide a ClientRequestToken value. We recommend a UUID-type value.";
-    assert_eq!(refused(world.update(without_token).await), is(ErrorCode::InvalidRequest, no_token));
-    assert_eq!(refused(world.update(both("missing")).await), is(ErrorCode::ResourceNotFound, NOT_FOUND));
+    assert_eq!(refused(world.update(without_token).await), expected_error(ErrorCode::InvalidRequest, no_token));
+    assert_eq!(refused(world.update(both("missing")).await), expected_error(ErrorCode::ResourceNotFound, NOT_FOUND));
     world.create("s", Some("one")).await.unwrap();
     let two = "You can't specify both a binary secret value and a string secret value in the same secret.";
-    assert_eq!(refused(world.update(both("s")).await), is(ErrorCode::InvalidParameter, two));
+    assert_eq!(refused(world.update(both("s")).await), expected_error(ErrorCode::InvalidParameter, two));
     world.delete("s", None).await.unwrap();
-    assert_eq!(refused(world.update(both("s")).await), is(ErrorCode::InvalidRequest, MARKED));
+    assert_eq!(refused(world.update(both("s")).await), expected_error(ErrorCode::InvalidRequest, MARKED));
 }
 
 #[tokio::test]
@@ -175,7 +175,7 @@ async fn restored_secret_is_readable() {
     world.restore("s").await.unwrap();
     assert_eq!(world.describe("s").await.unwrap().last_changed_date, after.last_changed_date);
     world.force_delete("s").await.unwrap();
-    assert_eq!(refused(world.restore("s").await), is(ErrorCode::ResourceNotFound, NOT_FOUND));
+    assert_eq!(refused(world.restore("s").await), expected_error(ErrorCode::ResourceNotFound, NOT_FOUND));
 }
 
 #[tokio::test]
@@ -214,12 +214,12 @@ async fn invalid_tags_are_rejected() {
 #[tokio::test]
 async fn tagging_deleted_or_missing_secret_fails() {
     let world = World::new();
-    let missing = is(ErrorCode::ResourceNotFound, NOT_FOUND);
+    let missing = expected_error(ErrorCode::ResourceNotFound, NOT_FOUND);
     assert_eq!(refused(world.tag("s", &[("x", None)]).await), missing);
     assert_eq!(refused(world.untag("s", &["x"]).await), missing);
     world.create("s", None).await.unwrap();
     world.delete("s", None).await.unwrap();
-    let marked = is(ErrorCode::InvalidRequest, MARKED);
+    let marked = expected_error(ErrorCode::InvalidRequest, MARKED);
     assert_eq!(refused(world.tag("s", &[("x", None)]).await), marked);
     assert_eq!(refused(world.untag("s", &["x"]).await), marked);
 }

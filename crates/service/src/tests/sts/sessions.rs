@@ -69,7 +69,7 @@ impl People {
             user: UniqueId::new(IdentityKind::User, [b'A'; 17]),
             role: UniqueId::new(IdentityKind::Role, [b'B'; 17]),
         };
-        people.make_user();
+        people.create_user();
         people
             .change(IdentityChange::CreateRole(state::NewRole {
                 id: people.role,
@@ -88,7 +88,7 @@ impl People {
         people
     }
 
-    fn make_user(&self) {
+    fn create_user(&self) {
         let (name, path) = (UserName::parse("ann").unwrap(), IamPath::root());
         let user = state::NewUser { id: self.user, name, path, boundary: None, tags: Vec::new() };
         self.change(IdentityChange::CreateUser(user)).unwrap();
@@ -338,7 +338,7 @@ async fn revocation_affects_only_existing_sessions() {
 async fn restore_invalidates_sessions() {
     let people = People::new().await;
     let before = people.session_token(GetSessionTokenInput::default()).await.unwrap();
-    people.world.cluster.lock().found();
+    people.world.cluster.lock().start_epoch();
     assert_eq!(code_of(people.get(&before).await), Some(ErrorCode::UnrecognizedClient));
     let after = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.get(&after).await.unwrap();

@@ -35,7 +35,7 @@ impl People {
             ann: caller(signed(USER_KEY, USER_SECRET), "us-east-1"),
             role: id(IdentityKind::Role, b'B'),
         };
-        people.make_user(people.user);
+        people.create_user(people.user);
         let trust = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":"sts:AssumeRole"}}"#;
         people
             .change(IdentityChange::CreateRole(state::NewRole {
@@ -53,7 +53,7 @@ impl People {
     }
 
     /// Creates a user without an access key.
-    pub(crate) fn make_user_named(&self, user: UniqueId, name: &str) {
+    pub(crate) fn create_user_named(&self, user: UniqueId, name: &str) {
         let tag = Tag { key: "team".into(), value: "blue".into() };
         self.change(IdentityChange::CreateUser(state::NewUser {
             id: user,
@@ -65,8 +65,8 @@ impl People {
         .unwrap();
     }
 
-    pub(crate) fn make_user(&self, user: UniqueId) {
-        self.make_user_named(user, "ann");
+    pub(crate) fn create_user(&self, user: UniqueId) {
+        self.create_user_named(user, "ann");
         self.change(IdentityChange::CreateAccessKey {
             owner: Owner::User(user),
             id: AccessKeyId::parse(USER_KEY).unwrap(),

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
-use rotation::{Answering, Failure, Invocation, Rotator, Step, Store, Which};
+use rotation::{Failure, Invocation, RotationFuture, Rotator, SecretStage, Step, Store};
 use state::{RotationJob, RotationResult, Secret, State};
 use types::{Namespace, SecretArn, SecretId, Timestamp, VersionId};
 
@@ -71,7 +71,7 @@ impl Replicated for Member {
 
 /// The scripted behaviour of the rotator at a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub(crate) enum StepBehaviour {
     Fail,
     Crash,
     /// The rotator hangs before performing the step.
@@ -86,26 +86,26 @@ pub(crate) enum Act {
 
 /// A scripted rotator with one fake database per secret. A database consists only of its password.
 #[derive(Default)]
-pub(crate) struct Scripted {
+pub(crate) struct ScriptedRotator {
     leader: Leader,
     /// Defaults to `v1`.
     passwords: Mutex<BTreeMap<SecretArn, Vec<u8>>>,
-    script: Mutex<VecDeque<(Step, Act)>>,
+    script: Mutex<VecDeque<(Step, StepBehaviour)>>,
     pub(crate) calls: Mutex<Vec<(Step, VersionId)>>,
 }
 
-impl std::fmt::Debug for Scripted {
+impl std::fmt::Debug for ScriptedRotator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Scripted")
+        f.write_str("ScriptedRotator")
     }
 }
 
-impl Scripted {
-    pub(crate) fn then(&self, step: Step, act: Act) {
+impl ScriptedRotator {
+    pub(crate) fn then(&self, step: Step, act: StepBehaviour) {
         self.script.lock().unwrap().push_back((step, act));
     }
 
-    fn act(&self, step: Step) -> Option<Act> {
+    fn act(&self, step: Step) -> Option<StepBehaviour> {
         let mut script = self.script.lock().unwrap();
         script.pop_front_if(|(of, _)| *of == step).map(|(_, act)| act)
     }
@@ -125,7 +125,7 @@ impl Scripted {
     /// Performs a step as a single-user rotator would.
     async fn work(&self, step: Step, secret: &SecretArn, store: &dyn Store) -> Result<(), Failure> {
         let value = async |which| store.value(which).await.map(|value| value.map(|it| it.expose_secret().to_vec()));
-        let pending = value(Which::Pending).await?;
+        let pending = value(SecretStage::Pending).await?;
         match step {
             Step::CreateSecret if pending.is_some() => Ok(()),
             Step::CreateSecret => store.put_pending(store.random_password(20, "/@\"'\\").await?).await,
@@ -135,11 +135,11 @@ impl Scripted {
                 if now == pending {
                     return Ok(());
                 }
-                let known = [value(Which::Current).await?, value(Which::Previous).await?];
+                let known = [value(SecretStage::Current).await?, value(SecretStage::Previous).await?];
                 if !known.contains(&Some(now)) {
                     return Err(Failure::new("nobody can log in"));
                 }
-                store.must_lead().await?;
+                store.confirm_leadership().await?;
                 self.set_password(secret, &pending);
                 Ok(())
             }
@@ -150,34 +150,34 @@ impl Scripted {
     }
 }
 
-impl Rotator for Scripted {
-    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()> {
+impl Rotator for ScriptedRotator {
+    fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> RotationFuture<'a, ()> {
         Box::pin(async move {
             self.calls.lock().unwrap().push((invocation.step, invocation.token.clone()));
             let act = self.act(invocation.step);
             match act {
-                Some(Act::Fail) => return Err(Failure::new("told to fail")),
-                Some(Act::Crash) => panic!("told to crash"),
-                Some(Act::HangBefore) => std::future::pending().await,
-                Some(Act::LoseLeadership) => {
+                Some(StepBehaviour::Fail) => return Err(Failure::new("told to fail")),
+                Some(StepBehaviour::Crash) => panic!("told to crash"),
+                Some(StepBehaviour::HangBefore) => std::future::pending().await,
+                Some(StepBehaviour::LoseLeadership) => {
                     let mut leader = self.leader.lock().unwrap();
                     *leader = (3 - leader.0, leader.1 + 1);
                 }
-                Some(Act::HangAfter | Act::LateStatement) | None => {}
+                Some(StepBehaviour::HangAfter | StepBehaviour::LateStatement) | None => {}
             }
             let done = self.work(invocation.step, &invocation.secret, store).await;
-            if act == Some(Act::LateStatement) {
+            if act == Some(StepBehaviour::LateStatement) {
                 self.set_password(&invocation.secret, b"v1");
             }
-            if act == Some(Act::HangAfter) { std::future::pending().await } else { done }
+            if act == Some(StepBehaviour::HangAfter) { std::future::pending().await } else { done }
         })
     }
 }
 
 #[derive(Debug)]
-struct Only(Function);
+struct SingleFunction(Function);
 
-impl RotationFunctions for Only {
+impl RotationFunctions for SingleFunction {
     fn function(&self, _: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
         (*namespace == home() && arn == FUNCTION).then(|| self.0.clone())
     }
@@ -195,15 +195,15 @@ impl Recorder for Events {
 }
 
 /// Two nodes that can become leader, and clients on a third.
-pub(crate) struct Stage {
+pub(crate) struct RotationFixture {
     pub(crate) world: World,
     pub(crate) leader: Leader,
-    pub(crate) rotator: Arc<Scripted>,
+    pub(crate) rotator: Arc<ScriptedRotator>,
     pub(crate) events: Arc<Events>,
     _nodes: Vec<Arc<Pipeline<Member>>>,
 }
 
-impl Stage {
+impl RotationFixture {
     /// Starts with the first node as leader and a secret `a` whose value, `v1`, is the database password.
     pub(crate) async fn new() -> Self {
         Self::with_settings(RotationSettings::default()).await
@@ -212,8 +212,8 @@ impl Stage {
     pub(crate) async fn with_settings(settings: RotationSettings) -> Self {
         let mut world = World::new();
         let leader = Leader::new(Mutex::new((1, 1)));
-        let rotator = Arc::new(Scripted { leader: leader.clone(), ..Scripted::default() });
-        let functions = Arc::new(Only(Function {
+        let rotator = Arc::new(ScriptedRotator { leader: leader.clone(), ..ScriptedRotator::default() });
+        let functions = Arc::new(SingleFunction(Function {
             rotator: rotator.clone(),
             is_built_in: true,
             master_secrets: Vec::new(),
@@ -254,12 +254,12 @@ impl Stage {
     }
 
     /// Schedules rotation every `days` days.
-    pub(crate) async fn every(&self, days: i64) {
+    pub(crate) async fn schedule_every(&self, days: i64) {
         self.schedule(RotationRulesInput { automatically_after_days: Some(days), ..Default::default() }).await;
     }
 
     /// Schedules rotation with a cron expression.
-    pub(crate) async fn at(&self, cron: &str) {
+    pub(crate) async fn schedule_cron(&self, cron: &str) {
         self.schedule(RotationRulesInput { schedule_expression: text(cron), ..Default::default() }).await;
     }
 
@@ -267,36 +267,36 @@ impl Stage {
         let input =
             RotateSecretInput { rotation_rules: Some(rules), rotate_immediately: Some(false), ..Self::input("rules") };
         self.world.write::<RotateSecret>(input).await.unwrap();
-        assert_eq!(self.ended().await, RotationResult::Succeeded);
+        assert_eq!(self.wait_for_result().await, RotationResult::Succeeded);
     }
 
     /// Runs a rotation that exhausts its retries after the database has the new password.
     pub(crate) async fn fail_at_test(&self, start: &str) {
-        (0..4).for_each(|_| self.rotator.then(Step::TestSecret, Act::Fail));
+        (0..4).for_each(|_| self.rotator.then(Step::TestSecret, StepBehaviour::Fail));
         self.rotate(start).await;
-        self.fail_for_good().await;
+        self.exhaust_retries().await;
     }
 
     /// Advances time until all retries are exhausted.
-    pub(crate) async fn fail_for_good(&self) {
+    pub(crate) async fn exhaust_retries(&self) {
         for (failures, minutes) in [(1, 1), (2, 5), (3, 25)] {
             self.until(|job| job.failures == failures).await;
             self.world.pass_minutes(minutes + 1);
         }
-        assert_eq!(self.ended().await, RotationResult::Failed);
+        assert_eq!(self.wait_for_result().await, RotationResult::Failed);
     }
 
     /// Starts a rotation whose first test step fails: the database has the new password, but applications still get the
     /// old one.
     pub(crate) async fn fail_once(&self, start: &str) {
-        self.rotator.then(Step::TestSecret, Act::Fail);
+        self.rotator.then(Step::TestSecret, StepBehaviour::Fail);
         self.rotate(start).await;
         self.until(|job| job.token.as_str() == token(start) && job.failures == 1).await;
     }
 
     /// Starts a rotation that hangs in its test step, after the database has the new password.
     pub(crate) async fn hang_at_test(&self, start: &str) {
-        self.rotator.then(Step::TestSecret, Act::HangBefore);
+        self.rotator.then(Step::TestSecret, StepBehaviour::HangBefore);
         self.rotate(start).await;
         self.until(|job| job.token.as_str() == token(start) && job.step == Step::TestSecret).await;
     }
@@ -343,12 +343,12 @@ impl Stage {
     }
 
     /// Waits for the latest rotation to finish and returns its result.
-    pub(crate) async fn ended(&self) -> RotationResult {
-        self.until(|job| !job.is_under_way()).await.ended.unwrap().1
+    pub(crate) async fn wait_for_result(&self) -> RotationResult {
+        self.until(|job| !job.is_in_progress()).await.ended.unwrap().1
     }
 
     /// Waits until a rotation has finished with this result.
-    pub(crate) async fn ends(&self, result: RotationResult) -> RotationJob {
+    pub(crate) async fn wait_until_finished_with(&self, result: RotationResult) -> RotationJob {
         self.until(|job| job.ended.is_some_and(|(_, ended)| ended == result)).await
     }
 
@@ -365,17 +365,17 @@ impl Stage {
     }
 
     /// Asserts that both the secret's value and the database password equal `value`.
-    pub(crate) async fn has(&self, value: &[u8]) {
+    pub(crate) async fn assert_value_and_password(&self, value: &[u8]) {
         assert_eq!((self.value().await.as_slice(), self.password().as_slice()), (value, value));
     }
 
     /// Asserts that the database password matches AWSCURRENT and that there is one version for each value the secret
     /// has had.
-    pub(crate) async fn agrees(&self, versions: usize) {
+    pub(crate) async fn assert_consistent(&self, versions: usize) {
         assert_eq!(self.value().await, self.password(), "the database has another password");
         let secret = self.secret("a");
         assert_eq!(secret.versions.len(), versions);
-        assert_eq!(secret.rotating(), None);
+        assert_eq!(secret.pending_rotation(), None);
         assert_eq!(self.world.state().invariants(), Ok(()));
     }
 

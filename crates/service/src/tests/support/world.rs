@@ -10,13 +10,15 @@ use api::{OPERATIONS, Operation, RequestInput};
 use audit::MemoryTrail;
 use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published, Receipt, StaleState};
 use key_service::{Barrier, IdempotencyKey, KeyMaterial, SealedKind};
-use state::{Bootstrap, Command, Envelope, Found, Level, Lineage, Outcome, Record, RecordKey, State, StateBuilder};
+use state::{
+    Bootstrap, Command, Envelope, Level, Lineage, Outcome, Record, RecordKey, RestoreParams, State, StateBuilder,
+};
 use types::{
     AccessKeyId, AccountId, ApiError, ClusterId, ErrorCode, IamPath, IdentityKind, KeyId, Namespace, Plaintext,
     Principal, ProposalId, Region, SecretArn, SecretName, Timestamp, UniqueId, UserName, VersionId,
 };
 
-use crate::pipeline::audit::{Ending, Record as RequestRecord, Recorder};
+use crate::pipeline::audit::{Record as RequestRecord, Recorder, RequestOutcome};
 use crate::pipeline::caller::{Caller, Credential, SignatureCheck};
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::replicated::Replicated;
@@ -153,8 +155,8 @@ impl Replication {
     }
 
     /// Starts a new epoch from the committed state, as a restore does.
-    pub(crate) fn found(&mut self) {
-        let found = Found {
+    pub(crate) fn start_epoch(&mut self) {
+        let found = RestoreParams {
             lineage: Lineage(key_service::random()),
             at: START,
             from_index: self.committed.applied_index,
@@ -164,7 +166,7 @@ impl Replication {
             former: Vec::new(),
             keyring: None,
         };
-        let state = self.committed_state().found(found).unwrap();
+        let state = self.committed_state().start_epoch(found).unwrap();
         let index = state.founding().unwrap().index;
         self.publish(state, index);
     }
@@ -260,20 +262,20 @@ impl Clock for FixedClock {
 
 /// An owned copy of a request record.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct CapturedRecord {
     pub(crate) operation: &'static str,
     pub(crate) principal: Option<Principal>,
-    pub(crate) ending: Ending,
+    pub(crate) ending: RequestOutcome,
     pub(crate) decided: bool,
 }
 
 #[derive(Default)]
-pub(crate) struct Records(Mutex<Vec<Seen>>);
+pub(crate) struct Records(Mutex<Vec<CapturedRecord>>);
 
 impl Recorder for Records {
     fn record(&self, record: &RequestRecord<'_>) {
         assert_eq!((record.request_id, record.region.as_str().is_empty()), ("request", false));
-        self.0.lock().unwrap().push(Seen {
+        self.0.lock().unwrap().push(CapturedRecord {
             operation: record.action.name(),
             principal: record.principal.cloned(),
             ending: record.ending,
@@ -379,7 +381,7 @@ impl World {
     }
 
     /// Advances only this node's clock.
-    pub(crate) fn pass_days_here(&self, days: u64) {
+    pub(crate) fn pass_days_locally(&self, days: u64) {
         self.clock.0.fetch_add(days * DAY_MS, Ordering::Relaxed);
     }
 
@@ -397,7 +399,7 @@ impl World {
 
     /// Advances all clocks.
     pub(crate) fn pass_days(&self, days: u64) {
-        self.pass_days_here(days);
+        self.pass_days_locally(days);
         self.cluster.lock().elapsed_ms += days * DAY_MS;
     }
 
@@ -406,7 +408,7 @@ impl World {
         self.cluster.lock().ahead_ms = days * DAY_MS;
     }
 
-    pub(crate) fn lose_answers(&self) {
+    pub(crate) fn lose_responses(&self) {
         self.cluster.lock().fate_unknown = true;
     }
 
@@ -419,7 +421,7 @@ impl World {
         self.cluster.lock().committed.state.clone()
     }
 
-    pub(crate) fn seen(&self) -> Vec<Seen> {
+    pub(crate) fn seen(&self) -> Vec<CapturedRecord> {
         self.records.0.lock().unwrap().clone()
     }
 

@@ -36,7 +36,7 @@ impl State {
             AccountState::Purging => true,
             AccountState::Open | AccountState::Purged => false,
         };
-        if !has_ended || self.is_held() {
+        if !has_ended || self.is_paused_after_restore() {
             return Applied::Purged;
         }
         let mut room = limits::PURGED_PER_COMMAND;
@@ -49,7 +49,7 @@ impl State {
         if state == AccountState::Purged {
             self.purge_root_of(account.id);
             self.purge_rotators_of(account.id);
-            self.forget_gone_of(account.id);
+            self.purge_tombstones_of(account.id);
         }
         let next = Account { state, changed_at: index, ..account.as_ref().clone() };
         self.accounts.put(next);

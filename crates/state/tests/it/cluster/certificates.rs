@@ -20,7 +20,7 @@ fn node() -> Node {
     node
 }
 
-fn fall(node: &mut Node) -> Outcome {
+fn downgrade(node: &mut Node) -> Outcome {
     node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(1), held: false }))
 }
 
@@ -110,14 +110,14 @@ fn downgrade_drops_only_initial_cas_and_reports() {
     let mut node = node();
     set(&mut node, vec![new(1)]).unwrap();
     node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(3) })).unwrap();
-    fall(&mut node).unwrap();
+    downgrade(&mut node).unwrap();
     assert!(node.state.authority(ROLE).is_none() && node.state.certificates_of(NodeId(3)).is_none());
 
     node.run(Command::SetLevel(SetLevel { from: Level(1), to: Level(2), held: false })).unwrap();
     set(&mut node, vec![new(1)]).unwrap();
     set(&mut node, vec![new(2)]).unwrap();
-    assert!(refused(&fall(&mut node)).1.contains("while these are there: authority 1"));
-    let named = node.state.must_allow_downgrade(Level::FIRST).unwrap_err().message;
+    assert!(refused(&downgrade(&mut node)).1.contains("while these are there: authority 1"));
+    let named = node.state.check_downgrade(Level::FIRST).unwrap_err().message;
     assert!(named.ends_with("while these are there: the rotated node CA."), "{named}");
 }
 
@@ -136,12 +136,12 @@ fn removed_client_ca_is_untrusted_everywhere() {
     change(&mut node, "new", true).unwrap();
     let before = node.state.clone();
     change(&mut node, "own", false).unwrap();
-    assert!(!node.state.grants_the_same_as(&before), "members hear of it at once");
+    assert!(!node.state.is_authorization_unchanged(&before), "members hear of it at once");
     assert_eq!(trusted(&node), "new");
-    assert!(refused(&fall(&mut node)).1.contains("client authorities"));
+    assert!(refused(&downgrade(&mut node)).1.contains("client authorities"));
     change(&mut node, "own", true).unwrap();
     assert_eq!(trusted(&node), "new own");
-    for more in 2..limits::CLIENT_AUTHORITIES {
+    for more in 2..limits::CLIENT_CAS {
         change(&mut node, &more.to_string(), true).unwrap();
     }
     assert_eq!(refused(&change(&mut node, "too many", true)).0, ErrorCode::LimitExceeded);
@@ -153,6 +153,6 @@ fn removed_member_certificates_are_dropped() {
     for id in [3, 4] {
         node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(id) })).unwrap();
     }
-    node.state.keep_certificates_of(|id| id == NodeId(4));
+    node.state.retain_certificates(|id| id == NodeId(4));
     assert_eq!(node.state.node_certificates().map(|it| it.node).collect::<Vec<_>>(), [NodeId(4)]);
 }

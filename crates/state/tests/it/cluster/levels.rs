@@ -30,14 +30,14 @@ fn command_above_current_level_is_rejected() {
     let mut node = Node::new();
     let earlier = node.state.clone();
     let command = bootstrap_at(SECOND);
-    assert!(node.state.must_allow(&command).is_err());
+    assert!(node.state.check_level(&command).is_err());
     let outcome = node.run(command.clone());
     let (code, message) = refused(&outcome);
     assert_eq!(code, ErrorCode::InvalidRequest);
     assert!(message.contains("needs level 2") && message.contains("`conclave cluster upgrade finalize`"), "{message}");
-    assert!(node.state.grants_the_same_as(&earlier));
+    assert!(node.state.is_authorization_unchanged(&earlier));
     set(&mut node, 1, 2, false).unwrap();
-    assert_eq!(node.state.must_allow(&command), Ok(()));
+    assert_eq!(node.state.check_level(&command), Ok(()));
 }
 
 #[test]

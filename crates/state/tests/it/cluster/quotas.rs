@@ -51,7 +51,7 @@ fn quota_change_keeps_decisions_valid() {
     let mut proposal = node.proposal(Command::CreateSecret(command));
     proposal.id.0[15] = 77;
     set(&mut node, Quota::VersionsPerSecret, 10);
-    assert!(node.state.grants_the_same_as(&earlier));
+    assert!(node.state.is_authorization_unchanged(&earlier));
     node.apply(proposal).unwrap();
 }
 

@@ -21,7 +21,7 @@ fn tenant() -> AccountId {
     "210987654321".parse().unwrap()
 }
 
-fn there(region: &str) -> Namespace {
+fn tenant_namespace(region: &str) -> Namespace {
     Namespace { account: tenant(), region: Region::parse(region).unwrap() }
 }
 
@@ -52,18 +52,18 @@ impl Node {
     }
 
     #[track_caller]
-    fn tenant_does(&mut self, command: Command) -> Outcome {
+    fn run_as_tenant(&mut self, command: Command) -> Outcome {
         let proposal = self.by_tenant(command);
         self.apply(proposal)
     }
 
     #[track_caller]
-    fn tenant_changes(&mut self, change: IdentityChange) {
-        self.tenant_does(Command::ChangeIdentity(ChangeIdentity { account: tenant(), change })).unwrap();
+    fn change_tenant_identity(&mut self, change: IdentityChange) {
+        self.run_as_tenant(Command::ChangeIdentity(ChangeIdentity { account: tenant(), change })).unwrap();
     }
 
-    fn secret_there(&self, secret: &str, replicas: &[&str]) -> CreateSecret {
-        let namespace = there("us-east-1");
+    fn tenant_create_command(&self, secret: &str, replicas: &[&str]) -> CreateSecret {
+        let namespace = tenant_namespace("us-east-1");
         let region = |region: &&str| ReplicaRegion {
             region: Region::parse(region).unwrap(),
             kms_key_id: None,
@@ -163,40 +163,40 @@ fn account_limit_is_enforced() {
 fn names_are_scoped_to_account() {
     let mut node = Node::with_tenant();
     node.create("a", "1", None).unwrap();
-    let command = node.secret_there("a", &[]);
-    node.tenant_does(Command::CreateSecret(command)).unwrap();
+    let command = node.tenant_create_command("a", &[]);
+    node.run_as_tenant(Command::CreateSecret(command)).unwrap();
     let anna = |number| IdentityChange::CreateUser(new_user(id(IdentityKind::User, number), "anna"));
     node.run(crate::support::iam::command(anna(1))).unwrap();
-    node.tenant_changes(anna(2));
-    assert_ne!(node.secret("a").uid, node.state.secret_named(&there("us-east-1"), &name("a")).unwrap().uid);
+    node.change_tenant_identity(anna(2));
+    assert_ne!(node.secret("a").uid, node.state.secret_named(&tenant_namespace("us-east-1"), &name("a")).unwrap().uid);
 
     // Revoking one root's credential does not invalidate the other's decisions.
-    let decided = node.by_tenant(Command::CreateSecret(node.secret_there("b", &[])));
-    node.run(command_of_root()).unwrap();
+    let decided = node.by_tenant(Command::CreateSecret(node.tenant_create_command("b", &[])));
+    node.run(deactivate_root_key()).unwrap();
     node.apply(decided).unwrap();
     let decided = node.proposal(Command::CreateSecret(node.create_command("b", "1", None)));
-    let late = node.by_tenant(Command::CreateSecret(node.secret_there("c", &[])));
-    node.tenant_changes(IdentityChange::UpdateAccessKey { id: key("AKIATENANT"), active: false });
+    let late = node.by_tenant(Command::CreateSecret(node.tenant_create_command("c", &[])));
+    node.change_tenant_identity(IdentityChange::UpdateAccessKey { id: key("AKIATENANT"), active: false });
     node.apply(Proposal { id: types::ProposalId([1; 16]), ..decided }).unwrap();
     let late = Proposal { id: types::ProposalId([2; 16]), ..late };
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
 }
 
 /// Returns a command that deactivates the bootstrap account's root access key.
-fn command_of_root() -> Command {
+fn deactivate_root_key() -> Command {
     command(IdentityChange::UpdateAccessKey { id: bootstrap_command().access_key_id, active: false })
 }
 
 #[test]
 fn closed_account_is_frozen_until_reopened() {
     let mut node = Node::with_tenant();
-    node.tenant_changes(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));
+    node.change_tenant_identity(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));
     let anna = node.state.user(&id(IdentityKind::User, 1)).unwrap().principal();
     let owner = Owner::User(id(IdentityKind::User, 1));
-    node.tenant_changes(IdentityChange::CreateAccessKey { owner, id: key("AKIAANNA"), secret: bytes("s") });
-    let create = node.secret_there("a", &[]);
+    node.change_tenant_identity(IdentityChange::CreateAccessKey { owner, id: key("AKIAANNA"), secret: bytes("s") });
+    let create = node.tenant_create_command("a", &[]);
     let arn = create.arn.clone();
-    node.tenant_does(Command::CreateSecret(create)).unwrap();
+    node.run_as_tenant(Command::CreateSecret(create)).unwrap();
     let before = node.state.clone();
     let delete = || Command::DeleteSecret(DeleteSecret { target: arn.clone(), mode: DeleteMode::Force });
     let early: Vec<_> = [Principal::Root(tenant()), anna, Principal::Root(account())]
@@ -210,7 +210,7 @@ fn closed_account_is_frozen_until_reopened() {
         .collect();
 
     node.account(tenant(), AccountChange::Close { window_days: 7 }).unwrap();
-    assert!(!node.state.is_open(tenant()) && !node.state.grants_the_same_as(&before));
+    assert!(!node.state.is_open(tenant()) && !node.state.is_authorization_unchanged(&before));
     for credential in ["AKIATENANT", "AKIAANNA"] {
         assert_eq!(node.state.principal_of_key(node.state.access_key(&key(credential)).unwrap()), None);
     }
@@ -221,7 +221,7 @@ fn closed_account_is_frozen_until_reopened() {
     for proposal in early {
         assert_eq!(node.apply(proposal), Err(Refusal::Conflict));
     }
-    let create = node.secret_there("b", &[]);
+    let create = node.tenant_create_command("b", &[]);
     assert_eq!(node.run(Command::CreateSecret(create)), Err(Refusal::Conflict));
     assert_eq!(refused(&node.account(tenant(), AccountChange::Close { window_days: 7 })).0, ErrorCode::InvalidRequest);
 
@@ -230,48 +230,50 @@ fn closed_account_is_frozen_until_reopened() {
         node.state.principal_of_key(node.state.access_key(&key("AKIAANNA")).unwrap()).unwrap().arn(),
         "arn:aws:iam::210987654321:user/anna"
     );
-    node.tenant_does(delete()).unwrap();
+    node.run_as_tenant(delete()).unwrap();
 }
 
 /// Returns a node whose tenant and bootstrap accounts both have resources of every kind.
-fn furnished() -> Node {
+fn populated_node() -> Node {
     let mut node = Node::with_tenant();
     node.create("a", "1", Some("v")).unwrap();
     for (secret, replicas) in [("a", &["eu-west-1", "us-west-2"][..]), ("b", &[]), ("c", &["eu-west-1"])] {
-        let command = node.secret_there(secret, replicas);
-        node.tenant_does(Command::CreateSecret(command)).unwrap();
+        let command = node.tenant_create_command(secret, replicas);
+        node.run_as_tenant(Command::CreateSecret(command)).unwrap();
     }
-    let create = CreateKey { namespace: there("eu-west-1"), ..create_key_command(9) };
-    node.tenant_does(Command::CreateKey(create)).unwrap();
-    let service = CreateKey { namespace: there("us-east-1"), manager: KeyManager::Service, ..create_key_command(8) };
-    node.tenant_does(Command::CreateKey(service)).unwrap();
-    let named = CreateAlias { namespace: there("eu-west-1"), name: alias("app"), key: crate::support::kms::key(9) };
-    node.tenant_does(Command::CreateAlias(named)).unwrap();
+    let create = CreateKey { namespace: tenant_namespace("eu-west-1"), ..create_key_command(9) };
+    node.run_as_tenant(Command::CreateKey(create)).unwrap();
+    let service =
+        CreateKey { namespace: tenant_namespace("us-east-1"), manager: KeyManager::Service, ..create_key_command(8) };
+    node.run_as_tenant(Command::CreateKey(service)).unwrap();
+    let named =
+        CreateAlias { namespace: tenant_namespace("eu-west-1"), name: alias("app"), key: crate::support::kms::key(9) };
+    node.run_as_tenant(Command::CreateAlias(named)).unwrap();
     let change: KeyChange = grant(1, &terms(None, "arn:aws:iam::123456789012:user/anna", None));
-    node.tenant_does(Command::ChangeKey(state::ChangeKey { key: crate::support::kms::key(9), change })).unwrap();
+    node.run_as_tenant(Command::ChangeKey(state::ChangeKey { key: crate::support::kms::key(9), change })).unwrap();
 
     let (user, group) = (id(IdentityKind::User, 1), id(IdentityKind::Group, 1));
     let (role, policy) = (id(IdentityKind::Role, 1), id(IdentityKind::Policy, 1));
-    node.tenant_changes(IdentityChange::CreateUser(new_user(user, "anna")));
+    node.change_tenant_identity(IdentityChange::CreateUser(new_user(user, "anna")));
     let group_name = crate::support::iam::group_name("team");
     let path = types::IamPath::root();
-    node.tenant_changes(IdentityChange::CreateGroup(state::NewGroup { id: group, name: group_name, path }));
-    node.tenant_changes(IdentityChange::CreateRole(new_role(role, "app")));
-    node.tenant_changes(IdentityChange::CreatePolicy(new_policy(policy, "read", "kms:*")));
-    node.tenant_changes(IdentityChange::AddUserToGroup { user, group });
+    node.change_tenant_identity(IdentityChange::CreateGroup(state::NewGroup { id: group, name: group_name, path }));
+    node.change_tenant_identity(IdentityChange::CreateRole(new_role(role, "app")));
+    node.change_tenant_identity(IdentityChange::CreatePolicy(new_policy(policy, "read", "kms:*")));
+    node.change_tenant_identity(IdentityChange::AddUserToGroup { user, group });
     for to in [user, group, role] {
-        node.tenant_changes(IdentityChange::AttachPolicy { to, policy: state::PolicyRef::Customer(policy) });
+        node.change_tenant_identity(IdentityChange::AttachPolicy { to, policy: state::PolicyRef::Customer(policy) });
     }
     let owner = Owner::User(user);
-    node.tenant_changes(IdentityChange::CreateAccessKey { owner, id: key("AKIAANNA"), secret: bytes("s") });
+    node.change_tenant_identity(IdentityChange::CreateAccessKey { owner, id: key("AKIAANNA"), secret: bytes("s") });
     let inline = IdentityChange::PutInlinePolicy { of: role, name: policy_name("own"), document: document("kms:*") };
-    node.tenant_changes(inline);
+    node.change_tenant_identity(inline);
     node
 }
 
 #[test]
 fn account_purge_leaves_only_the_id() {
-    let mut node = furnished();
+    let mut node = populated_node();
     let without = records_of(&Node::new().state).len();
     node.account(tenant(), AccountChange::Close { window_days: 7 }).unwrap();
     let end = Timestamp::from_millis(node.now.as_millis() + 7 * DAY_MS);
@@ -309,9 +311,9 @@ fn account_purge_leaves_only_the_id() {
 
 #[test]
 fn large_account_purge_is_incremental_and_irreversible() {
-    let mut node = furnished();
+    let mut node = populated_node();
     for number in 0..limits::PURGED_PER_COMMAND {
-        let command = node.secret_there(&format!("s{number}"), &[]);
+        let command = node.tenant_create_command(&format!("s{number}"), &[]);
         let proposal = node.by_tenant(Command::CreateSecret(command));
         node.index += 1;
         node.state.apply(node.index, node.appended(proposal)).unwrap();
@@ -328,7 +330,7 @@ fn large_account_purge_is_incremental_and_irreversible() {
 #[test]
 fn cross_account_principal_existence_is_not_revealed() {
     let mut node = Node::with_tenant();
-    node.tenant_changes(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));
+    node.change_tenant_identity(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));
     node.create("a", "1", None).unwrap();
     let policy = |arn: &str| {
         let target = node.secret("a").arn.clone();
@@ -358,7 +360,7 @@ fn cross_account_principal_existence_is_not_revealed() {
 
 #[test]
 fn records_without_account_are_detected() {
-    let node = furnished();
+    let node = populated_node();
     let gone = edited(&node.state, |_, record| {
         if let Record::Account(account) = record {
             *account = state::Account { state: AccountState::Purged, ..account.as_ref().clone() }.into();

@@ -401,7 +401,7 @@ fn last_use_leaves_access_unchanged_and_follows_key() {
     let last = node.state.last_use(&key("AKIAANNA")).unwrap().clone();
     assert_eq!((last.at, &last.region, &*last.service), (node.now, &region, "secretsmanager"));
     assert_eq!(node.state.last_use(&key("AKIANOBODY")), None);
-    assert!(node.state.grants_the_same_as(&before));
+    assert!(node.state.is_authorization_unchanged(&before));
     // The date is capped at log time and never decreases.
     let ahead = vec![used(&node, "AKIAANNA", 9)];
     node.run(Command::KeysUsed(KeysUsed { uses: ahead })).unwrap();
@@ -442,7 +442,7 @@ fn credentials_resolve_to_current_principal_name() {
 }
 
 /// A fixture with everything that an authorization decision can depend on.
-struct Basis {
+struct DecisionFixture {
     node: Node,
     anna: UniqueId,
     other: UniqueId,
@@ -454,7 +454,7 @@ struct Basis {
     unused: UniqueId,
 }
 
-impl Basis {
+impl DecisionFixture {
     fn new() -> Self {
         let mut node = Node::new();
         let (anna, other) = (node.create_user("anna"), node.create_user("other"));
@@ -492,7 +492,7 @@ impl Basis {
         let decided_at = node.index;
         let state = node.state.clone();
         node.change_identity(change.clone()).unwrap();
-        assert!(!node.state.grants_the_same_as(&state), "{change:?} is a change of access");
+        assert!(!node.state.is_authorization_unchanged(&state), "{change:?} is a change of access");
         let create = Command::CreateSecret(node.create_command("late", "1", None));
         let proposal = |node: &Node, at| node.proposal_of(principal.clone(), at, create.clone());
         let early = node.apply(proposal(&node, decided_at));
@@ -510,8 +510,8 @@ impl Basis {
 
 #[test]
 fn relevant_changes_invalidate_user_decisions() {
-    let basis = Basis::new();
-    let Basis { anna, group, free_group, policies: [own, of_group, _, most, _], .. } = basis;
+    let basis = DecisionFixture::new();
+    let DecisionFixture { anna, group, free_group, policies: [own, of_group, _, most, _], .. } = basis;
     let principal = user_of(&basis.node, anna);
     let force = |policy| I::SetDefaultPolicyVersion { policy, version: 2 };
     let inline = policy_name("inline");
@@ -546,8 +546,8 @@ fn relevant_changes_invalidate_user_decisions() {
 
 #[test]
 fn relevant_changes_invalidate_session_decisions() {
-    let basis = Basis::new();
-    let Basis { role, policies: [_, _, of_role, _, most], .. } = basis;
+    let basis = DecisionFixture::new();
+    let DecisionFixture { role, policies: [_, _, of_role, _, most], .. } = basis;
     let principal = role_of(&basis.node, role);
     let inline = policy_name("inline");
     for change in [
@@ -569,7 +569,7 @@ fn relevant_changes_invalidate_session_decisions() {
 
 #[test]
 fn only_credential_revocation_invalidates_root_decisions() {
-    let basis = Basis::new();
+    let basis = DecisionFixture::new();
     let root = Principal::Root(account());
     for change in [
         I::UpdateAccessKey { id: key("AKIASECOND"), active: false },
@@ -589,8 +589,8 @@ fn only_credential_revocation_invalidates_root_decisions() {
 
 #[test]
 fn unrelated_changes_keep_decisions_valid() {
-    let basis = Basis::new();
-    let Basis { anna, other, free_group, role, policies: [own, _, of_role, _, _], unused, .. } = basis;
+    let basis = DecisionFixture::new();
+    let DecisionFixture { anna, other, free_group, role, policies: [own, _, of_role, _, _], unused, .. } = basis;
     let principal = user_of(&basis.node, anna);
     for change in [
         I::DeleteAccessKey(key("AKIAOTHER")),
@@ -611,7 +611,7 @@ fn unrelated_changes_keep_decisions_valid() {
         if change == I::DeleteUser(other) {
             let mut node = basis.node.clone();
             node.change_identity(I::DeleteAccessKey(key("AKIAOTHER"))).unwrap();
-            let basis = Basis { node, ..Basis::new() };
+            let basis = DecisionFixture { node, ..DecisionFixture::new() };
             assert!(basis.holds(&principal, &change));
             continue;
         }
@@ -622,8 +622,8 @@ fn unrelated_changes_keep_decisions_valid() {
 /// A command that targets an identity conflicts if the identity has changed since it was decided.
 #[test]
 fn identity_change_invalidates_commands_targeting_it() {
-    let basis = Basis::new();
-    let Basis { anna, group, role, policies: [own, ..], .. } = basis;
+    let basis = DecisionFixture::new();
+    let DecisionFixture { anna, group, role, policies: [own, ..], .. } = basis;
     let touch = |of| I::Tag { of, tags: vec![tag("a", "b")] };
     let bind = |uri: &str, holder| {
         I::BindCertificate(state::NewBinding {

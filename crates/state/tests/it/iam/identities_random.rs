@@ -25,7 +25,7 @@ use crate::support::node::{Node, account};
 /// The documents of a principal's policies and of its permissions boundary.
 type Texts = (Vec<Arc<str>>, Option<Arc<str>>);
 /// The permissions of a principal at a log index.
-type Sight = (u64, Option<Texts>);
+type PermissionsAt = (u64, Option<Texts>);
 
 const NAMES: [&str; 4] = ["anna", "ANNA", "bert", "cleo"];
 const PATHS: [&str; 2] = ["/", "/x/"];
@@ -172,7 +172,7 @@ impl Model {
         self.bindings.values().any(|(holder, _)| holder.id() == Some(id))
     }
 
-    fn may_go(&self, id: UniqueId) -> Result<(), Refused> {
+    fn check_deletable(&self, id: UniqueId) -> Result<(), Refused> {
         let entity = &self.entities[&id];
         must(entity.attached.is_empty(), R::MustDetachPolicies)?;
         must(entity.inline.is_empty(), R::MustDeleteInlinePolicies)?;
@@ -283,16 +283,16 @@ impl Model {
             I::DeleteUser(id) => {
                 must(!self.keys.values().any(|(owner, ..)| *owner == Owner::User(*id)), R::MustDeleteAccessKeys)?;
                 must(self.entities[id].groups.is_empty(), R::MustLeaveGroups)?;
-                self.may_go(*id)?;
+                self.check_deletable(*id)?;
                 self.entities.remove(id);
             }
             I::DeleteGroup(id) => {
                 must(!self.entities.values().any(|user| user.groups.contains(id)), R::MustRemoveUsers)?;
-                self.may_go(*id)?;
+                self.check_deletable(*id)?;
                 self.entities.remove(id);
             }
             I::DeleteRole(id) => {
-                self.may_go(*id)?;
+                self.check_deletable(*id)?;
                 self.entities.remove(id);
             }
             I::DeletePolicy(id) => {
@@ -450,7 +450,7 @@ struct World {
     /// Every ID generated so far, excluding root.
     drawn: Vec<UniqueId>,
     /// Every principal that has ever existed, with its permissions by log index.
-    seen: BTreeMap<UniqueId, (Principal, Vec<Sight>)>,
+    seen: BTreeMap<UniqueId, (Principal, Vec<PermissionsAt>)>,
     checkpoint: State,
     store: Records,
 }
@@ -599,7 +599,7 @@ impl World {
         };
         let proposal = self.node.proposal_of(principal.clone(), decided_at, command(change.clone()));
         self.apply_to_a_copy(&proposal);
-        assert_eq!(self.node.apply_unwritten(self.node.now, proposal), expected, "{change:?}");
+        assert_eq!(self.node.apply_without_checkpoint(self.node.now, proposal), expected, "{change:?}");
         self.check_entities();
         self.check_principals();
     }

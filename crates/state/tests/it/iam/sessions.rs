@@ -121,14 +121,14 @@ fn wrong_mfa_codes_increase_lockout() {
         let until = node.state.mfa_device(SERIAL).unwrap().rests_until;
         until.since(node.state.time())
     };
-    for _ in 0..limits::FREE_MFA_FAILURES {
+    for _ in 0..limits::MFA_FAILURES_BEFORE_LOCKOUT {
         assert_eq!(rest(&node), Duration::ZERO);
         node.change_identity(of_device(MfaChange::Fail)).unwrap();
     }
     let mut longest = Duration::ZERO;
     for _ in 0..12 {
         let now = rest(&node);
-        assert!(now > longest || now == limits::LONGEST_MFA_REST, "{now:?} after {longest:?}");
+        assert!(now > longest || now == limits::MAX_MFA_LOCKOUT, "{now:?} after {longest:?}");
         longest = now;
         // During the lockout, neither correct nor incorrect codes count.
         assert_eq!(refusal(&node.change_identity(used(200))), R::MfaDeviceRests);
@@ -136,8 +136,8 @@ fn wrong_mfa_codes_increase_lockout() {
         node.now = Timestamp::from_millis(node.now.as_millis() + u64::try_from(now.as_millis()).unwrap() + 1);
         node.change_identity(of_device(MfaChange::Fail)).unwrap();
     }
-    assert_eq!(longest, limits::LONGEST_MFA_REST);
-    node.now = node.now.plus(limits::LONGEST_MFA_REST + Duration::from_secs(1));
+    assert_eq!(longest, limits::MAX_MFA_LOCKOUT);
+    node.now = node.now.plus(limits::MAX_MFA_LOCKOUT + Duration::from_secs(1));
     node.change_identity(used(200)).unwrap();
     assert_eq!(node.state.mfa_device(SERIAL).unwrap().failures, 0);
 }

@@ -97,7 +97,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Life {
+enum ModelKeyState {
     Enabled,
     Disabled,
     Going(Timestamp),
@@ -105,7 +105,7 @@ enum Life {
 
 #[derive(Clone, Debug)]
 struct ModelKey {
-    life: Life,
+    life: ModelKeyState,
     materials: u32,
     on_demand: usize,
     /// The rotation period and the time it counts from.
@@ -155,20 +155,20 @@ impl World {
         let decided_at = self.decided_at();
         self.lag = 0;
         let proposal = state::Proposal { decided_at, ..self.node.proposal(command) };
-        self.node.apply_unwritten(self.node.now, proposal)
+        self.node.apply_without_checkpoint(self.node.now, proposal)
     }
 
     /// Returns whether the key does not exist or has changed since the decision.
-    fn is_void(&self, key: u8) -> bool {
+    fn is_stale(&self, key: u8) -> bool {
         self.keys.get(&key).is_none_or(|key| key.changed_at > self.decided_at())
     }
 
     /// Returns the expected result of a change, given the key's state.
     fn allowed(&self, key: u8, while_disabled: bool, while_going: bool) -> Expected {
         match self.keys.get(&key).map(|key| key.life) {
-            _ if self.is_void(key) => Expected::Conflict,
-            Some(Life::Disabled) if !while_disabled => Expected::Refused(KeyRefusal::Disabled),
-            Some(Life::Going(_)) if !while_going => Expected::Refused(KeyRefusal::PendingDeletion),
+            _ if self.is_stale(key) => Expected::Conflict,
+            Some(ModelKeyState::Disabled) if !while_disabled => Expected::Refused(KeyRefusal::Disabled),
+            Some(ModelKeyState::Going(_)) if !while_going => Expected::Refused(KeyRefusal::PendingDeletion),
             _ => Expected::Done,
         }
     }
@@ -178,8 +178,8 @@ impl World {
     fn allowed_to_use(&self, key: u8) -> Expected {
         match self.keys.get(&key) {
             Some(model) if model.narrowed_at > self.decided_at() => Expected::Conflict,
-            Some(ModelKey { life: Life::Disabled, .. }) => Expected::Refused(KeyRefusal::Disabled),
-            Some(ModelKey { life: Life::Going(_), .. }) => Expected::Refused(KeyRefusal::PendingDeletion),
+            Some(ModelKey { life: ModelKeyState::Disabled, .. }) => Expected::Refused(KeyRefusal::Disabled),
+            Some(ModelKey { life: ModelKeyState::Going(_), .. }) => Expected::Refused(KeyRefusal::PendingDeletion),
             Some(_) => Expected::Done,
             None => Expected::Conflict,
         }
@@ -206,25 +206,25 @@ impl World {
             Step::Create { key: number, alias: name } => self.create(number, name),
             Step::Enable(key) => {
                 let expected = self.allowed(key, true, false);
-                self.change(key, KeyChange::Enable, &expected, |model| model.life = Life::Enabled);
+                self.change(key, KeyChange::Enable, &expected, |model| model.life = ModelKeyState::Enabled);
             }
             Step::Disable(key) => {
                 let expected = self.allowed(key, true, false);
-                self.change(key, KeyChange::Disable, &expected, |model| model.life = Life::Disabled);
+                self.change(key, KeyChange::Disable, &expected, |model| model.life = ModelKeyState::Disabled);
             }
             Step::Schedule(key, window_days) => {
                 let expected = self.allowed(key, true, false);
                 let end = self.node.now.plus_days(window_days);
                 let change = KeyChange::ScheduleDeletion { window_days };
-                self.change(key, change, &expected, |model| model.life = Life::Going(end));
+                self.change(key, change, &expected, |model| model.life = ModelKeyState::Going(end));
             }
             Step::Cancel(key) => {
-                let is_going = self.keys.get(&key).is_some_and(|key| matches!(key.life, Life::Going(_)));
+                let is_going = self.keys.get(&key).is_some_and(|key| matches!(key.life, ModelKeyState::Going(_)));
                 let expected = match self.allowed(key, true, true) {
                     Expected::Done if !is_going => Expected::Refused(KeyRefusal::NotPendingDeletion),
                     expected => expected,
                 };
-                self.change(key, KeyChange::CancelDeletion, &expected, |model| model.life = Life::Disabled);
+                self.change(key, KeyChange::CancelDeletion, &expected, |model| model.life = ModelKeyState::Disabled);
             }
             Step::Rotation(key, days) => {
                 let (expected, now) = (self.allowed(key, false, false), self.node.now);
@@ -237,7 +237,7 @@ impl World {
             Step::Grant { key, id, named } => self.grant(key, id, named),
             Step::Revoke { key, id } => {
                 let is_there = self.keys.get(&key).is_some_and(|key| key.grants.contains_key(&id));
-                let expected = if self.is_void(key) || !is_there { Expected::Conflict } else { Expected::Done };
+                let expected = if self.is_stale(key) || !is_there { Expected::Conflict } else { Expected::Done };
                 self.change(key, KeyChange::Revoke(grant_id(id)), &expected, |model| {
                     model.grants.remove(&id);
                 });
@@ -286,7 +286,7 @@ impl World {
         if expected == Expected::Done {
             let changed_at = self.node.index;
             let grants = BTreeMap::new();
-            let life = Life::Enabled;
+            let life = ModelKeyState::Enabled;
             let (materials, on_demand, rotation, narrowed_at) = (1, 0, None, changed_at);
             let model = ModelKey { life, materials, on_demand, rotation, grants, changed_at, narrowed_at };
             self.keys.insert(number, model);
@@ -352,7 +352,7 @@ impl World {
     /// Returns the alias's key, unless the alias or the key has changed since the decision.
     fn known_alias(&self, name: &str) -> Option<u8> {
         let (number, changed_at) = *self.aliases.get(name)?;
-        (changed_at <= self.decided_at() && !self.is_void(number)).then_some(number)
+        (changed_at <= self.decided_at() && !self.is_stale(number)).then_some(number)
     }
 
     fn write(&mut self, secret: &'static str, number: u8) {
@@ -417,7 +417,7 @@ impl World {
         let keys = (1..5).map(key).collect();
         self.run(Command::PurgeKeys(PurgeKeys { keys, not_after })).unwrap();
         let gone: Vec<_> =
-            self.keys.iter().filter(|(_, key)| matches!(key.life, Life::Going(end) if end <= now)).collect();
+            self.keys.iter().filter(|(_, key)| matches!(key.life, ModelKeyState::Going(end) if end <= now)).collect();
         for number in gone.into_iter().map(|(number, _)| *number).collect::<Vec<_>>() {
             self.keys.remove(&number);
             self.aliases.retain(|_, (key, _)| *key != number);
@@ -444,9 +444,9 @@ impl World {
             assert_eq!(state.destroyed_key(&key(number)).is_some(), self.destroyed.contains(&number));
             let (Some(found), Some(model)) = (found, model) else { continue };
             let life = match found.state {
-                KeyState::Enabled => Life::Enabled,
-                KeyState::Disabled => Life::Disabled,
-                KeyState::PendingDeletion { ends, .. } => Life::Going(ends),
+                KeyState::Enabled => ModelKeyState::Enabled,
+                KeyState::Disabled => ModelKeyState::Disabled,
+                KeyState::PendingDeletion { ends, .. } => ModelKeyState::Going(ends),
             };
             assert_eq!((life, found.newest_material()), (model.life, model.materials), "key {number}");
             let rotation = found.rotation.map(|rotation| (rotation.period_days, rotation.counted_from));
@@ -455,7 +455,7 @@ impl World {
             let grants: BTreeSet<_> = state.grants_of(&key(number), None).map(|grant| grant.id).collect();
             assert_eq!(grants, model.grants.keys().map(|id| grant_id(*id)).collect());
             let due = state.rotations_due(self.node.now).any(|due| due == key(number));
-            let expected = model.life == Life::Enabled
+            let expected = model.life == ModelKeyState::Enabled
                 && model.rotation.is_some_and(|(days, from)| from.plus_days(days) <= self.node.now);
             assert_eq!(due, expected, "key {number}");
         }

@@ -39,7 +39,7 @@ fn keys_are_regional_except_the_bootstrap_key() {
     let made = node.key(one);
     assert_eq!((made.created, made.manager, made.state), (START, KeyManager::Customer, KeyState::Enabled));
     assert_eq!((made.newest_material(), made.changed_at), (1, 2));
-    assert!(made.is_found_in(&namespace()) && !made.is_found_in(&namespace_of("eu-west-1")));
+    assert!(made.is_visible_in(&namespace()) && !made.is_visible_in(&namespace_of("eu-west-1")));
     assert_eq!(node.key(DEFAULT_KEY).manager, KeyManager::Service);
 }
 
@@ -202,10 +202,11 @@ fn rotation_adds_material_and_keeps_old() {
         Ok(Applied::KeyRotated { key: id, material: 2 })
     );
     let rotated = node.key(id);
-    assert_eq!(rotated.material_numbered(1), Some(&bytes("material 1")));
-    assert_eq!(rotated.material_numbered(2), Some(&bytes("material 2")));
-    assert_eq!((rotated.material_numbered(0), rotated.material_numbered(3)), (None, None));
-    let rotations: Vec<_> = rotated.rotated().map(|(number, rotation)| (number, rotation.at, rotation.kind)).collect();
+    assert_eq!(rotated.material_version(1), Some(&bytes("material 1")));
+    assert_eq!(rotated.material_version(2), Some(&bytes("material 2")));
+    assert_eq!((rotated.material_version(0), rotated.material_version(3)), (None, None));
+    let rotations: Vec<_> =
+        rotated.rotation_history().map(|(number, rotation)| (number, rotation.at, rotation.kind)).collect();
     assert_eq!(rotations, [(2, node.now, RotationKind::OnDemand)]);
     // Two proposers sealed material for the same version number.
     for number in [0, 1, 2, 4, u32::MAX] {

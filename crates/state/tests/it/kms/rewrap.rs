@@ -62,7 +62,7 @@ fn key_change_rewraps_labelled_versions() {
     let before = ["1", "2", "3", "4"].map(|version| value(&node, "s", version));
     node.pass(HOUR_MS);
     change_key_of(&mut node, rewrap(own, &["4", "2", "3"])).unwrap();
-    assert_eq!(node.secret("s").kms_key_id.as_ref().map(KmsKeyId::shown), Some("alias/own"));
+    assert_eq!(node.secret("s").kms_key_id.as_ref().map(KmsKeyId::as_given), Some("alias/own"));
     assert_eq!(node.secret("s").last_changed, node.now);
     assert_eq!(value(&node, "s", "1"), before[0], "a version without a label stays as it is");
     for (version, before) in ["2", "3", "4"].into_iter().zip(&before[1..]) {
@@ -150,7 +150,10 @@ fn skipping_rewrap_requires_unchanged_key() {
     assert_eq!(node.apply(late), Err(Refusal::Conflict), "the key can be used again");
     change(&mut node, KeyChange::Disable);
     node.run(Command::UpdateSecret(leave(&node))).unwrap();
-    assert_eq!((node.secret("s").kms_key_id.as_ref().map(KmsKeyId::shown), wrapped_by(&node, "s", "3")), (None, own));
+    assert_eq!(
+        (node.secret("s").kms_key_id.as_ref().map(KmsKeyId::as_given), wrapped_by(&node, "s", "3")),
+        (None, own)
+    );
 }
 
 #[test]
@@ -341,7 +344,7 @@ fn unrelated_key_changes_never_invalidate_writes() {
             .unwrap();
         node.change_key(id, KeyChange::Revoke(crate::support::kms::grant_id(number))).unwrap();
     }
-    assert_eq!(node.key(id).ended_grants.len(), types::limits::ENDED_GRANTS_PER_KEY);
+    assert_eq!(node.key(id).ended_grants.len(), types::limits::REVOKED_GRANTS_PER_KEY);
     assert_eq!(node.apply(Proposal { id: types::ProposalId([4; 16]), ..late }), Err(Refusal::Conflict));
 }
 

@@ -245,7 +245,7 @@ fn cancel_keeps_configuration_and_pending_version() {
     assert_eq!((node.secret("a").versions.len(), node.stages("a", "2").as_str()), (2, "AWSPENDING"));
     let again = rotation(&node);
     assert!(again.enabled && again.rules == days(30) && again.counted_from == node.secret("a").last_changed);
-    assert!(node.state.rotation_job(node.secret("a").uid).unwrap().is_under_way());
+    assert!(node.state.rotation_job(node.secret("a").uid).unwrap().is_in_progress());
     // A retry returns the same rotation, and a different request is rejected.
     assert_eq!(written(&rotate_again(&mut node, "3")).1, Some(token("2")));
     assert_eq!(refused(&rotate_again(&mut node, "4")), (ErrorCode::InvalidRequest, INCOMPLETE));
@@ -254,7 +254,7 @@ fn cancel_keeps_configuration_and_pending_version() {
     cancel(&mut node).unwrap();
     let later = RotateSecret { immediately: false, ..command(&node, "4", days(7)) };
     assert_eq!(written(&node.run(Command::RotateSecret(later))).1, None);
-    assert!(rotation(&node).enabled && !node.state.rotation_job(node.secret("a").uid).unwrap().is_under_way());
+    assert!(rotation(&node).enabled && !node.state.rotation_job(node.secret("a").uid).unwrap().is_in_progress());
     assert_eq!(node.stages("a", "2"), "AWSPENDING");
 }
 

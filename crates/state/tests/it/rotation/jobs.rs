@@ -90,7 +90,7 @@ fn failed_rotation_resumes_in_next_window() {
     let later = Some(Timestamp::from_millis(node.now.as_millis() + 60_000));
     change(&mut node, "2", failed(RotationStep::SetSecret, later)).unwrap();
     let waiting = job(&node);
-    assert_eq!((waiting.failures, waiting.retry_at, waiting.is_under_way()), (1, later, true));
+    assert_eq!((waiting.failures, waiting.retry_at, waiting.is_in_progress()), (1, later, true));
     assert_eq!(&*waiting.last_failure.unwrap().reason, "no answer");
     change(&mut node, "2", failed(RotationStep::SetSecret, None)).unwrap();
     assert_eq!((result(&node), node.stages("a", "2").as_str()), (Some(RotationResult::Failed), "AWSPENDING"));
@@ -170,7 +170,7 @@ fn incomplete_rotation_can_retry_or_roll_back() {
     let target = node.secret("a").arn.clone();
     node.run(Command::CancelRotateSecret(state::CancelRotateSecret { target })).unwrap();
     change(&mut node, "2", RotationChange::Retry).unwrap();
-    assert!(job(&node).is_under_way() && node.secret("a").rotation.as_ref().unwrap().enabled);
+    assert!(job(&node).is_in_progress() && node.secret("a").rotation.as_ref().unwrap().enabled);
 
     // Nothing has been set yet, so there is nothing to undo on the target service.
     let mut unset = node.clone();

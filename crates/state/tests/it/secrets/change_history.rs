@@ -28,7 +28,7 @@ fn history_starts_once_and_omits_earlier_changes() {
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", None).unwrap();
     node.delete("b", DeleteMode::Force).unwrap();
-    assert_eq!((changed(&node), node.state.history(), node.state.gone_after(0).count()), ((0, 0), None, 0));
+    assert_eq!((changed(&node), node.state.history(), node.state.tombstones_after(0).count()), ((0, 0), None, 0));
     begin(&mut node, 1);
     let history = History { id: [1; 16], since: node.index, forgotten_through: 0 };
     begin(&mut node, 2);
@@ -77,12 +77,12 @@ fn deleted_secrets_leave_expiring_tombstones() {
     node.delete("a", DeleteMode::Force).unwrap();
     let first = node.index;
     let gone = |node: &Node, index| -> Vec<String> {
-        node.state.gone_after(index).map(|gone| gone.name.to_string()).collect()
+        node.state.tombstones_after(index).map(|gone| gone.name.to_string()).collect()
     };
     assert_eq!((gone(&node, 0), gone(&node, first)), (vec!["a".to_owned()], Vec::new()));
     assert_eq!(node.state.gone(before.secret("a").uid).unwrap().index, first);
     assert_eq!(names_changed(&node, &before), ["a"]);
-    node.pass(u64::try_from(limits::GONE_SECRET_AGE.as_millis()).unwrap() + 1);
+    node.pass(u64::try_from(limits::SECRET_TOMBSTONE_AGE.as_millis()).unwrap() + 1);
     let idle = node.clone();
     node.delete("b", DeleteMode::Force).unwrap();
     assert_eq!(gone(&node, 0), ["b"]);
@@ -90,8 +90,8 @@ fn deleted_secrets_leave_expiring_tombstones() {
 
     // If no other secret is deleted, a system command expires the tombstones.
     let mut node = idle;
-    assert!(node.state.has_to_forget(0, node.now));
+    assert!(node.state.needs_gc(0, node.now));
     node.run(Command::Forget(Forget { results_through: 0 })).unwrap();
     assert_eq!((gone(&node, 0), node.state.history().unwrap().forgotten_through), (Vec::new(), first));
-    assert!(!node.state.has_to_forget(0, node.now));
+    assert!(!node.state.needs_gc(0, node.now));
 }

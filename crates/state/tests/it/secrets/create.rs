@@ -37,7 +37,7 @@ fn lookup_needs_uid_name_or_full_arn() {
     assert_eq!(found(arn.as_str().rsplit_once('-').unwrap().0), Some(&secret));
     assert_eq!(found("a/B"), None);
     assert_eq!(node.state.secret_by_arn(&SecretArn::new(&namespace(), &name("a/b"), "zzzzzz")), None);
-    assert_eq!(node.state.find(&namespace(), &SecretId::Nowhere), None);
+    assert_eq!(node.state.find(&namespace(), &SecretId::Unresolvable), None);
     let elsewhere = namespace_of("eu-west-1");
     assert_eq!(node.state.find(&elsewhere, &SecretId::Arn(arn)), None);
     assert_eq!(node.state.namespace(&elsewhere), None);
@@ -90,7 +90,7 @@ fn create_without_tags_leaves_tags_unset() {
     let secret = node.secret("b");
     assert_eq!(secret.tags, Some(vec![tag]));
     assert_eq!(
-        (secret.description.as_deref(), secret.kms_key_id.as_ref().map(KmsKeyId::shown)),
+        (secret.description.as_deref(), secret.kms_key_id.as_ref().map(KmsKeyId::as_given)),
         (Some("d"), Some("alias/mine"))
     );
 }

@@ -44,7 +44,7 @@ fn order_updates_incrementally_per_region() {
         node.pass(HOUR_MS);
         change(&mut node);
         for ((order, date), expected) in orders.iter_mut().zip(DATES).zip(expected) {
-            let (next, taken) = finished(order.following(&node.state));
+            let (next, taken) = finished(order.update_to(&node.state));
             *order = next;
             assert_eq!((names(order, &node.state, false).concat(), taken), (expected.to_owned(), steps), "{date:?}");
             assert_eq!(*order, finished(DateOrder::of(&node.state, &namespace(), date)).0);
@@ -52,7 +52,7 @@ fn order_updates_incrementally_per_region() {
     }
     let [by_change, _] = &orders;
     assert_eq!(names(by_change, &node.state, true).concat(), "ebda");
-    let place = SecretDate::Changed.place_of(node.secret("d"));
+    let place = SecretDate::Changed.position_of(node.secret("d"));
     let from = |descending| by_change.secrets_from(Some(place), descending).count();
     assert_eq!((from(false), from(true), by_change.len()), (2, 1, 4));
     assert!(finished(DateOrder::of(&node.state, &namespace_of("us-west-2"), SecretDate::Changed)).0.is_empty());

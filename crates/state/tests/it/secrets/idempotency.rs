@@ -137,7 +137,7 @@ fn placeholder_is_filled_by_its_token() {
     assert_eq!((new.part, new.created), (old.part, old.created));
     assert!(new.value.is_some());
     assert_eq!((secret.versions.len(), secret.next_part, secret.last_changed), (2, before.next_part, node.now));
-    assert_eq!(secret.holder(&StagingLabel::Current), Some(&token("1")));
+    assert_eq!(secret.version_with_label(&StagingLabel::Current), Some(&token("1")));
     let mut records = records_of(&state);
     write(&mut records, node.state.changes_since(&state).collect());
     assert_eq!(records, records_of(&node.state));

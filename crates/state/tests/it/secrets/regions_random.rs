@@ -88,12 +88,12 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// A key number and a key material number.
-type By = (u8, u32);
+type ModelKeyVersion = (u8, u32);
 
 #[derive(Clone, Debug)]
 struct ModelVersion {
-    own: By,
-    abroad: BTreeMap<&'static str, By>,
+    own: ModelKeyVersion,
+    abroad: BTreeMap<&'static str, ModelKeyVersion>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -126,13 +126,13 @@ struct World {
     keys: BTreeMap<u8, ModelKey>,
     secrets: BTreeMap<&'static str, ModelSecret>,
     /// Promoted replicas by name and region, with the key that decrypts each version.
-    promoted: BTreeMap<(&'static str, &'static str), Vec<By>>,
+    promoted: BTreeMap<(&'static str, &'static str), Vec<ModelKeyVersion>>,
     lag: u64,
     checkpoint: state::State,
     store: Records,
 }
 
-fn version_of((number, material): By) -> KeyVersion {
+fn version_of((number, material): ModelKeyVersion) -> KeyVersion {
     KeyVersion { key: key(number), material }
 }
 
@@ -162,10 +162,10 @@ impl World {
         let decided_at = self.decided_at();
         self.lag = 0;
         let proposal = Proposal { decided_at, ..self.node.proposal(command) };
-        self.node.apply_unwritten(self.node.now, proposal)
+        self.node.apply_without_checkpoint(self.node.now, proposal)
     }
 
-    fn is_void(&self, number: u8) -> bool {
+    fn is_stale(&self, number: u8) -> bool {
         self.keys[&number].changed_at > self.decided_at()
     }
 
@@ -182,7 +182,7 @@ impl World {
         Some(format!("arn:aws:kms:us-east-1:000000000042:key/{}", key(number)).as_str().into())
     }
 
-    fn newest(&self, number: u8) -> By {
+    fn newest(&self, number: u8) -> ModelKeyVersion {
         (number, self.keys[&number].materials)
     }
 
@@ -220,7 +220,7 @@ impl World {
     }
 
     fn change(&mut self, number: u8, change: KeyChange, then: impl Fn(&mut ModelKey)) {
-        let expected = if self.is_void(number) { Expected::Conflict } else { Expected::Done };
+        let expected = if self.is_stale(number) { Expected::Conflict } else { Expected::Done };
         let narrows = matches!(change, KeyChange::Disable);
         check(&self.run(Command::ChangeKey(ChangeKey { key: key(number), change })), &expected);
         let (index, model) = (self.node.index, self.keys.get_mut(&number).unwrap());
@@ -238,7 +238,7 @@ impl World {
 
     fn rotate(&mut self, number: u8) {
         let expected = match self.using([number]) {
-            _ if self.is_void(number) => Expected::Conflict,
+            _ if self.is_stale(number) => Expected::Conflict,
             expected => expected,
         };
         let next = self.keys[&number].materials + 1;
@@ -259,7 +259,7 @@ impl World {
         let own = self.newest(number);
         let usable = replicas.iter().filter(|(_, key)| self.is_enabled(**key));
         let abroad: BTreeMap<_, _> = usable.map(|(region, key)| (*region, self.newest(*key))).collect();
-        let wrap = |(to, by): (&&str, &By)| RegionWrap {
+        let wrap = |(to, by): (&&str, &ModelKeyVersion)| RegionWrap {
             region: region(to),
             by: version_of(*by),
             wrapped_key: bytes(&format!("for {to}")),
@@ -317,7 +317,7 @@ impl World {
         let expected = match self.using(opened.iter().map(key_of).chain([number])) {
             _ if model.key_changed_at > self.decided_at() => Expected::Conflict,
             // Versions may stay under their old keys only if those keys are unchanged.
-            _ if left.iter().map(key_of).any(|key| self.is_void(key)) => Expected::Conflict,
+            _ if left.iter().map(key_of).any(|key| self.is_stale(key)) => Expected::Conflict,
             expected => expected,
         };
         let command = UpdateSecret {
@@ -358,7 +358,7 @@ impl World {
         let is_void = |key| match self.is_enabled(key) {
             true => self.is_narrowed(key),
             // The key was unusable and must still be.
-            false => self.is_void(key),
+            false => self.is_stale(key),
         };
         let expected = match model.replicas.get(to) {
             _ if model.key_changed_at > self.decided_at() => Expected::Conflict,
@@ -457,7 +457,7 @@ impl World {
         let state = &self.node.state;
         let mut rewraps = Vec::new();
         for primary in state.secrets_from(SecretUid(0)) {
-            for secret in [primary].into_iter().chain(state.replicas_shown(primary)) {
+            for secret in [primary].into_iter().chain(state.materialized_replicas(primary)) {
                 for entry in secret.versions.iter() {
                     let Some(used) = state.used_wrap(secret, &entry.version) else { continue };
                     let is_own = secret.uid == primary.uid || !used.is_borrowed;
@@ -479,7 +479,7 @@ impl World {
         check(&outcome, &expected);
         if expected == Expected::Done {
             assert_eq!(outcome, Ok(state::Applied::Rewrapped { count }));
-            let renew = |by: &mut By| {
+            let renew = |by: &mut ModelKeyVersion| {
                 if by.0 == number {
                     by.1 = job.material;
                 }
@@ -530,7 +530,7 @@ impl World {
                 let lacks = model.versions.iter().any(|version| !version.abroad.contains_key(at));
                 assert_eq!(state.lacks_wraps(replica), lacks, "{secret} in {at}");
             }
-            if let Some(current) = self.node.secret(secret).holder(&StagingLabel::Current) {
+            if let Some(current) = self.node.secret(secret).version_with_label(&StagingLabel::Current) {
                 assert_eq!(*current, token(&(model.versions.len() - 1).to_string()));
             }
         }
@@ -543,7 +543,8 @@ impl World {
             let values = secret.versions.iter().filter_map(|entry| entry.version.value.as_ref());
             let kept: BTreeSet<_> =
                 values.flat_map(|value| value.replica_wraps.iter()).map(|wrap| &wrap.region).collect();
-            let there: BTreeSet<_> = state.replicas_shown(secret).map(|replica| &replica.namespace.region).collect();
+            let there: BTreeSet<_> =
+                state.materialized_replicas(secret).map(|replica| &replica.namespace.region).collect();
             assert!(kept.is_subset(&there));
         }
     }

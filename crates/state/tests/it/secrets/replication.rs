@@ -313,6 +313,6 @@ fn removal_leaves_tombstone_but_promotion_does_not() {
     let removed = node.index;
     promote(&mut node, WEST, "b").unwrap();
     assert_eq!(secret(&node, WEST, "b").changed_at, node.index);
-    let gone: Vec<_> = node.state.gone_after(0).map(|gone| (gone.arn.clone(), gone.index)).collect();
+    let gone: Vec<_> = node.state.tombstones_after(0).map(|gone| (gone.arn.clone(), gone.index)).collect();
     assert_eq!(gone, [(arn, removed)]);
 }

@@ -75,12 +75,12 @@ fn no_op_is_not_a_change() {
     let mut node = two_secrets();
     let before = node.state.clone();
     delete(&mut node).unwrap();
-    assert!(node.state.grants_the_same_as(&before));
+    assert!(node.state.is_authorization_unchanged(&before));
     put(&mut node, "{}").unwrap();
     let (before, changed, kept) = (node.state.clone(), last_changed(&node), record(&node));
     put(&mut node, "{}").unwrap();
     assert_eq!((last_changed(&node), record(&node)), (changed, kept));
-    assert!(node.state.grants_the_same_as(&before));
+    assert!(node.state.is_authorization_unchanged(&before));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn only_policy_writes_change_access() {
     let mut node = two_secrets();
     let mut before = node.state.clone();
     let mut granted = |node: &Node| {
-        let same = node.state.grants_the_same_as(&before);
+        let same = node.state.is_authorization_unchanged(&before);
         before = node.state.clone();
         same
     };

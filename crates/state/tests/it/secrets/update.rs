@@ -7,7 +7,7 @@ const MARKED: &str = "You can't perform this operation on the secret because it 
 
 fn described(node: &Node) -> (Option<&str>, Option<&str>) {
     let secret = node.secret("a");
-    (secret.description.as_deref(), secret.kms_key_id.as_ref().map(KmsKeyId::shown))
+    (secret.description.as_deref(), secret.kms_key_id.as_ref().map(KmsKeyId::as_given))
 }
 
 #[test]

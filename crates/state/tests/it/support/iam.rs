@@ -115,20 +115,20 @@ impl Node {
         self.run(command(change))
     }
 
-    fn drawn(&self, kind: IdentityKind) -> UniqueId {
+    fn fresh_id(&self, kind: IdentityKind) -> UniqueId {
         id(kind, self.index + 1)
     }
 
     #[track_caller]
     pub(crate) fn create_user(&mut self, name: &str) -> UniqueId {
-        let id = self.drawn(IdentityKind::User);
+        let id = self.fresh_id(IdentityKind::User);
         self.change_identity(IdentityChange::CreateUser(new_user(id, name))).unwrap();
         id
     }
 
     #[track_caller]
     pub(crate) fn create_group(&mut self, name: &str) -> UniqueId {
-        let id = self.drawn(IdentityKind::Group);
+        let id = self.fresh_id(IdentityKind::Group);
         let new = NewGroup { id, name: group_name(name), path: IamPath::root() };
         self.change_identity(IdentityChange::CreateGroup(new)).unwrap();
         id
@@ -136,14 +136,14 @@ impl Node {
 
     #[track_caller]
     pub(crate) fn create_role(&mut self, name: &str) -> UniqueId {
-        let id = self.drawn(IdentityKind::Role);
+        let id = self.fresh_id(IdentityKind::Role);
         self.change_identity(IdentityChange::CreateRole(new_role(id, name))).unwrap();
         id
     }
 
     #[track_caller]
     pub(crate) fn create_policy(&mut self, name: &str, action: &str) -> UniqueId {
-        let id = self.drawn(IdentityKind::Policy);
+        let id = self.fresh_id(IdentityKind::Policy);
         self.change_identity(IdentityChange::CreatePolicy(new_policy(id, name, action))).unwrap();
         id
     }

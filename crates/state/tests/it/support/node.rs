@@ -129,7 +129,7 @@ impl Node {
     /// Applies a proposal with the given leader timestamp.
     #[track_caller]
     pub(crate) fn apply_at(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
-        let outcome = self.apply_unwritten(stamped, proposal);
+        let outcome = self.apply_without_checkpoint(stamped, proposal);
         self.write_checkpoint();
         outcome
     }
@@ -137,7 +137,7 @@ impl Node {
     /// Applies a proposal without a checkpoint, which costs several times as much as the rest. Randomized tests take
     /// their own checkpoints.
     #[track_caller]
-    pub(crate) fn apply_unwritten(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
+    pub(crate) fn apply_without_checkpoint(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
         let before = self.state.time();
         self.index += 1;
         let outcome = self.state.apply(self.index, Envelope { proposal, stamped });

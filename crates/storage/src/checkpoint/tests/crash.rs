@@ -7,8 +7,8 @@ use crate::checkpoint::sled_store::Step;
 
 /// How the second of two checkpoints is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Second {
-    Difference,
+enum SecondCheckpoint {
+    Incremental,
     /// A full checkpoint of an unrelated state.
     Installed,
     /// A full checkpoint, forced by the number of incremental ones before it.
@@ -17,28 +17,28 @@ enum Second {
 
 /// Two checkpoints, of which the second is interrupted.
 struct Crash {
-    place: SledPlace,
+    place: SledFixture,
     old: History,
     new: History,
-    second: Second,
+    second: SecondCheckpoint,
 }
 
 impl Crash {
-    fn new(second: Second, commands: usize) -> Self {
+    fn new(second: SecondCheckpoint, commands: usize) -> Self {
         let mut old = History::new(7);
         old.run(commands);
-        let place = SledPlace::holding(&old);
-        if second == Second::Due {
+        let place = SledFixture::with_checkpoint(&old);
+        if second == SecondCheckpoint::Due {
             let (store, _) = place.open().unwrap();
-            make_whole_due(&store, &mut old);
+            make_full_checkpoint_due(&store, &mut old);
         }
-        let mut new = if second == Second::Installed { History::new(8) } else { old.clone() };
+        let mut new = if second == SecondCheckpoint::Installed { History::new(8) } else { old.clone() };
         new.run(commands);
         Self { place, old, new, second }
     }
 
     fn checkpoint(&self, store: &SledStateStore) -> Result<(), StateStoreError> {
-        let previous = (self.second != Second::Installed).then_some(&self.old.state);
+        let previous = (self.second != SecondCheckpoint::Installed).then_some(&self.old.state);
         store.checkpoint(previous, &self.new.state, self.new.head())
     }
 
@@ -55,15 +55,17 @@ impl Crash {
         match (step, self.second) {
             (Step::Batch | Step::Packs, _) => assert!(!is_new, "{step:?}: taken before its head"),
             // New files take effect only once the marker names them.
-            (Step::Head | Step::Taken, Second::Installed | Second::Due) => assert!(!is_new, "{step:?}: not marked yet"),
+            (Step::Head | Step::Committed, SecondCheckpoint::Installed | SecondCheckpoint::Due) => {
+                assert!(!is_new, "{step:?}: not marked yet")
+            }
             // The head is written but not synced, so the copy may already contain it.
-            (Step::Head, Second::Difference) => {}
-            (Step::Taken | Step::Marked | Step::Swept, _) => assert!(is_new, "{step:?}: taken, then lost"),
+            (Step::Head, SecondCheckpoint::Incremental) => {}
+            (Step::Committed | Step::Marked | Step::Swept, _) => assert!(is_new, "{step:?}: taken, then lost"),
         }
-        invariant_packs_of_the_checkpoint_only(&store);
+        assert_no_stale_packs(&store);
 
         // Use different changes from those of the lost checkpoint.
-        let mut later = expected.clone().with_other_draws();
+        let mut later = expected.clone().reseeded();
         store.checkpoint(Some(&loaded.state), &later.run(20), later.head()).unwrap();
         drop(store);
         let (_, loaded) = SledStateStore::open(path, barrier).unwrap();
@@ -74,7 +76,7 @@ impl Crash {
 /// Copies the store at each step of `write`, to simulate a crash there. Of the batches, only the first and last are
 /// copied.
 fn copied_at_each_step(
-    place: &SledPlace,
+    place: &SledFixture,
     store: &SledStateStore,
     copies: &Path,
     write: impl FnOnce(),
@@ -100,12 +102,16 @@ fn copied_at_each_step(
     taken
 }
 
-fn a_crash_leaves_the_old_checkpoint_or_the_new_one(second: Second, commands: usize) {
+fn assert_crash_atomic(second: SecondCheckpoint, commands: usize) {
     let crash = Crash::new(second, commands);
     let copies = directory();
     let (store, _) = crash.place.open().unwrap();
     let taken = copied_at_each_step(&crash.place, &store, copies.path(), || crash.checkpoint(&store).unwrap());
-    assert_eq!(store.current().base == store.current().checkpoint, second != Second::Difference, "{second:?}");
+    assert_eq!(
+        store.current().base == store.current().checkpoint,
+        second != SecondCheckpoint::Incremental,
+        "{second:?}"
+    );
     drop(store);
     for (step, path) in &taken {
         crash.expect_recovered(*step, path);
@@ -115,24 +121,24 @@ fn a_crash_leaves_the_old_checkpoint_or_the_new_one(second: Second, commands: us
 
 #[test]
 fn incremental_checkpoint_is_crash_atomic() {
-    a_crash_leaves_the_old_checkpoint_or_the_new_one(Second::Difference, 600);
+    assert_crash_atomic(SecondCheckpoint::Incremental, 600);
 }
 
 #[test]
 fn installed_full_checkpoint_is_crash_atomic() {
-    a_crash_leaves_the_old_checkpoint_or_the_new_one(Second::Installed, 800);
+    assert_crash_atomic(SecondCheckpoint::Installed, 800);
 }
 
 #[test]
 fn periodic_full_checkpoint_is_crash_atomic() {
-    a_crash_leaves_the_old_checkpoint_or_the_new_one(Second::Due, 600);
+    assert_crash_atomic(SecondCheckpoint::Due, 600);
 }
 
 #[test]
 fn rewrite_is_crash_atomic() {
     let mut history = History::new(5);
     history.run(800);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let copies = directory();
     let (store, _) = place.open().unwrap();
     let rewrite = || store.rewrite(&history.state, history.head()).unwrap();
@@ -155,10 +161,10 @@ fn rewrite_is_crash_atomic() {
 
 #[test]
 fn failed_store_rejects_checkpoints_until_reopened() {
-    for second in [Second::Difference, Second::Installed] {
+    for second in [SecondCheckpoint::Incremental, SecondCheckpoint::Installed] {
         // An incremental checkpoint has no old files to delete.
-        let last = (second != Second::Difference).then_some(Step::Swept);
-        for failing in [Step::Batch, Step::Packs, Step::Head, Step::Taken, Step::Marked].into_iter().chain(last) {
+        let last = (second != SecondCheckpoint::Incremental).then_some(Step::Swept);
+        for failing in [Step::Batch, Step::Packs, Step::Head, Step::Committed, Step::Marked].into_iter().chain(last) {
             let crash = Crash::new(second, 100);
             let (store, _) = crash.place.open().unwrap();
             store.set_probe(Box::new(move |step| if step == failing { Err(StateStoreError::Failed) } else { Ok(()) }));
@@ -174,7 +180,7 @@ fn failed_store_rejects_checkpoints_until_reopened() {
 fn failed_rewrite_leaves_store_usable() {
     let mut history = History::new(6);
     history.run(200);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     for failing in [Step::Batch, Step::Packs, Step::Head] {
         let (store, _) = place.open().unwrap();
         store.set_probe(Box::new(move |step| if step == failing { Err(StateStoreError::Failed) } else { Ok(()) }));
@@ -190,7 +196,7 @@ fn failed_rewrite_leaves_store_usable() {
 
 #[test]
 fn crash_before_first_checkpoint_leaves_empty_store() {
-    let place = SledPlace::new();
+    let place = SledFixture::new();
     drop(place.open().unwrap());
     fs::remove_file(marker::path(&place.path())).unwrap();
     assert_eq!(place.open().unwrap().1, None);

@@ -7,7 +7,7 @@ use state::{RecordKey, RecordKind};
 
 use super::*;
 
-impl SledPlace {
+impl SledFixture {
     /// Modifies the engine's entries, bypassing the store.
     fn tamper(&self, change: impl FnOnce(&BTreeMap<Vec<u8>, Vec<u8>>, &mut Tampering)) {
         let (store, _) = self.open().unwrap();
@@ -39,9 +39,9 @@ impl Tampering {
 }
 
 /// Returns a store whose newest checkpoint is a small incremental one, so that sled has an earlier one to fall back to.
-fn place_of_two_checkpoints() -> (SledPlace, State) {
+fn store_with_two_checkpoints() -> (SledFixture, State) {
     let mut history = history();
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(5), history.head()).unwrap();
@@ -50,28 +50,28 @@ fn place_of_two_checkpoints() -> (SledPlace, State) {
 
 #[test]
 fn missing_head_is_detected() {
-    let place = SledPlace::holding(&history());
+    let place = SledFixture::with_checkpoint(&history());
     place.tamper(|_, batch| batch.remove(HEAD));
     assert_eq!(place.damage(), Damage::NoHead);
 }
 
 #[test]
 fn missing_engine_directory_is_detected() {
-    let place = SledPlace::holding(&history());
+    let place = SledFixture::with_checkpoint(&history());
     fs::remove_dir_all(place.path().join("sled")).unwrap();
     assert_eq!(place.damage(), Damage::NoHead);
 }
 
 #[test]
 fn missing_marker_is_detected() {
-    let place = SledPlace::holding(&history());
+    let place = SledFixture::with_checkpoint(&history());
     fs::remove_file(marker::path(&place.path())).unwrap();
     assert_eq!(place.damage(), Damage::NoMarker);
 }
 
 #[test]
 fn missing_pack_is_detected() {
-    let place = SledPlace::holding(&history());
+    let place = SledFixture::with_checkpoint(&history());
     // The last pack holds proposal results, so the state would still load without it.
     place.tamper(|entries, tampering| tampering.remove(entries.keys().next_back().unwrap()));
     let damage = place.damage();
@@ -80,7 +80,7 @@ fn missing_pack_is_detected() {
 
 #[test]
 fn missing_incremental_checkpoint_is_detected() {
-    let (place, _) = place_of_two_checkpoints();
+    let (place, _) = store_with_two_checkpoints();
     place.tamper(|entries, tampering| {
         for key in entries.keys().filter(|key| PackKey::decode(key).is_some_and(|pack| pack.checkpoint == 2)) {
             tampering.remove(key);
@@ -91,7 +91,7 @@ fn missing_incremental_checkpoint_is_detected() {
 
 #[test]
 fn packs_cannot_be_swapped() {
-    let place = SledPlace::holding(&history());
+    let place = SledFixture::with_checkpoint(&history());
     place.tamper(|entries, tampering| {
         let mut last = entries.iter().rev();
         let (one, other) = (last.next().unwrap(), last.next().unwrap());
@@ -103,7 +103,7 @@ fn packs_cannot_be_swapped() {
 
 #[test]
 fn pack_under_another_key_is_rejected() {
-    let (place, _) = place_of_two_checkpoints();
+    let (place, _) = store_with_two_checkpoints();
     for change in [
         |pack: PackKey| PackKey { checkpoint: 2, ..pack },
         |pack: PackKey| PackKey { first: RecordKey { id: 1, ..pack.first }, ..pack },
@@ -125,7 +125,7 @@ fn pack_under_another_key_is_rejected() {
 #[test]
 fn pack_from_aborted_checkpoint_is_rejected() {
     let mut history = history();
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let other = place.copy();
     let previous = history.state.clone();
     history.run(1);
@@ -139,20 +139,20 @@ fn pack_from_aborted_checkpoint_is_rejected() {
         assert_ne!(entries[counters.as_slice()], raw[counters.as_slice()]);
         tampering.insert(&counters, raw[counters.as_slice()].clone());
     });
-    assert_eq!(place.damage(), Damage::OtherPacks);
+    assert_eq!(place.damage(), Damage::PackDigestMismatch);
 }
 
 #[test]
 fn older_head_is_rejected() {
     let mut history = history();
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     let (_, old) = store.raw().into_iter().find(|(key, _)| key == HEAD).unwrap();
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(3), history.head()).unwrap();
     drop(store);
     place.tamper(|_, tampering| tampering.insert(HEAD, old));
-    assert_eq!(place.damage(), Damage::WentBack { taken: 2, found: 1 });
+    assert_eq!(place.damage(), Damage::RolledBack { taken: 2, found: 1 });
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn count_mismatch_is_detected() {
     for (what, change) in
         [("records", (|head| head.records -= 1) as fn(&mut CheckpointHead)), ("entries", |head| head.packed += 1)]
     {
-        let place = SledPlace::holding(&history());
+        let place = SledFixture::with_checkpoint(&history());
         let (store, _) = place.open().unwrap();
         store.rewrite_head(change);
         drop(store);
@@ -171,7 +171,7 @@ fn count_mismatch_is_detected() {
 #[test]
 fn stray_key_is_detected() {
     for stray in [&b"stray"[..], b"a", b"i", b"p", b"p\0\0\0\0\0\0\0\x01", b"p\xff"] {
-        let place = SledPlace::holding(&history());
+        let place = SledFixture::with_checkpoint(&history());
         place.tamper(|_, tampering| tampering.insert(stray, b"value".to_vec()));
         assert_eq!(place.damage(), Damage::StrayKey(stray.len()), "{stray:?}");
     }
@@ -181,7 +181,7 @@ fn stray_key_is_detected() {
 fn multi_chunk_load_reports_first_bad_pack() {
     let mut history = History::new(21);
     history.run(5_000);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     let bytes: usize = store.raw().iter().map(|(_, value)| value.len()).sum();
     assert!(bytes > 12 * load::CHUNK_BYTES, "{bytes}");
@@ -205,7 +205,12 @@ fn multi_chunk_load_reports_first_bad_pack() {
 /// Opens a copy of `place` with one engine file modified, and asserts that it either fails or loads the same state.
 ///
 /// The engine must not turn corruption into a different state or roll back silently.
-fn expect_refused_or_unharmed(place: &SledPlace, state: &State, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> bool {
+fn expect_rejected_or_intact(
+    place: &SledFixture,
+    state: &State,
+    file: &str,
+    change: impl FnOnce(&mut Vec<u8>),
+) -> bool {
     let copy = directory();
     copy_tree(&place.path(), copy.path());
     let path = copy.path().join("sled").join(file);
@@ -221,7 +226,7 @@ fn expect_refused_or_unharmed(place: &SledPlace, state: &State, file: &str, chan
     }
 }
 
-fn engine_files(place: &SledPlace) -> Vec<(String, usize)> {
+fn engine_files(place: &SledFixture) -> Vec<(String, usize)> {
     let mut files = Vec::new();
     for entry in fs::read_dir(place.path().join("sled")).unwrap().map(Result::unwrap) {
         if entry.file_type().unwrap().is_file() {
@@ -235,21 +240,21 @@ fn engine_files(place: &SledPlace) -> Vec<(String, usize)> {
 
 #[test]
 fn bit_flips_never_load_wrong_state() {
-    let (place, state) = place_of_two_checkpoints();
+    let (place, state) = store_with_two_checkpoints();
     for (file, used) in engine_files(&place) {
         let flips = 24;
         let flip = |step: usize| move |bytes: &mut Vec<u8>| bytes[used * step / flips] ^= 1 << (step % 8);
-        let refused = (0..flips).filter(|step| expect_refused_or_unharmed(&place, &state, &file, flip(*step))).count();
+        let refused = (0..flips).filter(|step| expect_rejected_or_intact(&place, &state, &file, flip(*step))).count();
         assert!(refused > 0 || file != "db", "no flip did anything");
     }
 }
 
 #[test]
 fn truncated_files_never_load_wrong_state() {
-    let (place, state) = place_of_two_checkpoints();
+    let (place, state) = store_with_two_checkpoints();
     for (file, used) in engine_files(&place) {
         for step in 0..12 {
-            expect_refused_or_unharmed(&place, &state, &file, |bytes| bytes.truncate(used * step / 12));
+            expect_rejected_or_intact(&place, &state, &file, |bytes| bytes.truncate(used * step / 12));
         }
     }
 }

@@ -18,7 +18,7 @@ fn holds(path: &Path, part: &[u8]) -> bool {
 fn superseded_entries_trigger_full_checkpoint() {
     let mut history = History::new(16);
     history.run(100);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     store.set_spare_entries(500);
     store.set_spare_bytes(u64::MAX);
@@ -36,7 +36,7 @@ fn superseded_entries_trigger_full_checkpoint() {
             assert_eq!(after.packed, after.records);
             assert!(after.packed < before.packed);
         }
-        invariant_packs_of_the_checkpoint_only(&store);
+        assert_no_stale_packs(&store);
     }
     assert!((2..20).contains(&wholes), "{wholes} whole ones");
     drop(store);
@@ -47,15 +47,15 @@ fn superseded_entries_trigger_full_checkpoint() {
 fn checkpoint_count_triggers_full_checkpoint() {
     let mut history = History::new(17);
     history.run(10);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
-    make_whole_due(&store, &mut history);
+    make_full_checkpoint_due(&store, &mut history);
     let due = store.current();
-    assert_eq!((due.base, due.checkpoint), (1, 1 + limits::CHECKPOINTS_SINCE_WHOLE));
+    assert_eq!((due.base, due.checkpoint), (1, 1 + limits::INCREMENTAL_CHECKPOINTS));
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(1), history.head()).unwrap();
     assert_eq!(store.current().base, due.checkpoint + 1);
-    invariant_packs_of_the_checkpoint_only(&store);
+    assert_no_stale_packs(&store);
     drop(store);
     assert!(place.open().unwrap().1.unwrap().state == history.state);
 }
@@ -64,9 +64,9 @@ fn checkpoint_count_triggers_full_checkpoint() {
 fn rewrite_erases_old_data() {
     let mut history = History::new(3);
     history.run(400);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
-    assert_eq!(store.holdings(), Holdings { oldest_term: 1, from: 0 });
+    assert_eq!(store.retained_data(), RetainedData { oldest_term: 1, from: 0 });
     let (_, old) = store.raw().into_iter().find(|(key, _)| key != HEAD).unwrap();
     let old = &old[old.len() - 64..];
     drop(store);
@@ -76,13 +76,13 @@ fn rewrite_erases_old_data() {
         let (store, _) = place.open().unwrap();
         store.rewrite(&history.state, history.head()).unwrap();
         assert_eq!(engines(&place.path()), [format!("sled-{rewrites}")]);
-        assert_eq!(store.holdings().from, history.head().last.index);
-        invariant_packs_of_the_checkpoint_only(&store);
+        assert_eq!(store.retained_data().from, history.head().last.index);
+        assert_no_stale_packs(&store);
         drop(store);
         assert!(!holds(&place.path(), old), "what was sealed before is there still");
         let (store, loaded) = place.open().unwrap();
         assert!(loaded.unwrap().state == history.state);
-        assert_eq!(store.holdings().from, history.head().last.index);
+        assert_eq!(store.retained_data().from, history.head().last.index);
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(50), history.head()).unwrap();
         drop(store);
@@ -95,12 +95,12 @@ fn full_checkpoint_deletes_old_files() {
     let (mut large, mut small) = (History::new(21), History::new(22));
     large.run(400);
     small.run(5);
-    let place = SledPlace::holding(&large);
+    let place = SledFixture::with_checkpoint(&large);
     let (store, _) = place.open().unwrap();
-    let before = fsync::bytes_of(&place.path()).unwrap();
+    let before = fsync::disk_usage(&place.path()).unwrap();
     store.checkpoint(None, &small.state, small.head()).unwrap();
     assert_eq!(engines(&place.path()), ["sled-1"]);
-    let after = fsync::bytes_of(&place.path()).unwrap();
+    let after = fsync::disk_usage(&place.path()).unwrap();
     assert!(after < before, "{after} bytes after {before}");
     let previous = small.state.clone();
     store.checkpoint(Some(&previous), &small.run(20), small.head()).unwrap();
@@ -114,7 +114,7 @@ fn mostly_dead_files_are_compacted_immediately() {
     let (mut large, mut small) = (History::new(21), History::new(22));
     large.run(400);
     small.run(5);
-    let place = SledPlace::holding(&large);
+    let place = SledFixture::with_checkpoint(&large);
     let (store, _) = place.open().unwrap();
     store.set_spare_bytes(u64::MAX);
     store.checkpoint(Some(&large.state), &small.state, small.head()).unwrap();
@@ -144,29 +144,29 @@ fn oldest_term_is_tracked_across_all_writes() {
     let keyfile = key_service::Keyfile::create(directory.path().join("keyfile")).unwrap();
     let now = types::Timestamp::from_millis(1);
     let (mut keyring, unsealed) = key_service::Keyring::create(ClusterId([1; 16]), &[&keyfile], now).unwrap();
-    let place = SledPlace { directory, barrier: Arc::new(unsealed.barrier) };
+    let place = SledFixture { directory, barrier: Arc::new(unsealed.barrier) };
     let mut history = History::new(4);
     let (store, _) = place.open().unwrap();
-    assert_eq!(store.holdings().oldest_term, 1, "its head is sealed");
+    assert_eq!(store.retained_data().oldest_term, 1, "its head is sealed");
     store.checkpoint(None, &history.run(100), history.head()).unwrap();
 
     place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
     let previous = history.state.clone();
     store.checkpoint(Some(&previous), &history.run(10), history.head()).unwrap();
-    assert_eq!(store.holdings().oldest_term, 1, "the base is under the first term");
+    assert_eq!(store.retained_data().oldest_term, 1, "the base is under the first term");
     drop(store);
     let (store, _) = place.open().unwrap();
-    assert_eq!(store.holdings().oldest_term, 1);
+    assert_eq!(store.retained_data().oldest_term, 1);
     store.rewrite(&history.state, history.head()).unwrap();
-    assert_eq!(store.holdings().oldest_term, 2);
+    assert_eq!(store.retained_data().oldest_term, 2);
 
     place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
     store.checkpoint(None, &history.run(10), history.head()).unwrap();
-    assert_eq!(store.holdings().oldest_term, 3, "a whole one needs nothing before it");
+    assert_eq!(store.retained_data().oldest_term, 3, "a whole one needs nothing before it");
     drop(store);
     // The store must open without the terms that it reported as unused.
     place.barrier.retire_before(3);
     let (store, loaded) = place.open().unwrap();
     assert!(loaded.unwrap().state == history.state);
-    assert_eq!(store.holdings().oldest_term, 3);
+    assert_eq!(store.retained_data().oldest_term, 3);
 }

@@ -11,12 +11,12 @@ use super::*;
 fn wrong_base_state_is_rejected() {
     let mut history = History::new(10);
     let first = history.run(50);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     let mut other = History::new(11);
     other.run(100);
     let refused = store.checkpoint(Some(&other.state), &first, history.head()).unwrap_err();
-    assert!(matches!(refused, StateStoreError::NotPrevious(_)), "{refused}");
+    assert!(matches!(refused, StateStoreError::BaseMismatch(_)), "{refused}");
     drop(store);
     let (store, loaded) = place.open().unwrap();
     assert!(loaded.unwrap().state == first);
@@ -24,7 +24,7 @@ fn wrong_base_state_is_rejected() {
     let (second, third) = (history.run(1), history.run(1));
     store.checkpoint(Some(&first), &second, history.head()).unwrap();
     store.checkpoint(Some(&first), &third, history.head()).unwrap_err();
-    let (store, _) = SledPlace::new().open().unwrap();
+    let (store, _) = SledFixture::new().open().unwrap();
     store.checkpoint(Some(&first), &third, history.head()).unwrap_err();
 }
 
@@ -32,7 +32,7 @@ fn wrong_base_state_is_rejected() {
 fn newest_of_many_checkpoints_wins() {
     let mut history = History::new(13);
     history.run(200);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     for commands in [150, 1, 0, 80, 300, 20] {
         let previous = history.state.clone();
@@ -54,13 +54,13 @@ fn deleted_record_can_reappear() {
     let mut history = History::new(14);
     let empty = history.run(1);
     let full = history.run(60);
-    let place = SledPlace::new();
+    let place = SledFixture::new();
     let (store, _) = place.open().unwrap();
     store.checkpoint(None, &full, history.head()).unwrap();
     // An incremental checkpoint works between any two states.
     for (previous, next) in [(&full, &empty), (&empty, &full), (&full, &empty)] {
         store.checkpoint(Some(previous), next, history.head()).unwrap();
-        assert!(place.state_beside(&store) == *next);
+        assert!(place.state_after_restart(&store) == *next);
     }
     store.checkpoint(Some(&empty), &full, history.head()).unwrap();
     drop(store);
@@ -70,7 +70,7 @@ fn deleted_record_can_reappear() {
 #[test]
 fn incremental_checkpoint_keeps_existing_packs() {
     let mut history = history();
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     let is_pack = |(key, _): &(Vec<u8>, Vec<u8>)| key != HEAD;
     let before: BTreeMap<_, _> = store.raw().into_iter().filter(is_pack).collect();
@@ -88,7 +88,7 @@ fn incremental_checkpoint_keeps_existing_packs() {
 fn pack_size_is_bounded() {
     let mut history = History::new(15);
     history.run(2_000);
-    let place = SledPlace::holding(&history);
+    let place = SledFixture::with_checkpoint(&history);
     let (store, _) = place.open().unwrap();
     let largest_record = limits::SECRET_VALUE_BYTES + 1_024;
     let sizes: Vec<_> = store.raw().into_iter().map(|(_, value)| value.len()).collect();
@@ -99,7 +99,7 @@ fn pack_size_is_bounded() {
 }
 
 /// Number of commands in each random history, multiplied by `CONCLAVE_TEST_SCALE`.
-fn commands_of_a_life() -> usize {
+fn commands_per_history() -> usize {
     1_000 * std::env::var("CONCLAVE_TEST_SCALE").map_or(1, |scale| scale.parse::<usize>().expect("an integer scale"))
 }
 
@@ -112,16 +112,16 @@ proptest! {
         seed: u64, steps in proptest::collection::vec((0..100_u32, 0..8_u32), 1..40), spare_entries in 0..4_000_u64,
     ) {
         let mut history = History::new(seed);
-        let place = SledPlace::new();
+        let place = SledFixture::new();
         let (mut store, mut loaded) = place.open().unwrap();
         let all: u32 = steps.iter().map(|(share, _)| share + 1).sum();
         for (share, turn) in steps {
             store.set_spare_entries(spare_entries);
-            history.run(1 + commands_of_a_life() * usize::try_from(share).unwrap() / usize::try_from(all).unwrap());
+            history.run(1 + commands_per_history() * usize::try_from(share).unwrap() / usize::try_from(all).unwrap());
             let previous = loaded.as_ref().filter(|_| turn != 0).map(|loaded| &loaded.state);
             store.checkpoint(previous, &history.state, history.head()).unwrap();
-            invariant_packs_of_the_checkpoint_only(&store);
-            loaded = Some(Loaded { head: history.head(), state: history.state.clone() });
+            assert_no_stale_packs(&store);
+            loaded = Some(LoadedCheckpoint { head: history.head(), state: history.state.clone() });
             if turn == 1 {
                 drop(store);
                 (store, loaded) = place.open().unwrap();
@@ -129,6 +129,6 @@ proptest! {
             }
         }
         drop(store);
-        prop_assert_eq!(place.open().unwrap().1, Some(Loaded { head: history.head(), state: history.state }));
+        prop_assert_eq!(place.open().unwrap().1, Some(LoadedCheckpoint { head: history.head(), state: history.state }));
     }
 }

@@ -13,18 +13,18 @@ use key_service::Barrier;
 use tempfile::TempDir;
 use types::{ClusterId, limits};
 
-use super::conformance::{self, History, Place};
+use super::conformance::{self, History, StateStoreFixture};
 use super::pack_key::{HEAD, PackKey};
 use super::*;
 use crate::codec::CheckpointHead;
 use crate::scratch::directory;
 
-struct SledPlace {
+struct SledFixture {
     directory: TempDir,
     barrier: Arc<Barrier>,
 }
 
-impl SledPlace {
+impl SledFixture {
     fn new() -> Self {
         Self { directory: directory(), barrier: barrier() }
     }
@@ -34,7 +34,7 @@ impl SledPlace {
     }
 
     /// Returns a fixture that contains a checkpoint of `history`.
-    fn holding(history: &History) -> Self {
+    fn with_checkpoint(history: &History) -> Self {
         let place = Self::new();
         let (store, _) = place.open().unwrap();
         store.checkpoint(None, &history.state, history.head()).unwrap();
@@ -49,23 +49,23 @@ impl SledPlace {
     }
 
     /// Returns the state that a restart would load now.
-    fn state_beside(&self, _store: &SledStateStore) -> State {
+    fn state_after_restart(&self, _store: &SledStateStore) -> State {
         self.copy().open().unwrap().1.unwrap().state
     }
 }
 
-impl Place for SledPlace {
+impl StateStoreFixture for SledFixture {
     type Store = SledStateStore;
 
-    fn open(&self) -> Result<(SledStateStore, Option<Loaded>), StateStoreError> {
+    fn open(&self) -> Result<(SledStateStore, Option<LoadedCheckpoint>), StateStoreError> {
         SledStateStore::open(&self.path(), self.barrier.clone())
     }
 }
 
-impl Place for MemoryDisk {
+impl StateStoreFixture for MemoryDisk {
     type Store = MemoryStateStore;
 
-    fn open(&self) -> Result<(MemoryStateStore, Option<Loaded>), StateStoreError> {
+    fn open(&self) -> Result<(MemoryStateStore, Option<LoadedCheckpoint>), StateStoreError> {
         MemoryStateStore::open(self)
     }
 }
@@ -94,9 +94,9 @@ fn history() -> History {
 }
 
 /// Writes checkpoints until a full one is due.
-fn make_whole_due(store: &SledStateStore, history: &mut History) {
+fn make_full_checkpoint_due(store: &SledStateStore, history: &mut History) {
     store.set_spare_bytes(u64::MAX);
-    while store.current().checkpoint - store.current().base < limits::CHECKPOINTS_SINCE_WHOLE {
+    while store.current().checkpoint - store.current().base < limits::INCREMENTAL_CHECKPOINTS {
         let previous = history.state.clone();
         store.checkpoint(Some(&previous), &history.run(1), history.head()).unwrap();
     }
@@ -107,7 +107,7 @@ fn packs_of(store: &SledStateStore) -> Vec<PackKey> {
     entries.iter().filter(|(key, _)| key != HEAD).map(|(key, _)| PackKey::decode(key).unwrap()).collect()
 }
 
-fn invariant_packs_of_the_checkpoint_only(store: &SledStateStore) {
+fn assert_no_stale_packs(store: &SledStateStore) {
     let CheckpointHead { base, checkpoint, .. } = store.current();
     let packs = packs_of(store);
     assert!(!packs.is_empty());
@@ -126,7 +126,7 @@ fn engines(path: &Path) -> Vec<String> {
 
 #[test]
 fn sled_store_conforms() {
-    conformance::check_all(SledPlace::new);
+    conformance::check_all(SledFixture::new);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn memory_store_conforms() {
 
 #[test]
 fn open_directory_is_locked() {
-    let place = SledPlace::new();
+    let place = SledFixture::new();
     let (store, _) = place.open().unwrap();
     assert!(matches!(place.open(), Err(StateStoreError::Locked(_))));
     drop(store);
@@ -145,15 +145,15 @@ fn open_directory_is_locked() {
 
 #[test]
 fn directory_of_another_cluster_is_rejected() {
-    let mut place = SledPlace::new();
+    let mut place = SledFixture::new();
     drop(place.open().unwrap());
     place.barrier = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
-    assert!(matches!(place.open(), Err(StateStoreError::Foreign(_))));
+    assert!(matches!(place.open(), Err(StateStoreError::WrongCluster(_))));
 }
 
 #[test]
 fn unknown_format_is_rejected() {
-    let place = SledPlace::new();
+    let place = SledFixture::new();
     drop(place.open().unwrap());
     let marker = marker::path(&place.path());
     let text = fs::read_to_string(&marker).unwrap().replace("format 2", "format 1");
@@ -165,7 +165,7 @@ fn unknown_format_is_rejected() {
 
 #[test]
 fn no_plaintext_names_on_disk() {
-    let place = SledPlace::holding(&history());
+    let place = SledFixture::with_checkpoint(&history());
     let mut searched = 0;
     let mut directories = vec![place.path()];
     while let Some(directory) = directories.pop() {

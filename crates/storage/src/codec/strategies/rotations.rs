@@ -7,8 +7,8 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 use state::{
-    ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Reach, Record, RecordKey, RecordKind,
-    RegisteredRotator, RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask,
+    ChangeRotation, Command, CreateRotator, Database, DeleteRotator, Record, RecordKey, RecordKind, RegisteredRotator,
+    RotationChange, RotationFailure, RotationJob, RotationResult, RotationStepDone, RotationTask, RotatorAllowlist,
     RotatorKind, RotatorTerms, SecretUid,
 };
 use types::{RotationStep, Timestamp, TlsMode};
@@ -40,12 +40,8 @@ fn change() -> impl Strategy<Value = RotationChange> {
 
 fn terms() -> impl Strategy<Value = RotatorTerms> {
     let texts = || vec(some_text(), 0..3);
-    let reach = (texts(), texts(), texts(), texts()).prop_map(|(hosts, cidrs, users, master_secrets)| Reach {
-        hosts,
-        cidrs,
-        users,
-        master_secrets,
-    });
+    let reach = (texts(), texts(), texts(), texts())
+        .prop_map(|(hosts, cidrs, users, master_secrets)| RotatorAllowlist { hosts, cidrs, users, master_secrets });
     let database = select(&[Database::Postgres, Database::MySql, Database::MongoDb][..]);
     let kind = prop_oneof![
         (database, reach, option::of(select(&TlsMode::ALL[..])))

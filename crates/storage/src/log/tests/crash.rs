@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::conformance::Endings;
+use super::conformance::Completions;
 use super::disk::{Fault, FaultyDisk, Random};
 use super::model::{Change, for_each_seed, next_call};
 use super::*;
@@ -17,7 +17,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     disk.fail_at(crash_at, Fault::PowerLoss(Random(seed ^ crash_at << 32)));
     let (mut changes, mut acknowledged) = (Vec::new(), 0);
     if let Ok(log) = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options) {
-        let endings = Endings::new();
+        let endings = Completions::new();
         for _ in 0..calls {
             let call = next_call(&mut random, &model);
             call.iter().for_each(|change| change.apply(&model));
@@ -60,7 +60,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
 }
 
 /// Submits one call. A change that has no callback of its own is followed by an empty append that carries `done`.
-fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::Done) {
+fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::IoCallback) {
     let mut entries = Vec::new();
     for change in call {
         match change {

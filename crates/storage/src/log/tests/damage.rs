@@ -36,14 +36,14 @@ fn every_bit_flip_is_detected_and_located() {
             scope.spawn(move || {
                 // Opening a corrupt log does not modify it, so one directory can be reused.
                 let directory = copy(files);
-                (worker..bits).step_by(workers).for_each(|bit| refuses_flipped_bit(&directory, files, bit));
+                (worker..bits).step_by(workers).for_each(|bit| assert_bit_flip_rejected(&directory, files, bit));
                 assert_eq!(super::files(directory.path()), *files);
             });
         }
     });
 }
 
-fn refuses_flipped_bit(directory: &TempDir, files: &Files, bit: usize) {
+fn assert_bit_flip_rejected(directory: &TempDir, files: &Files, bit: usize) {
     let per_file = files[0].1.len() * 8;
     let (file, bit) = (bit / per_file, bit % per_file);
     let (name, bytes) = &files[file];

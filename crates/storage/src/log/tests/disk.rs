@@ -63,7 +63,7 @@ impl FaultyDisk {
     }
 
     /// Blocks all calls until [`FaultyDisk::open_gate`].
-    pub(super) fn shut_gate(&self) {
+    pub(super) fn close_gate(&self) {
         self.state.lock().unwrap().is_shut = true;
     }
 

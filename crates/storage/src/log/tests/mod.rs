@@ -151,7 +151,7 @@ fn log_of_another_cluster_or_node_is_rejected() {
     drop(open(&directory, sectors(16)).unwrap());
     for (cluster, node) in [(ClusterId([8; 16]), NODE), (CLUSTER, NodeId(2))] {
         let refused = SegmentLog::open_with(directory.path(), cluster, node, sectors(16));
-        assert!(matches!(refused, Err(LogError::Foreign { segment: 1 })));
+        assert!(matches!(refused, Err(LogError::WrongOwner { segment: 1 })));
     }
 }
 

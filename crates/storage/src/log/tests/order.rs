@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use super::conformance::Endings;
+use super::conformance::Completions;
 use super::disk::{Fault, FaultyDisk};
 use super::*;
 use crate::log::frame::entry_frame_bytes;
@@ -15,7 +15,7 @@ fn open_on(disk: &Arc<FaultyDisk>, directory: &TempDir, options: LogOptions) -> 
 }
 
 /// Waits until the writer has drained the queue.
-fn until_taken(log: &SegmentLog) {
+fn wait_until_dequeued(log: &SegmentLog) {
     while log.shared.queued() > 0 {
         thread::yield_now();
     }
@@ -25,10 +25,10 @@ fn until_taken(log: &SegmentLog) {
 fn nothing_is_acknowledged_before_its_sync() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let log = open_on(&disk, &directory, sectors(16)).unwrap();
-    let endings = Endings::new();
-    disk.shut_gate();
+    let endings = Completions::new();
+    disk.close_gate();
     log.append(entries(0..1), endings.done(0));
-    until_taken(&log);
+    wait_until_dequeued(&log);
     assert!(endings.ready().is_empty());
     assert_eq!(log.read(0..9, usize::MAX).unwrap(), entries(0..1));
     let syncs = disk.syncs();
@@ -41,10 +41,10 @@ fn nothing_is_acknowledged_before_its_sync() {
 fn queued_changes_share_one_sync() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let log = open_on(&disk, &directory, sectors(256)).unwrap();
-    let endings = Endings::new();
-    disk.shut_gate();
+    let endings = Completions::new();
+    disk.close_gate();
     log.append(entries(0..1), endings.done(0));
-    until_taken(&log);
+    wait_until_dequeued(&log);
     let (writes, syncs) = (disk.writes().len(), disk.syncs());
     for index in 1..100 {
         log.append(entries(index..index + 1), endings.done(usize::try_from(index).unwrap()));
@@ -65,11 +65,11 @@ fn full_queue_blocks_callers() {
     {
         let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
         let log = open_on(&disk, &directory, bound).unwrap();
-        let (endings, accepted) = (Endings::new(), AtomicUsize::new(0));
+        let (endings, accepted) = (Completions::new(), AtomicUsize::new(0));
         let dones: Vec<_> = (1..10).map(|number| endings.done(number)).collect();
-        disk.shut_gate();
+        disk.close_gate();
         log.append(entries(0..1), endings.done(0));
-        until_taken(&log);
+        wait_until_dequeued(&log);
         thread::scope(|scope| {
             scope.spawn(|| {
                 for (index, done) in (1..).zip(dones) {
@@ -97,10 +97,10 @@ fn failed_sync_permanently_fails_later_changes() {
         let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
         let log = open_on(&disk, &directory, sectors(64)).unwrap();
         append(&log, entries(0..2)).unwrap();
-        let endings = Endings::new();
-        disk.shut_gate();
+        let endings = Completions::new();
+        disk.close_gate();
         log.append(entries(2..3), endings.done(0));
-        until_taken(&log);
+        wait_until_dequeued(&log);
         disk.fail_at(disk.calls() + 1 + call_after_write, Fault::Error);
         log.save_vote(vote(1), endings.done(1));
         log.append(entries(3..5), endings.done(2));
@@ -140,7 +140,7 @@ fn recovered_batch_is_synced_on_open() {
 fn close_flushes_queue() {
     let directory = directory();
     let log = open(&directory, sectors(64)).unwrap();
-    let endings = Endings::new();
+    let endings = Completions::new();
     for index in 0..50 {
         log.append(entries(index..index + 1), endings.done(usize::try_from(index).unwrap()));
     }

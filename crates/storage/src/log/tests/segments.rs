@@ -78,7 +78,7 @@ fn durable_purge_deletes_segments() {
     }
     let before = names(&directory);
     assert_eq!(before.len(), 10);
-    disk.shut_gate();
+    disk.close_gate();
     log.purge(id(1, 13)).unwrap();
     while log.shared.queued() > 0 {
         thread::yield_now();
@@ -123,7 +123,7 @@ fn unsynced_purge_deletes_nothing() {
     for index in 0..12 {
         append(&log, entries(index..index + 1)).unwrap();
     }
-    disk.shut_gate();
+    disk.close_gate();
     log.purge(id(1, 3)).unwrap();
     while log.shared.queued() > 0 {
         thread::yield_now();

@@ -1,53 +1,57 @@
 //! Traces for versions and staging labels.
 
-use crate::aws::traces::trace::{Trace, answers, refuses, refuses_somehow, shows};
+use crate::aws::traces::trace::{Trace, fails, fails_with_code, returns, returns_subset};
 
 pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "three puts",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"]}}"#),
-            answers(
+            returns_subset(
+                "DescribeSecret",
+                r#"{"SecretId":"$name"}"#,
+                r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"]}}"#,
+            ),
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT"],"$1":["AWSPREVIOUS"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$3":["AWSCURRENT"],"$2":["AWSPREVIOUS"],"$1":null}}"#,
             ),
-            answers(
+            returns(
                 "ListSecretVersionIds",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"ARN":"$arn","Name":"$name","Versions":[{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$2","VersionStages":["AWSPREVIOUS"]},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$3","VersionStages":["AWSCURRENT"]}]}"#,
             ),
-            answers(
+            returns(
                 "ListSecretVersionIds",
                 r#"{"SecretId":"$name","IncludeDeprecated":true}"#,
                 r#"{"ARN":"$arn","Name":"$name","Versions":[{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$1"},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$2","VersionStages":["AWSPREVIOUS"]},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$3","VersionStages":["AWSCURRENT"]}]}"#,
             ),
-            shows(
+            returns_subset(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionId":"$1"}"#,
                 r#"{"SecretString":"1","VersionStages":null}"#,
             ),
-            shows(
+            returns_subset(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionStage":"AWSPREVIOUS"}"#,
                 r#"{"SecretString":"2","VersionId":"$2"}"#,
@@ -57,37 +61,37 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "pending survives the move of current",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["AWSPENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSPENDING"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":["AWSPENDING"]}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$1","MoveToVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSPREVIOUS"],"$2":["AWSCURRENT","AWSPENDING"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$3":["AWSCURRENT"],"$2":["AWSPREVIOUS"],"$1":null}}"#,
@@ -97,32 +101,32 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a new value gives up what was pending",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["AWSPENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSPENDING"]}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$3":["AWSCURRENT"],"$2":null,"$1":["AWSPREVIOUS"]}}"#,
             ),
-            shows(
+            returns_subset(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionId":"$2"}"#,
                 r#"{"SecretString":"2","VersionStages":null}"#,
             ),
-            refuses(
+            fails(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionStage":"AWSPENDING"}"#,
                 "ResourceNotFoundException",
@@ -133,42 +137,42 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a second rotation takes pending along",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["AWSPENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSPENDING"]}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$1","MoveToVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT","AWSPENDING"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3","VersionStages":["AWSPENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["AWSPENDING"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSPREVIOUS"],"$2":["AWSCURRENT"],"$3":["AWSPENDING"]}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$2","MoveToVersionId":"$3"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$3":["AWSCURRENT","AWSPENDING"],"$2":["AWSPREVIOUS"],"$1":null}}"#,
@@ -178,42 +182,42 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "custom labels move one by one",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["one","two","three"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["one","two","three"]}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3","VersionStages":["one","two","four"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["one","two","four"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":["three"],"$3":["one","two","four"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$4","SecretString":"4","VersionStages":["three"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$4","VersionStages":["three"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":null,"$3":["one","two","four"],"$4":["three"]}}"#,
             ),
-            answers(
+            returns(
                 "ListSecretVersionIds",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"ARN":"$arn","Name":"$name","Versions":[{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$1","VersionStages":["AWSCURRENT"]},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$3","VersionStages":["one","two","four"]},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$4","VersionStages":["three"]}]}"#,
             ),
-            answers(
+            returns(
                 "ListSecretVersionIds",
                 r#"{"SecretId":"$name","IncludeDeprecated":true}"#,
                 r#"{"ARN":"$arn","Name":"$name","Versions":[{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$1","VersionStages":["AWSCURRENT"]},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$2"},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$3","VersionStages":["one","two","four"]},{"CreatedDate":"*","KmsKeyIds":["DefaultEncryptionKey"],"VersionId":"$4","VersionStages":["three"]}]}"#,
@@ -223,47 +227,47 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "custom labels stay when current moves",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["PUT0"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["PUT0"]}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$1","MoveToVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT","PUT0"],"$1":["AWSPREVIOUS"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3","VersionStages":["x"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["x"]}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$2","MoveToVersionId":"$3"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$3":["AWSCURRENT","x"],"$2":["AWSPREVIOUS","PUT0"],"$1":null}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$4","SecretString":"4"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$4","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$4":["AWSCURRENT"],"$3":["AWSPREVIOUS","x"],"$2":["PUT0"]}}"#,
@@ -273,27 +277,27 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "removing a label leaves previous alone",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["AWSCURRENT","PENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSCURRENT","PENDING"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT","PENDING"],"$1":["AWSPREVIOUS"]}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"PENDING","RemoveFromVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT"],"$1":["AWSPREVIOUS"]}}"#,
@@ -303,27 +307,27 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "labels are taken to the letter",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["AWSSOMETHING","awssomething"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSSOMETHING","awssomething"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":["AWSSOMETHING","awssomething"]}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"awssomething","RemoveFromVersionId":"$2","MoveToVersionId":"$1"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT","awssomething"],"$2":["AWSSOMETHING"]}}"#,
@@ -333,41 +337,41 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "the first version is current whatever it asks for",
         steps: &[
-            answers("CreateSecret", r#"{"Name":"$name","ClientRequestToken":"$1"}"#, r#"{"ARN":"*","Name":"$name"}"#),
-            answers(
+            returns("CreateSecret", r#"{"Name":"$name","ClientRequestToken":"$1"}"#, r#"{"ARN":"*","Name":"$name"}"#),
+            returns(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"ARN":"$arn","CreatedDate":"*","LastChangedDate":"*","Name":"$name"}"#,
             ),
-            refuses(
+            fails(
                 "GetSecretValue",
                 r#"{"SecretId":"$name"}"#,
                 "ResourceNotFoundException",
                 "Secrets Manager can't find the specified secret value for staging label: AWSCURRENT",
             ),
-            refuses(
+            fails(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionId":"$1"}"#,
                 "ResourceNotFoundException",
                 "Secrets Manager can't find the specified secret value for VersionId: $1",
             ),
-            answers("ListSecretVersionIds", r#"{"SecretId":"$arn"}"#, r#"{"ARN":"$arn","Name":"$name","Versions":[]}"#),
-            answers(
+            returns("ListSecretVersionIds", r#"{"SecretId":"$arn"}"#, r#"{"ARN":"$arn","Name":"$name","Versions":[]}"#),
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["AWSPENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSCURRENT","AWSPENDING"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT","AWSPENDING"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3","VersionStages":["AWSPREVIOUS"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["AWSPREVIOUS"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT","AWSPENDING"],"$3":["AWSPREVIOUS"]}}"#,
@@ -377,115 +381,115 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "stages move as their table says",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["a"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["a"]}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3","VersionStages":["b"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3","VersionStages":["b"]}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","MoveToVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"VersionIdsToStages":{"$2":["a","new"]}}"#),
-            answers(
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"VersionIdsToStages":{"$2":["a","new"]}}"#),
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","MoveToVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            refuses(
+            fails(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","MoveToVersionId":"$3"}"#,
                 "InvalidParameterException",
                 "The parameter RemoveFromVersionId can't be empty. Staging label new is currently attached to version $2, so you must explicitly reference that version in RemoveFromVersionId.",
             ),
-            refuses(
+            fails(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","RemoveFromVersionId":"$1","MoveToVersionId":"$3"}"#,
                 "InvalidParameterException",
                 "When you move staging label new, if you specify RemoveFromVersionId, it must be set to the version that currently has the staging label new.",
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","RemoveFromVersionId":"$2","MoveToVersionId":"$3"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["a"],"$3":["b","new"]}}"#,
             ),
-            refuses(
+            fails(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","RemoveFromVersionId":"$2"}"#,
                 "InvalidParameterException",
                 "Version stage new not found in version $2",
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"new","RemoveFromVersionId":"$3"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"VersionIdsToStages":{"$3":["b"]}}"#),
-            answers(
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"VersionIdsToStages":{"$3":["b"]}}"#),
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"b","RemoveFromVersionId":"$3"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$3":null,"$1":["AWSCURRENT"]}}"#,
             ),
-            refuses_somehow(
+            fails_with_code(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"a"}"#,
                 "InvalidParameterException",
             ),
-            refuses(
+            fails(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"a","RemoveFromVersionId":"$2","MoveToVersionId":"$9"}"#,
                 "ResourceNotFoundException",
                 "Secrets Manager can't find the specified secret value for VersionId: $9",
             ),
-            refuses(
+            fails(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$1"}"#,
                 "InvalidParameterException",
                 "You can only move staging label AWSCURRENT to a different secret version. It can't be completely removed.",
             ),
-            refuses(
+            fails(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","MoveToVersionId":"$2"}"#,
                 "InvalidParameterException",
                 "The parameter RemoveFromVersionId can't be empty. Staging label AWSCURRENT is currently attached to version $1, so you must explicitly reference that version in RemoveFromVersionId.",
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$1","MoveToVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT","a"],"$1":["AWSPREVIOUS"]}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"AWSCURRENT","RemoveFromVersionId":"$2","MoveToVersionId":"$1"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":["AWSPREVIOUS","a"]}}"#,
@@ -495,34 +499,34 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a version and a label must agree",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["b"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["b"]}"#,
             ),
-            shows(
+            returns_subset(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionId":"$2","VersionStage":"b"}"#,
                 r#"{"SecretString":"2","VersionStages":["b"]}"#,
             ),
-            refuses(
+            fails(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionId":"$2","VersionStage":"AWSCURRENT"}"#,
                 "InvalidRequestException",
                 "You provided a VersionStage that is not associated to the provided VersionId.",
             ),
-            refuses(
+            fails(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionStage":"B"}"#,
                 "ResourceNotFoundException",
                 "Secrets Manager can't find the specified secret value for staging label: B",
             ),
-            refuses(
+            fails(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionId":"$9"}"#,
                 "ResourceNotFoundException",
@@ -533,42 +537,42 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "twenty labels are all",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["l01","l02","l03","l04","l05","l06","l07","l08","l09","l10","l11","l12","l13","l14","l15","l16","l17","l18","l19","l20"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["l01","l02","l03","l04","l05","l06","l07","l08","l09","l10","l11","l12","l13","l14","l15","l16","l17","l18","l19","l20"]}"#,
             ),
-            refuses_somehow(
+            fails_with_code(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"3","VersionStages":["more"]}"#,
                 "LimitExceededException",
             ),
-            refuses_somehow(
+            fails_with_code(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"more","MoveToVersionId":"$1"}"#,
                 "LimitExceededException",
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":["l01","l02","l03","l04","l05","l06","l07","l08","l09","l10","l11","l12","l13","l14","l15","l16","l17","l18","l19","l20"],"$3":null}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"l01","RemoveFromVersionId":"$2"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecretVersionStage",
                 r#"{"SecretId":"$name","VersionStage":"more","MoveToVersionId":"$1"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$1":["AWSCURRENT","more"]}}"#,

@@ -1,6 +1,6 @@
 //! Traces for reading and writing values, tokens and secret metadata.
 
-use crate::aws::traces::trace::{Trace, answers, is_silent, refuses, refuses_somehow, shows};
+use crate::aws::traces::trace::{Trace, fails, fails_with_code, returns, returns_empty, returns_subset};
 
 const NO_TOKEN: &str = "You must provide a ClientRequestToken value. We recommend a UUID-type value.";
 
@@ -8,90 +8,94 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a token is for one content",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$1","VersionStages":["AWSCURRENT"]}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$1"}"#,
             ),
-            refuses(
+            fails(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"2"}"#,
                 "ResourceExistsException",
                 "You can't use ClientRequestToken $1 because that value is already in use for a version of secret $arn.",
             ),
-            refuses(
+            fails(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretBinary":"MQ=="}"#,
                 "ResourceExistsException",
                 "You can't use ClientRequestToken $1 because that value is already in use for a version of secret $arn.",
             ),
-            refuses(
+            fails(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretString":"2"}"#,
                 "ResourceExistsException",
                 "You can't use ClientRequestToken $1 because that value is already in use for a version of secret $arn.",
             ),
-            refuses(
+            fails(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretBinary":"MQ=="}"#,
                 "ResourceExistsException",
                 "You can't use ClientRequestToken $1 because that value is already in use for a version of secret $arn.",
             ),
-            refuses(
+            fails(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretString":"2"}"#,
                 "ResourceExistsException",
                 "You can't use ClientRequestToken $1 because that value is already in use for a version of secret $arn.",
             ),
-            refuses(
+            fails(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretBinary":"MQ=="}"#,
                 "ResourceExistsException",
                 "You can't use ClientRequestToken $1 because that value is already in use for a version of secret $arn.",
             ),
-            refuses(
+            fails(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$2","SecretString":"1"}"#,
                 "ResourceExistsException",
                 "The operation failed because the secret $name already exists.",
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretString":"1","VersionStages":["AWSPENDING"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$1","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"]}}"#),
-            answers(
+            returns_subset(
+                "DescribeSecret",
+                r#"{"SecretId":"$name"}"#,
+                r#"{"VersionIdsToStages":{"$1":["AWSCURRENT"]}}"#,
+            ),
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"1"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT"],"$1":["AWSPREVIOUS"]}}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$1","VersionStages":["AWSPREVIOUS"]}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"VersionIdsToStages":{"$2":["AWSCURRENT"],"$1":["AWSPREVIOUS"]}}"#,
@@ -101,17 +105,17 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "tokens are taken to the letter",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"a-token-of-some-thirty-six-letters-1","SecretString":"small"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"a-token-of-some-thirty-six-letters-1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"A-TOKEN-OF-SOME-THIRTY-SIX-LETTERS-1","SecretString":"LARGE"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"A-TOKEN-OF-SOME-THIRTY-SIX-LETTERS-1","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionStage":"AWSPREVIOUS"}"#,
                 r#"{"SecretString":"small"}"#,
@@ -121,49 +125,47 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a token is required before the secret is looked for",
         steps: &[
-            refuses("CreateSecret", r#"{"Name":"$name","SecretString":"1"}"#, "InvalidRequestException", NO_TOKEN),
-            refuses("CreateSecret", r#"{"Name":"$name"}"#, "InvalidRequestException", NO_TOKEN),
-            refuses(
-                "PutSecretValue",
-                r#"{"SecretId":"$name","SecretString":"1"}"#,
-                "InvalidRequestException",
-                NO_TOKEN,
-            ),
-            refuses("UpdateSecret", r#"{"SecretId":"$name","SecretString":"1"}"#, "InvalidRequestException", NO_TOKEN),
-            refuses("UpdateSecret", r#"{"SecretId":"$name","Description":"d"}"#, "InvalidRequestException", NO_TOKEN),
+            fails("CreateSecret", r#"{"Name":"$name","SecretString":"1"}"#, "InvalidRequestException", NO_TOKEN),
+            fails("CreateSecret", r#"{"Name":"$name"}"#, "InvalidRequestException", NO_TOKEN),
+            fails("PutSecretValue", r#"{"SecretId":"$name","SecretString":"1"}"#, "InvalidRequestException", NO_TOKEN),
+            fails("UpdateSecret", r#"{"SecretId":"$name","SecretString":"1"}"#, "InvalidRequestException", NO_TOKEN),
+            fails("UpdateSecret", r#"{"SecretId":"$name","Description":"d"}"#, "InvalidRequestException", NO_TOKEN),
         ],
     },
     Trace {
         name: "tags are omitted or empty",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Tags":null}"#),
-            is_silent("UntagResource", r#"{"SecretId":"$name","TagKeys":["k"]}"#),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Tags":null}"#),
-            is_silent("TagResource", r#"{"SecretId":"$name","Tags":[{"Key":"k","Value":"v"},{"Key":"K","Value":""}]}"#),
-            shows(
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Tags":null}"#),
+            returns_empty("UntagResource", r#"{"SecretId":"$name","TagKeys":["k"]}"#),
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Tags":null}"#),
+            returns_empty(
+                "TagResource",
+                r#"{"SecretId":"$name","Tags":[{"Key":"k","Value":"v"},{"Key":"K","Value":""}]}"#,
+            ),
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"Tags":[{"Key":"k","Value":"v"},{"Key":"K","Value":""}]}"#,
             ),
-            is_silent("TagResource", r#"{"SecretId":"$name","Tags":[{"Key":"k","Value":"w"}]}"#),
-            shows(
+            returns_empty("TagResource", r#"{"SecretId":"$name","Tags":[{"Key":"k","Value":"w"}]}"#),
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$partial"}"#,
                 r#"{"Tags":[{"Key":"k","Value":"w"},{"Key":"K","Value":""}]}"#,
             ),
-            is_silent("UntagResource", r#"{"SecretId":"$arn","TagKeys":["k","other","K"]}"#),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Tags":[]}"#),
-            refuses_somehow(
+            returns_empty("UntagResource", r#"{"SecretId":"$arn","TagKeys":["k","other","K"]}"#),
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Tags":[]}"#),
+            fails_with_code(
                 "TagResource",
                 r#"{"SecretId":"$name","Tags":[{"Key":"AWS:k","Value":"v"}]}"#,
                 "InvalidParameterException",
             ),
-            refuses_somehow(
+            fails_with_code(
                 "TagResource",
                 r#"{"SecretId":"$name","Tags":[{"Key":"k","Value":"v"},{"Key":"k","Value":"v"}]}"#,
                 "InvalidParameterException",
@@ -173,27 +175,27 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "bytes and texts take turns",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretBinary":"Zm9vdGVzdA=="}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "GetSecretValue",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"ARN":"$arn","CreatedDate":"*","Name":"$name","SecretBinary":"Zm9vdGVzdA==","VersionId":"$1","VersionStages":["AWSCURRENT"]}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"footest"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["AWSCURRENT"]}"#,
             ),
-            answers(
+            returns(
                 "GetSecretValue",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"ARN":"$arn","CreatedDate":"*","Name":"$name","SecretString":"footest","VersionId":"$2","VersionStages":["AWSCURRENT"]}"#,
             ),
-            shows(
+            returns_subset(
                 "BatchGetSecretValue",
                 r#"{"SecretIdList":["$name","$name-nope"]}"#,
                 r#"{"SecretValues":[{"SecretString":"footest","VersionId":"$2"}],"Errors":[{"SecretId":"$name-nope","ErrorCode":"ResourceNotFoundException","Message":"Secrets Manager can't find the specified secret."}]}"#,
@@ -203,28 +205,28 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a read leaves its day",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"2","VersionStages":["b"]}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$2","VersionStages":["b"]}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":null}"#),
-            refuses_somehow(
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":null}"#),
+            fails_with_code(
                 "GetSecretValue",
                 r#"{"SecretId":"$name","VersionStage":"nope"}"#,
                 "ResourceNotFoundException",
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":null}"#),
-            shows("GetSecretValue", r#"{"SecretId":"$name"}"#, r#"{"SecretString":"1"}"#),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":"*day"}"#),
-            shows("GetSecretValue", r#"{"SecretId":"$name"}"#, r#"{"SecretString":"1"}"#),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":"*day"}"#),
-            shows(
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":null}"#),
+            returns_subset("GetSecretValue", r#"{"SecretId":"$name"}"#, r#"{"SecretString":"1"}"#),
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":"*day"}"#),
+            returns_subset("GetSecretValue", r#"{"SecretId":"$name"}"#, r#"{"SecretString":"1"}"#),
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"LastAccessedDate":"*day"}"#),
+            returns_subset(
                 "ListSecretVersionIds",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"Versions":[{"VersionId":"$1","LastAccessedDate":"*day"},{"VersionId":"$2","LastAccessedDate":null}]}"#,
@@ -234,36 +236,36 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "a write has one value",
         steps: &[
-            refuses(
+            fails(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1","SecretBinary":"MQ=="}"#,
                 "InvalidParameterException",
                 "You can't specify both a binary secret value and a string secret value in the same secret.",
             ),
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            refuses(
+            fails(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"1","SecretBinary":"MQ=="}"#,
                 "InvalidParameterException",
                 "You can't specify both a binary secret value and a string secret value in the same secret.",
             ),
-            refuses(
+            fails(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":"1","SecretBinary":"MQ=="}"#,
                 "InvalidParameterException",
                 "You can't specify both a binary secret value and a string secret value in the same secret.",
             ),
-            refuses(
+            fails(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2"}"#,
                 "InvalidRequestException",
                 "You must provide either SecretString or SecretBinary.",
             ),
-            refuses(
+            fails(
                 "PutSecretValue",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","SecretString":""}"#,
                 "ValidationException",
@@ -274,37 +276,37 @@ pub(super) const TRACES: &[Trace] = &[
     Trace {
         name: "an update changes what it names",
         steps: &[
-            answers(
+            returns(
                 "CreateSecret",
                 r#"{"Name":"$name","ClientRequestToken":"$1","SecretString":"1","Description":"old"}"#,
                 r#"{"ARN":"*","Name":"$name","VersionId":"$1"}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$2","Description":"new"}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"Description":"new","VersionIdsToStages":{"$1":["AWSCURRENT"],"$2":null}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$3","SecretString":"1"}"#,
                 r#"{"ARN":"$arn","Name":"$name","VersionId":"$3"}"#,
             ),
-            shows(
+            returns_subset(
                 "DescribeSecret",
                 r#"{"SecretId":"$name"}"#,
                 r#"{"Description":"new","VersionIdsToStages":{"$1":["AWSPREVIOUS"],"$3":["AWSCURRENT"]}}"#,
             ),
-            answers(
+            returns(
                 "UpdateSecret",
                 r#"{"SecretId":"$name","ClientRequestToken":"$4","Description":""}"#,
                 r#"{"ARN":"$arn","Name":"$name"}"#,
             ),
-            shows("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Description":null}"#),
+            returns_subset("DescribeSecret", r#"{"SecretId":"$name"}"#, r#"{"Description":null}"#),
         ],
     },
 ];

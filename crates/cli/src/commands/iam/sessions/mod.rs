@@ -20,18 +20,18 @@ use types::ErrorCode;
 
 use self::args::{KeyArgs, MfaCommand, OidcProviderCommand, RevokeArgs, StsCommand};
 use super::json::Json;
-use super::{pages, parsed_tags};
+use super::{collect_pages, parsed_tags};
 use crate::commands::{block_on, connect};
-use crate::input::{policy_of, read_certificates, read_jwks, read_token};
+use crate::input::{policy_from_argument, read_certificates, read_jwks, read_token};
 use crate::output::{Output, stdio};
 use crate::prompt;
 
 pub(crate) fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
-    let answer = block_on(Box::pin(answer(command)))?;
+    let answer = block_on(Box::pin(execute(command)))?;
     super::print(&answer, output)
 }
 
-async fn answer(command: StsCommand) -> anyhow::Result<Value> {
+async fn execute(command: StsCommand) -> anyhow::Result<Value> {
     Ok(match command {
         StsCommand::GetCallerIdentity { connection } => {
             connect(&connection)?.sessions().get_caller_identity(GetCallerIdentityRequest {}).await?.json()
@@ -62,7 +62,7 @@ async fn answer(command: StsCommand) -> anyhow::Result<Value> {
                 role_arn,
                 role_session_name,
                 policy_arns,
-                policy: policy.as_deref().map(policy_of).transpose()?,
+                policy: policy.as_deref().map(policy_from_argument).transpose()?,
                 duration_seconds,
                 tags: parsed_tags(&tags)?,
                 transitive_tag_keys,
@@ -134,9 +134,9 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let request =
                 CreateVirtualMfaDeviceRequest { path: None, virtual_mfa_device_name: name.clone(), tags: Vec::new() };
             let made = devices.create_virtual_mfa_device(request).await?;
-            show(&name, &made.base32_string_seed)?;
+            print_seed(&name, &made.base32_string_seed)?;
             let serial_number = made.serial_number.clone();
-            let (authentication_code1, authentication_code2) = two_codes()?;
+            let (authentication_code1, authentication_code2) = prompt_two_codes()?;
             let request = EnableMfaDeviceRequest {
                 user_name: user_name.clone(),
                 serial_number: serial_number.clone(),
@@ -159,14 +159,14 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             answer
         }
         MfaCommand::Resync { user_name, serial_number, connection } => {
-            let (authentication_code1, authentication_code2) = two_codes()?;
+            let (authentication_code1, authentication_code2) = prompt_two_codes()?;
             let request =
                 ResyncMfaDeviceRequest { user_name, serial_number, authentication_code1, authentication_code2 };
             connect(&connection)?.mfa_devices().resync_mfa_device(request).await?.json()
         }
         MfaCommand::List { user_name, connection } => {
             let devices = connect(&connection)?.mfa_devices();
-            pages(async |marker| {
+            collect_pages(async |marker| {
                 let request = ListMfaDevicesRequest { user_name: user_name.clone(), marker, max_items: None };
                 let answer = devices.list_mfa_devices(request).await?;
                 Ok((answer.json(), answer.marker))
@@ -177,30 +177,30 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
 }
 
 /// Prompts for an MFA code.
-pub(crate) fn code(prompt: &str) -> anyhow::Result<String> {
+pub(crate) fn prompt_mfa_code(prompt: &str) -> anyhow::Result<String> {
     let typed = prompt::line(prompt)?.context("no MFA code on stdin")?;
     Ok(typed.trim().to_owned())
 }
 
-fn two_codes() -> anyhow::Result<(String, String)> {
-    Ok((code("MFA code (hidden): ")?, code("Next MFA code: ")?))
+fn prompt_two_codes() -> anyhow::Result<(String, String)> {
+    Ok((prompt_mfa_code("MFA code (hidden): ")?, prompt_mfa_code("Next MFA code: ")?))
 }
 
 /// Prints a TOTP seed, with a QR code if stdout is a terminal.
-fn show(device: &str, seed: &str) -> anyhow::Result<()> {
+fn print_seed(device: &str, seed: &str) -> anyhow::Result<()> {
     let mut out = stdio::raw_stdout();
     if stdio::stdout_is_terminal() {
         let device = device.replace('+', "%2B").replace('=', "%3D").replace(',', "%2C").replace('@', "%40");
         let address = format!("otpauth://totp/Conclave:{device}?secret={seed}&issuer=Conclave");
         let code = QrCode::encode_text(&address, QrCodeEcc::Low).context("cannot generate the QR code")?;
-        out.write_all(picture(&code).as_bytes())?;
+        out.write_all(render_qr_code(&code).as_bytes())?;
     }
     writeln!(out, "Seed for manual entry: {seed}")?;
     Ok(out.flush()?)
 }
 
 /// Renders a QR code with two module rows per line, in black on white regardless of the terminal's colors.
-fn picture(code: &QrCode) -> String {
+fn render_qr_code(code: &QrCode) -> String {
     const MARGIN: i32 = 2;
     let range = -MARGIN..code.size() + MARGIN;
     let mut rows = String::new();
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn qr_code_packs_two_rows_per_line() {
         let code = QrCode::encode_text("otpauth://totp/Conclave:anna?secret=AAAA", QrCodeEcc::Low).unwrap();
-        let picture = picture(&code);
+        let picture = render_qr_code(&code);
         let side = usize::try_from(code.size()).unwrap() + 4;
         assert_eq!(picture.lines().count(), side.div_ceil(2));
         let first = picture.lines().nth(1).unwrap().replace("\x1b[30;107m", "").replace("\x1b[0m", "");

@@ -8,7 +8,7 @@
 use anyhow::{Context, anyhow, bail, ensure};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
-use net::{FetchError, Posted};
+use net::{FetchError, PostRequest};
 use zeroize::Zeroizing;
 
 use super::event::{Event, lines};
@@ -152,7 +152,7 @@ impl HttpsSink {
     async fn post(&self, events: &[Event]) -> anyhow::Result<Verdict> {
         let authorities = Authorities::read(self.config.ca.as_deref())?;
         let headers = HeaderMap::from_iter(self.authorization()?.map(|value| (AUTHORIZATION, value)));
-        let document = Posted { media_type: MEDIA_TYPE, headers, body: lines(events).into() };
+        let document = PostRequest { media_type: MEDIA_TYPE, headers, body: lines(events).into() };
         match net::post(&self.config.url, authorities.trust(), document, SEND_TIMEOUT, |_, _| true).await {
             Ok(()) => Ok(Verdict::Accepted),
             Err(FetchError::Status(status)) if REJECTIONS.contains(&status) => Ok(Verdict::Rejected(status)),
@@ -162,7 +162,7 @@ impl HttpsSink {
 
     fn authorization(&self) -> anyhow::Result<Option<HeaderValue>> {
         let Some(path) = &self.config.authorization_file else { return Ok(None) };
-        let text = files::must_be_private(path).and_then(|()| files::read_text(path));
+        let text = files::ensure_private(path).and_then(|()| files::read_text(path));
         let text = Zeroizing::new(text.context("authorization_file")?);
         let mut value = HeaderValue::from_str(text.trim()).map_err(|_| {
             anyhow!("authorization_file {} must hold a single line without control characters", path.display())

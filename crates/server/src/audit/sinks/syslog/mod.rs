@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, bail, ensure};
-use files::validity::not_at;
+use files::validity::invalidity_message;
 use net::pki::{self, PrivateKeyPem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -85,14 +85,16 @@ impl SyslogSink {
     }
 
     pub(super) fn validate(&self) -> anyhow::Result<()> {
-        let (host, port) = self.config.place()?;
+        let (host, port) = self.config.endpoint()?;
         ensure!(
             ServerName::try_from(host).is_ok() && port > 0,
             "address must be host:port without a scheme, such as siem.example.com:6514"
         );
         if let Some(path) = &self.config.certificate {
             let validities = pki::validities(&files::read_text(path)?).with_context(|| path.display().to_string())?;
-            if let Some(reason) = validities.first().and_then(|valid| not_at(SystemTime::now(), path, valid)) {
+            if let Some(reason) =
+                validities.first().and_then(|valid| invalidity_message(SystemTime::now(), path, valid))
+            {
                 bail!(reason);
             }
         }
@@ -149,7 +151,7 @@ impl SyslogSink {
     }
 
     async fn connect(&self) -> anyhow::Result<Connection> {
-        let ((host, port), tls, started) = (self.config.place()?, self.tls()?, Instant::now());
+        let ((host, port), tls, started) = (self.config.endpoint()?, self.tls()?, Instant::now());
         let stream = timeout(SEND_TIMEOUT, net::connect_tls(&host, port, tls)).await;
         let stream = stream.context("the connection or its TLS handshake timed out")??;
         let (now, grace) = (Instant::now(), started.elapsed().max(MIN_GRACE));
@@ -162,7 +164,7 @@ impl SyslogSink {
         let Some((certificate, key)) = self.config.certificate.as_ref().zip(self.config.key.as_ref()) else {
             return Ok(authorities.trust().client_config(None)?);
         };
-        files::must_be_private(key).context("key")?;
+        files::ensure_private(key).context("key")?;
         let chain = read_pem(certificate).context("certificate")?;
         let private = PrivateKeyPem::new(files::read_text(key).context("key")?);
         let tls = authorities.trust().client_config(Some((&chain, &private)));

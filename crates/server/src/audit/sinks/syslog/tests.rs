@@ -37,7 +37,7 @@ impl Server {
 
     async fn accept(&self) -> io::Result<ServerStream<TcpStream>> {
         let (socket, _) = self.listener.accept().await?;
-        TlsAcceptor::from(self.tls.of_connection(Duration::ZERO)).accept(socket).await
+        TlsAcceptor::from(self.tls.for_connection(Duration::ZERO)).accept(socket).await
     }
 
     /// Serves one connection as a conforming server does, and returns its messages.

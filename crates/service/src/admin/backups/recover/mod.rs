@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ::backup_store::{Found, Listing, Meter, OpenBackup, PlaceError};
+use ::backup_store::{BackupInfo, DestinationError, Listing, Meter, OpenBackup};
 use api::answers;
 use api::backups::RecoverSecretInput;
 use key_service::Barrier;
@@ -29,16 +29,16 @@ use types::{
 use self::plan::{RecoverRequest, may_read_backups, plan};
 use self::writes::{Recovery, Stored};
 use super::{BackupState, destination};
-use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authorize::Action;
-use crate::pipeline::budget::Work;
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::budget::RequestBudget;
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::deadline;
 use crate::pipeline::request_id::new_uuid;
 use crate::service::Service;
 
 /// Timeout for searching a backup.
-const SEARCH_TIME: Duration = Duration::from_secs(10 * 60);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoverSecretOutput {
@@ -75,7 +75,7 @@ struct Search {
 }
 
 /// The result of searching a backup for a secret.
-pub(crate) struct Seen {
+pub(crate) struct BackupSearchResult {
     /// When the backup started.
     pub(crate) at: Timestamp,
     pub(crate) secret: Option<Arc<Secret>>,
@@ -90,14 +90,14 @@ impl Service {
         &self,
         caller: &Caller,
         input: RecoverSecretInput,
-    ) -> Result<Answer<RecoverSecretOutput>, ApiError> {
+    ) -> Result<ServiceResponse<RecoverSecretOutput>, ApiError> {
         let mut record = self.pipeline.open_record(Action::ReadBackup, caller);
         let read = Box::pin(self.read_backup(caller, input, &mut record)).await;
         let (recovery, backup, backup_at) = record.end(read).await?;
         let Stored { arn, name, version_id, policy_restored, applied_index } =
-            Box::pin(recovery.store(&self.pipeline, &caller.arriving_now())).await?;
+            Box::pin(recovery.store(&self.pipeline, &caller.with_fresh_deadline())).await?;
         let output = RecoverSecretOutput { arn, name, version_id, backup, backup_at, policy_restored };
-        Ok(Answer { output, applied_index, age: None })
+        Ok(ServiceResponse { output, applied_index, age: None })
     }
 
     async fn read_backup(
@@ -107,15 +107,16 @@ impl Service {
         record: &mut OpenRecord<'_>,
     ) -> Result<(Recovery, String, Timestamp), ApiError> {
         let search = self.admit(caller, &mut input, record).await?;
-        let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search, record.principal.as_ref()))).await;
+        let found =
+            tokio::time::timeout(SEARCH_TIMEOUT, Box::pin(self.search(&search, record.principal.as_ref()))).await;
         let (backup, seen) =
             found.map_err(|_| refused("Reading from the backup destination timed out.".to_owned()))??;
 
         // The search may have outlasted the request's deadline, and permissions may have been revoked in the meantime.
-        let caller = caller.arriving_now();
+        let caller = caller.with_fresh_deadline();
         let _turn = self.pipeline.enter(&caller)?;
-        record.work = Work::until(deadline(&caller));
-        let ctx = self.pipeline.view_past_barrier(&caller, record).await?;
+        record.work = RequestBudget::until(deadline(&caller));
+        let ctx = self.pipeline.linearizable_view(&caller, record).await?;
         let at = seen.at;
         let recovery = plan(search.request, (&backup, seen), &ctx, &mut record.decision)?;
         Ok((recovery, backup, at))
@@ -129,8 +130,8 @@ impl Service {
         record: &mut OpenRecord<'_>,
     ) -> Result<Search, ApiError> {
         let _turn = self.pipeline.enter(caller)?;
-        record.must_be_recordable()?;
-        let ctx = self.pipeline.view_past_barrier(caller, record).await?;
+        record.check_recordable()?;
+        let ctx = self.pipeline.linearizable_view(caller, record).await?;
         input.show(record);
         let request = parse(input, &ctx.namespace)?;
         may_read_backups(&request, &ctx, &mut record.decision)?;
@@ -141,19 +142,23 @@ impl Service {
     }
 
     /// Finds the secret in the last backup at or before the requested time.
-    async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
-        let failed = |error: PlaceError| refused(format!("Cannot read the backups: {}.", error.with_causes()));
+    async fn search(
+        &self,
+        search: &Search,
+        principal: Option<&types::Principal>,
+    ) -> Result<(String, BackupSearchResult), ApiError> {
+        let failed = |error: DestinationError| refused(format!("Cannot read the backups: {}.", error.with_causes()));
         let turn = self
             .pipeline
             .extension::<BackupState>()
             .searches
-            .try_acquire(principal.map(crate::secrets::watch::share), 1);
+            .try_acquire(principal.map(crate::secrets::watch::quota_key), 1);
         let turn = turn.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, BUSY))?;
-        let place = destination::of(&self.pipeline, &search.terms).await.map_err(refused)?;
+        let place = destination::open_destination(&self.pipeline, &search.terms).await.map_err(refused)?;
         let listing = place.list_of(self.replica().cluster()).await.map_err(failed)?;
         let found = choose(&listing, search.at)?;
         let backup = found.file.display().to_string();
-        let failed = |error: PlaceError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
+        let failed = |error: DestinationError| refused(format!("Cannot read {backup}: {}.", error.with_causes()));
         let file = place.open(&found.file, &Meter::default()).await.map_err(failed)?;
 
         let (barrier, caller_waits) = (self.pipeline.shared_barrier(), Arc::new(()));
@@ -181,7 +186,7 @@ const BUSY: &str = "This node is already searching a backup. Try again later.";
 
 /// Returns the last backup that started at or before `at`. Falling back to an older one would silently return a
 /// different value, so unreadable and truncated files are errors.
-fn choose(listing: &Listing, at: Timestamp) -> Result<&Found, ApiError> {
+fn choose(listing: &Listing, at: Timestamp) -> Result<&BackupInfo, ApiError> {
     if let Some(problems) = listing.problem_summary() {
         return Err(refused(format!(
             "Cannot choose a backup while files are unreadable. Fix or move them: {problems}."
@@ -213,7 +218,7 @@ fn find_named(
     namespace: &Namespace,
     id: &SecretId,
     waits: &Weak<()>,
-) -> Result<Seen, BackupError> {
+) -> Result<BackupSearchResult, BackupError> {
     find(backup, barrier, |secret| secret.namespace == *namespace && is_named(secret, id), waits)
 }
 
@@ -221,7 +226,7 @@ fn is_named(secret: &Secret, id: &SecretId) -> bool {
     match id {
         SecretId::Name(name) => secret.name == *name,
         SecretId::Arn(arn) => secret.arn == *arn,
-        SecretId::Nowhere => false,
+        SecretId::Unresolvable => false,
     }
 }
 
@@ -231,8 +236,8 @@ pub(crate) fn find(
     barrier: &Arc<Barrier>,
     is_wanted: impl Fn(&Secret) -> bool,
     waits: &Weak<()>,
-) -> Result<Seen, BackupError> {
-    let mut seen = Seen { at: backup.header().at, secret: None, current: None, policy: None };
+) -> Result<BackupSearchResult, BackupError> {
+    let mut seen = BackupSearchResult { at: backup.header().at, secret: None, current: None, policy: None };
     // State records are ordered by kind: all secrets, then all versions, and later all policies.
     backup.visit(barrier, |key, record| {
         let last_kind = if seen.secret.is_some() { RecordKind::ResourcePolicy } else { RecordKind::Secret };
@@ -245,7 +250,8 @@ pub(crate) fn find(
                 seen.secret = Some(record.secret);
             }
             Record::Version(version)
-                if owner.is_some_and(|secret| secret.holder(&StagingLabel::Current) == Some(&version.id)) =>
+                if owner
+                    .is_some_and(|secret| secret.version_with_label(&StagingLabel::Current) == Some(&version.id)) =>
             {
                 seen.current = Some(version);
             }
@@ -260,18 +266,18 @@ pub(crate) fn find(
 #[cfg(test)]
 mod tests {
     use ::backup_store::{BackupName, Problem};
-    use storage::backup::Founding;
+    use storage::backup::ClusterEpoch;
     use types::ClusterId;
 
     use super::*;
 
     #[test]
     fn recovery_never_uses_older_backup() {
-        let found = |index: u64, is_whole| Found {
+        let found = |index: u64, is_whole| BackupInfo {
             file: format!("file-{index}").into(),
             name: BackupName { cluster: "00000000".to_owned(), epoch: 1, index, since: None },
             cluster: ClusterId([0; 16]),
-            founding: Founding { epoch: 1, lineage: [0; 16] },
+            founding: ClusterEpoch { epoch: 1, lineage: [0; 16] },
             bytes: 1,
             at: Timestamp::from_millis(index),
             is_whole,

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use state::Secret;
 use types::{ApiError, ErrorCode, SecretId, SecretName};
 
-use super::Seen;
+use super::BackupSearchResult;
 use super::protection::Protection;
 use super::writes::{Destination, Recovery};
-use crate::admin::cluster::OfCluster;
+use crate::admin::cluster::ClusterWide;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Decision, also_allowed, authorize, recorded_resource};
 use crate::pipeline::resource_id::SecretTarget;
 use crate::rotation::rotators::may_read;
 use crate::secrets::backed_up::SavedSecret;
-use crate::secrets::saved_value;
+use crate::secrets::decrypt_backup_value;
 use crate::secrets::targets::CurrentValue;
 
 pub(crate) struct RecoverRequest {
@@ -29,7 +29,7 @@ pub(super) fn may_read_backups(
     ctx: &RequestContext<'_>,
     trace: &mut Option<Decision>,
 ) -> Result<(), ApiError> {
-    let decided = authorize(ctx, Action::ReadBackup, &OfCluster, trace).map(drop);
+    let decided = authorize(ctx, Action::ReadBackup, &ClusterWide, trace).map(drop);
     if let Some(decision) = trace {
         decision.resource = recorded_resource(ctx, &CurrentValue::Named(&request.secret));
     }
@@ -42,7 +42,7 @@ pub(super) fn may_read_backups(
 /// AccessDenied, ResourceNotFound, DecryptionFailure; InvalidRequest if the destination is protected differently.
 pub(crate) fn plan(
     request: RecoverRequest,
-    (backup, seen): (&str, Seen),
+    (backup, seen): (&str, BackupSearchResult),
     ctx: &RequestContext<'_>,
     trace: &mut Option<Decision>,
 ) -> Result<Recovery, ApiError> {
@@ -59,7 +59,7 @@ pub(crate) fn plan(
 
     let saved = SavedSecret::new(&request.secret.given, secret.clone(), seen.policy.as_ref(), seen.current)?;
     let action = needed_action(&request, &secret, is_in_place, ctx)?;
-    let value = saved_value(&authorize(ctx, action, &saved, trace)?, ctx)?;
+    let value = decrypt_backup_value(&authorize(ctx, action, &saved, trace)?, ctx)?;
 
     let protection = Protection::of(&secret, seen.policy.as_ref(), ctx.state());
     let destination = match existing {

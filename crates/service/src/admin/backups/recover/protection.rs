@@ -22,10 +22,11 @@ impl Protection {
     /// instead, so that a copy cannot undo a revocation.
     pub(super) fn of(saved: &Arc<Secret>, policy: Option<&Document>, state: &State) -> Self {
         match state.secret_by_arn(&saved.arn) {
-            Some(live) => Self { of: live.clone(), policy: state.shown_resource_policy(live) },
-            None => {
-                Self { of: saved.clone(), policy: policy.map(|policy| state.shown(saved.namespace.account, policy)) }
-            }
+            Some(live) => Self { of: live.clone(), policy: state.displayed_resource_policy(live) },
+            None => Self {
+                of: saved.clone(),
+                policy: policy.map(|policy| state.render_policy(saved.namespace.account, policy)),
+            },
         }
     }
 
@@ -44,7 +45,7 @@ impl Protection {
     pub(super) fn must_cover(&self, secret: &Secret, state: &State) -> Result<(), ApiError> {
         self.must_match_tags_and_key(secret, state)?;
         let json = |text: Option<&str>| text.map(|text| serde_json::from_str::<Value>(text).ok());
-        let (wanted, stored) = (self.policy_for(&secret.arn, &secret.name)?, state.shown_resource_policy(secret));
+        let (wanted, stored) = (self.policy_for(&secret.arn, &secret.name)?, state.displayed_resource_policy(secret));
         if json(wanted.as_deref()) == json(stored.as_deref()) {
             Ok(())
         } else {

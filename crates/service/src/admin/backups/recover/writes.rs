@@ -11,9 +11,9 @@ use state::{Applied, Command, Secret};
 use types::{ApiError, ErrorCode, Namespace, SecretArn, SecretName, VersionId};
 
 use super::protection::Protection;
-use crate::pipeline::audit::{OpenRecord, Shown};
+use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authorize::{Action, Authorized, Conditions, KeyObject, Object, Target, also_allowed};
-use crate::pipeline::caller::{Answer, Caller};
+use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::KeyTarget;
@@ -91,9 +91,9 @@ impl Destination {
 /// key.
 fn key_name(secret: &Secret, ctx: &RequestContext<'_>) -> Option<String> {
     let key = secret.kms_key_id.as_ref()?;
-    let named = KeyTarget::parse(key.shown().to_owned(), &ctx.namespace);
+    let named = KeyTarget::parse(key.as_given().to_owned(), &ctx.namespace);
     let is_same = key.arn.is_empty() || named.is_ok_and(|named| *KeyObject::arn_of(&named, ctx) == *key.arn);
-    Some(if is_same { key.shown() } else { &*key.arn }.to_owned())
+    Some(if is_same { key.as_given() } else { &*key.arn }.to_owned())
 }
 
 /// Rejects a caller that could create the secret but not set its policy and value.
@@ -140,7 +140,8 @@ impl Recovery {
             Destination::Namesake { arn, policy, protection } => (arn, policy, Some(protection)),
             Destination::New { input, protection } if !protection.has_policy() => {
                 let input = CreateSecretInput { client_request_token, secret_string, secret_binary, ..*input };
-                let Answer { output, applied_index, .. } = pipeline.write::<CreateSecret>(caller, input).await?;
+                let ServiceResponse { output, applied_index, .. } =
+                    pipeline.write::<CreateSecret>(caller, input).await?;
                 let (arn, name, version_id) = (output.arn, output.name, output.version_id);
                 return Ok(Stored { arn, name, version_id, policy_restored: false, applied_index });
             }
@@ -162,7 +163,7 @@ impl Recovery {
             secret_binary,
             ..PutSecretValueInput::default()
         };
-        let Answer { output, applied_index, .. } =
+        let ServiceResponse { output, applied_index, .. } =
             pipeline.write::<RestoreValue>(caller, Protected { put, protection }).await?;
         let (arn, name, version_id) = (output.arn, output.name, Some(output.version_id));
         Ok(Stored { arn, name, version_id, policy_restored, applied_index })
@@ -194,9 +195,9 @@ pub(crate) struct Protected<T> {
     protection: Option<Protection>,
 }
 
-impl Shown for Protected<PutSecretValueInput> {
+impl RecordableInput for Protected<PutSecretValueInput> {
     fn operation() -> &'static Operation {
-        <PutSecretValueInput as Shown>::operation()
+        <PutSecretValueInput as RecordableInput>::operation()
     }
 
     fn show(&mut self, record: &mut OpenRecord<'_>) {

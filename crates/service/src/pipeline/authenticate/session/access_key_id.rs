@@ -9,7 +9,7 @@ const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
 /// Generates an access key ID in AWS's format, from which the account can be recovered: five bytes of account number
 /// followed by five random bytes.
-pub(crate) fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
+pub(crate) fn generate_session_key_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
     let [_, _, _, number @ ..] = account.number().to_be_bytes();
     let drawn = key_service::random::<5>();
     let bits = number.into_iter().chain(drawn).fold(0_u128, |bits, byte| bits << 8 | u128::from(byte));
@@ -36,7 +36,7 @@ mod tests {
     fn access_key_id_encodes_account() {
         for text in ["000000000000", "123456789012", "999999999999"] {
             let account = text.parse().unwrap();
-            let (one, other) = (draw_id(account).unwrap(), draw_id(account).unwrap());
+            let (one, other) = (generate_session_key_id(account).unwrap(), generate_session_key_id(account).unwrap());
             assert!(one.as_str().starts_with("ASIA") && one.as_str().len() == 20, "{one:?}");
             assert_eq!(account_of(&one), Some(account));
             assert_ne!(one, other);

@@ -23,15 +23,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use key_service::{Barrier, SealedKind};
 use policy::{Kind, Policy};
-use state::{HeldPolicy, Lineage, Parent, PolicyRef, State};
+use state::{Lineage, LoadedPolicy, Parent, PolicyRef, State};
 use types::{Principal, Tag, Timestamp, UniqueId, limits};
 
 use crate::pipeline::caller::Credential;
-use crate::pipeline::key_cache::Opened;
+use crate::pipeline::key_cache::KeyCache;
 
 pub(crate) use claims::{Claims, Federation, Holder};
 pub(crate) use origin::Origin;
-pub(crate) use ticket::{ConsoleTerms, Person, Purpose};
+pub(crate) use ticket::{ConsoleAttributes, Purpose, SignedInUser};
 
 pub(crate) const PREFIX: &str = "v1.";
 /// The name of the inline session policy in authorization decisions.
@@ -42,7 +42,7 @@ pub(crate) struct Session {
     claims: Claims,
     policy: Option<Arc<Policy>>,
     /// Additional attributes of a console session.
-    pub(crate) console: Option<ConsoleTerms>,
+    pub(crate) console: Option<ConsoleAttributes>,
     /// The credentials behind a console session or link; absent for an STS session.
     pub(crate) origin: Option<Origin>,
 }
@@ -68,11 +68,11 @@ impl Session {
             return None;
         }
         let sealed = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
-        let opened = barrier.open(SealedKind::SessionToken, name_of(lineage.as_ref()), &sealed).ok()?;
+        let opened = barrier.open(SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &sealed).ok()?;
         Self::of(Claims::decode(&opened)?, None)
     }
 
-    fn of(claims: Claims, console: Option<ConsoleTerms>) -> Option<Self> {
+    fn of(claims: Claims, console: Option<ConsoleAttributes>) -> Option<Self> {
         let policy = claims.policy.as_deref().map(|text| Policy::parse(text, Kind::Identity)).transpose().ok()?;
         Some(Self { claims, policy: policy.map(Arc::new), console, origin: None })
     }
@@ -103,7 +103,7 @@ impl Session {
         let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
         self.certificate.as_ref().is_some_and(is_unbound)
             || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
-            || (self.console.is_some() && state.has_ended_session(&self.access_key))
+            || (self.console.is_some() && state.is_session_revoked(&self.access_key))
     }
 
     fn customer_policies(&self) -> Vec<UniqueId> {
@@ -115,19 +115,19 @@ impl Session {
     }
 
     /// Returns the current session policies, or `None` if the session has none.
-    pub(crate) fn policies<'a>(&'a self, state: &'a State) -> Option<Vec<HeldPolicy<'a>>> {
+    pub(crate) fn policies<'a>(&'a self, state: &'a State) -> Option<Vec<LoadedPolicy<'a>>> {
         if self.policy.is_none() && self.claims.policies.is_empty() {
             return None;
         }
-        let managed = self.claims.policies.iter().map(|policy| state.managed_named(*policy));
+        let managed = self.claims.policies.iter().map(|policy| state.load_managed_policy(*policy));
         // A deleted policy may have denied something, so fail closed and allow nothing.
         let Some(mut policies) = managed.collect::<Option<Vec<_>>>() else { return Some(Vec::new()) };
-        policies.extend(self.policy.iter().map(|policy| HeldPolicy { name: SESSION_POLICY, policy: policy.clone() }));
+        policies.extend(self.policy.iter().map(|policy| LoadedPolicy { name: SESSION_POLICY, policy: policy.clone() }));
         Some(policies)
     }
 
     /// Returns whether the session stands in for the long-term credentials of a user or of root.
-    pub(crate) const fn is_of_long_term_credentials(&self) -> bool {
+    pub(crate) const fn represents_long_term_credentials(&self) -> bool {
         !matches!(self.claims.holder, Holder::Role { .. })
     }
 
@@ -136,7 +136,7 @@ impl Session {
         &self.claims.tags
     }
 
-    pub(crate) fn has_ended(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_expired(&self, now: Timestamp) -> bool {
         now >= self.claims.ends || self.console.is_some_and(|terms| now >= terms.idle_ends)
     }
 }
@@ -144,7 +144,7 @@ impl Session {
 /// Decrypts session tokens and caches the results.
 pub(crate) struct Sessions {
     barrier: Arc<Barrier>,
-    opened: Opened<String, Session>,
+    opened: KeyCache<String, Session>,
 }
 
 /// Error for an invalid token.
@@ -152,12 +152,12 @@ struct NoSession;
 
 impl Sessions {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
-        Self { barrier, opened: Opened::new(limits::OPENED_SESSIONS) }
+        Self { barrier, opened: KeyCache::new(limits::CACHED_SESSIONS) }
     }
 
     /// Evicts expired sessions from the cache.
-    pub(crate) fn forget_ended(&self, now: Timestamp) {
-        self.opened.retain(|_, session| !session.has_ended(now));
+    pub(crate) fn evict_expired(&self, now: Timestamp) {
+        self.opened.retain(|_, session| !session.is_expired(now));
     }
 
     /// Returns the session for a token, or `None` if this cluster did not issue the token.
@@ -169,14 +169,14 @@ impl Sessions {
 }
 
 /// Returns the associated data that binds tokens to a cluster epoch. It is empty in the first epoch.
-fn name_of(lineage: Option<&Lineage>) -> &[u8] {
+fn epoch_binding(lineage: Option<&Lineage>) -> &[u8] {
     lineage.map_or(&[], |lineage| &lineage.0)
 }
 
 /// Encrypts claims into a token. Returns the token and the size of the encoded claims in bytes.
 pub(crate) fn seal(barrier: &Barrier, lineage: Option<Lineage>, claims: &Claims) -> (String, usize) {
     let claims = claims.encode();
-    let sealed = barrier.seal(SealedKind::SessionToken, name_of(lineage.as_ref()), &claims);
+    let sealed = barrier.seal(SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &claims);
     (format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)), claims.len())
 }
 

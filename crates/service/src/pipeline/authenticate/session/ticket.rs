@@ -11,8 +11,8 @@ use state::{Level, Lineage, Parent, State};
 use types::{ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
-use super::access_key_id::draw_id;
-use super::{Claims, Holder, Origin, Session, name_of};
+use super::access_key_id::generate_session_key_id;
+use super::{Claims, Holder, Origin, Session, epoch_binding};
 
 /// The maximum ticket size. Browsers limit a cookie to 4,096 bytes, including its name and attributes.
 const TICKET_BYTES: usize = 3_800;
@@ -28,16 +28,16 @@ pub(crate) enum Purpose {
 
 /// The attributes that a console session has in addition to its claims.
 #[derive(Clone, Copy)]
-pub(crate) struct ConsoleTerms {
+pub(crate) struct ConsoleAttributes {
     /// When this ticket expires. User activity renews the ticket with a later deadline.
     pub(crate) idle_ends: Timestamp,
     /// The signed-in user. Revoking that user's sessions also revokes this one, even after a role switch.
-    pub(crate) person: Option<Person>,
+    pub(crate) person: Option<SignedInUser>,
 }
 
 /// The user behind a console session.
 #[derive(Clone, Copy)]
-pub(crate) struct Person {
+pub(crate) struct SignedInUser {
     pub(crate) user: UniqueId,
     /// The log index of the state against which the user signed in.
     signed_in_on: u64,
@@ -45,7 +45,7 @@ pub(crate) struct Person {
     by_password: bool,
 }
 
-impl Person {
+impl SignedInUser {
     /// Returns the user of a new session, or `None` for root and for roles.
     pub(crate) const fn of(claims: &Claims, by_password: bool) -> Option<Self> {
         let Holder::User(user) = claims.holder else { return None };
@@ -64,7 +64,7 @@ impl Person {
     }
 }
 
-impl ConsoleTerms {
+impl ConsoleAttributes {
     /// Encodes the idle deadline and the length of the user ID (0 if there is no user), followed by the user's ID, log
     /// index and password flag.
     fn encode(&self) -> Vec<u8> {
@@ -91,7 +91,7 @@ impl ConsoleTerms {
         let (index, rest) = rest.split_first_chunk()?;
         let (by_password, rest) = rest.split_first()?;
         let user = UniqueId::parse(str::from_utf8(id).ok()?)?;
-        let person = Person { user, signed_in_on: u64::from_le_bytes(*index), by_password: *by_password == 1 };
+        let person = SignedInUser { user, signed_in_on: u64::from_le_bytes(*index), by_password: *by_password == 1 };
         Some((Self { idle_ends, person: Some(person) }, rest))
     }
 }
@@ -112,9 +112,9 @@ impl Session {
             URL_SAFE_NO_PAD.decode(Some(ticket.expose_secret()).filter(|text| text.len() <= TICKET_BYTES)?).ok()?;
         let open = |level| barrier.open(SealedKind::ConsoleTicket, &name(lineage, purpose, level), &sealed).ok();
         let opened = open(CHECKS_ORIGIN).or_else(|| open(Level::FIRST))?;
-        let (terms, claims) = ConsoleTerms::decode(&opened)?;
+        let (terms, claims) = ConsoleAttributes::decode(&opened)?;
         let claims = Claims::decode(claims)?;
-        let origin = match terms.person.or_else(|| Person::of(&claims, false)) {
+        let origin = match terms.person.or_else(|| SignedInUser::of(&claims, false)) {
             _ if !claims.secret.is_empty() => Origin::decode(claims.secret.expose_secret())?,
             Some(person) => person.origin(claims.certificate.is_some()),
             None => Origin { since: claims.begun_on, parents: Vec::new(), access_key: None },
@@ -126,7 +126,7 @@ impl Session {
 impl Claims {
     /// Builds the claims of a new session for an authenticated principal. If the principal already has a session, the
     /// new one inherits its restrictions and expires no later. The caller must set `begun_on`.
-    pub(crate) fn continuing(
+    pub(crate) fn derived_from(
         principal: &Principal,
         session: Option<&Session>,
         now: Timestamp,
@@ -139,7 +139,7 @@ impl Claims {
         };
         let before = session.map(|session| &session.claims);
         Ok(Self {
-            access_key: draw_id(account)?,
+            access_key: generate_session_key_id(account)?,
             // Such a session signs no requests. The caller stores the `Origin` in this field.
             secret: Plaintext::new(Vec::new()),
             account,
@@ -168,7 +168,7 @@ impl Claims {
         barrier: &Barrier,
         state: &State,
         purpose: Purpose,
-        terms: ConsoleTerms,
+        terms: ConsoleAttributes,
     ) -> Result<Plaintext, ApiError> {
         let bytes = Zeroizing::new([&terms.encode()[..], &self.encode()].concat());
         let sealed = barrier.seal(SealedKind::ConsoleTicket, &name(state.lineage(), purpose, state.level()), &bytes);
@@ -185,5 +185,5 @@ impl Claims {
 /// after a downgrade would otherwise accept tickets whose origin has been revoked.
 fn name(lineage: Option<Lineage>, purpose: Purpose, level: Level) -> Vec<u8> {
     let format = if level >= CHECKS_ORIGIN { 0x10 } else { 0 };
-    [&[format | purpose as u8], name_of(lineage.as_ref())].concat()
+    [&[format | purpose as u8], epoch_binding(lineage.as_ref())].concat()
 }

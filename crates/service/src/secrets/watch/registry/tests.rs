@@ -46,13 +46,13 @@ fn principal(number: u64) -> Principal {
     Principal::Root(types::AccountId::from_number(number).unwrap())
 }
 
-fn join(watchers: &Arc<Watchers>, topics: Vec<Topic>) -> Place {
+fn join(watchers: &Arc<Watchers>, topics: Vec<Topic>) -> WatcherRegistration {
     let topics = topics.into_iter().map(|topic| (home(), topic)).collect();
     watchers.join(at(1), &principal(1), topics, 0).unwrap().0
 }
 
 /// Returns the UIDs of the marked secrets, and whether everything is marked.
-fn marked(place: &Place) -> (Vec<u64>, bool) {
+fn marked(place: &WatcherRegistration) -> (Vec<u64>, bool) {
     let marks = place.take().marks;
     (marks.secrets.iter().map(|uid| uid.0).collect(), marks.all)
 }
@@ -83,9 +83,9 @@ fn mark_overflow_marks_everything() {
     let watchers = Arc::<Watchers>::default();
     let place = join(&watchers, vec![Topic::Prefix(String::new())]);
     place.take();
-    let changed: Vec<_> = (0..=limits::MARKED_SECRETS as u64).map(|uid| secret(uid, "a")).collect();
+    let changed: Vec<_> = (0..=limits::WATCH_PENDING_CHANGES as u64).map(|uid| secret(uid, "a")).collect();
     watchers.mark(at(2), Some(&changed[1..]));
-    assert_eq!(marked(&place).0.len(), limits::MARKED_SECRETS);
+    assert_eq!(marked(&place).0.len(), limits::WATCH_PENDING_CHANGES);
     watchers.mark(at(3), Some(&changed));
     assert_eq!(marked(&place), (vec![], true));
     watchers.mark(at(4), None);
@@ -137,12 +137,12 @@ fn user(account: u64, letter: u8) -> Principal {
     }))
 }
 
-fn open(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Result<Place, ErrorCode> {
+fn open(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Result<WatcherRegistration, ErrorCode> {
     let joined = watchers.join(at(1), principal, vec![(home(), Topic::Name(name("a")))], bytes);
     joined.map(|(place, _)| place).map_err(|error| error.code)
 }
 
-fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<Place> {
+fn fill(watchers: &Arc<Watchers>, principal: &Principal, bytes: usize) -> Vec<WatcherRegistration> {
     std::iter::from_fn(|| open(watchers, principal, bytes).ok()).collect()
 }
 
@@ -154,9 +154,9 @@ fn one_account_cannot_take_all_slots() {
     assert_eq!(open(&watchers, &user(1, b'A'), 0).err(), Some(ErrorCode::Throttling));
     assert_eq!(open(&watchers, &user(1, b'C'), 0).err(), Some(ErrorCode::ServiceUnavailable));
     assert!(open(&watchers, &principal(2), 0).is_ok());
-    assert!(watchers.are_there());
+    assert!(watchers.keep_following());
     drop(places);
-    assert!(!watchers.are_there());
+    assert!(!watchers.keep_following());
     let inner = watchers.lock();
     assert!(inner.capacity.is_unused() && inner.topics.is_empty() && inner.shares.is_empty());
 }

@@ -21,10 +21,10 @@ const CREDENTIAL: &str = "Bearer credential";
 const SUBJECT: &str = "system:serviceaccount:shop:billing";
 const AUDIENCE: &str = "sts.amazonaws.com";
 
-type Said = Arc<Mutex<(u16, Value)>>;
+type MockResponse = Arc<Mutex<(u16, Value)>>;
 
 /// Accepts only a well-formed TokenReview and responds with the contents of `said`.
-async fn review(State(said): State<Said>, headers: HeaderMap, message: String) -> (StatusCode, String) {
+async fn review(State(said): State<MockResponse>, headers: HeaderMap, message: String) -> (StatusCode, String) {
     let message: Value = serde_json::from_str(&message).unwrap();
     let expected = json!({
         "apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview",
@@ -43,7 +43,7 @@ async fn keys(headers: HeaderMap) -> (StatusCode, &'static str) {
 }
 
 /// Starts the mock server and returns a provider whose tokens it reviews.
-async fn server(said: Said, barrier: &Barrier) -> OidcProvider {
+async fn server(said: MockResponse, barrier: &Barrier) -> OidcProvider {
     let authority = CertificateAuthority::create("kubernetes", SystemTime::now()).unwrap();
     let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
     let tls = net::tls::client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap();
@@ -83,14 +83,18 @@ fn accepting(user: &str, audience: &str) -> Value {
 #[tokio::test]
 async fn review_must_confirm_subject_and_audience() {
     let barrier = Arc::new(Barrier::ephemeral(ClusterId([1; 16])));
-    let said = Said::default();
+    let said = MockResponse::default();
     let provider = server(said.clone(), &barrier).await;
     let providers = IdentityProviders::new(barrier);
     let token = Plaintext::new(b"a.b.c\n".to_vec());
-    let vouched = || Vouched { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
+    let vouched = || VerifiedIdentity { subject: SUBJECT.to_owned(), audience: AUDIENCE.to_owned() };
     let review = async |changed_at, may_be_here| {
         let provider = OidcProvider { changed_at, ..provider.clone() };
-        providers.review(&provider, &token, &vouched(), may_be_here, &Seat::new()).await.err().map(|error| error.code)
+        providers
+            .review(&provider, &token, &vouched(), may_be_here, &WaiterSlot::new())
+            .await
+            .err()
+            .map(|error| error.code)
     };
 
     let (refused, unreachable) = (ErrorCode::InvalidIdentityToken, ErrorCode::IdentityProviderUnreachable);
@@ -113,7 +117,7 @@ async fn review_must_confirm_subject_and_audience() {
     assert_eq!(review(100, false).await, Some(unreachable), "a tenant's server is never on this machine");
 
     let by_nobody = OidcProvider { review: None, ..provider.clone() };
-    providers.review(&by_nobody, &token, &vouched(), true, &Seat::new()).await.unwrap();
+    providers.review(&by_nobody, &token, &vouched(), true, &WaiterSlot::new()).await.unwrap();
     // Without a separate JWKS URL, the keys also come from the API server.
-    providers.keys(&provider, Some("1"), true, &Seat::new()).await.unwrap();
+    providers.keys(&provider, Some("1"), true, &WaiterSlot::new()).await.unwrap();
 }

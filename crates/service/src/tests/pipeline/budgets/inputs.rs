@@ -74,12 +74,12 @@ impl Shape {
             });
             let is_required = field.presence != Presence::Explicit
                 && field.number != 0
-                && field.kind != Kind::Flag
+                && field.kind != Kind::Bool
                 && (!field.is_list || !prefix.is_empty());
             let part = Part {
                 sample: sample.to_owned(),
                 is_list: field.is_list || field.wrapped().is_some(),
-                is_number: matches!(field.kind, Kind::Whole | Kind::Whole32),
+                is_number: matches!(field.kind, Kind::Integer | Kind::Integer32),
                 is_present: sample != ABSENT && (is_required || own.contains_key(&path)),
                 entries: 1,
                 growth: 0,
@@ -93,7 +93,7 @@ impl Shape {
 
     /// Fills an input. Returns `false` if the request would exceed the APIs' limits on bytes or entries.
     pub(crate) fn fill(&self, message: &Message, input: &mut dyn Input, samples: &Samples) -> bool {
-        let mut filler = Filler { shape: self, samples, bytes: 0, entries: 0, most_entries: message.most_entries() };
+        let mut filler = Filler { shape: self, samples, bytes: 0, entries: 0, most_entries: message.max_entries() };
         filler.structure(message, "", 0, input).is_some()
     }
 }
@@ -129,13 +129,13 @@ impl Filler<'_> {
             Slot::Text(text) => *text = Some(self.text(part, index)?),
             Slot::Secret(secret) => *secret = Some(Plaintext::new(self.bytes(part, index)?)),
             Slot::Blob(bytes) => *bytes = Some(self.bytes(part, index)?),
-            Slot::Flag(flag) => *flag = Some(part.sample != "false"),
-            Slot::Whole(whole) => *whole = Some(part.number()),
+            Slot::Bool(flag) => *flag = Some(part.sample != "false"),
+            Slot::Integer(whole) => *whole = Some(part.number()),
             Slot::Number(number) => *number = Some(1.0),
             Slot::Numbers(numbers) => {
                 *numbers = Some((1..).map(|number: u32| number.into()).take(part.entries).collect())
             }
-            Slot::Moment(moment) => {
+            Slot::Timestamp(moment) => {
                 *moment = Some(Timestamp::from_millis(START.as_millis().saturating_add_signed(part.number() * 1_000)));
             }
             Slot::Texts(texts) => *texts = Some(entries.map(|index| self.text(part, index)).collect::<Option<_>>()?),

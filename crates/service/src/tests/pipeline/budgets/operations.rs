@@ -27,7 +27,7 @@ use super::inputs::{Dimension, Shape};
 use super::samples::Samples;
 use crate::operations::{UseCaseVisitor, visit_use_cases};
 use crate::pipeline::authorize::Effect;
-use crate::pipeline::budget::Work;
+use crate::pipeline::budget::RequestBudget;
 use crate::pipeline::caller::Caller;
 use crate::pipeline::{Call, DynRead, DynWrite, Read, UseCase, Write};
 use crate::tests::support::principals::People;
@@ -118,7 +118,7 @@ impl Bench {
         let People { world, ann, .. } = people;
         let mut cases = Cases::default();
         visit_use_cases(&mut cases);
-        let (callers, state) = ([ann, world.caller.arriving_now()], world.state());
+        let (callers, state) = ([ann, world.caller.with_fresh_deadline()], world.state());
         let mut bench = Self { world, callers, cases, samples: Samples::load(), state };
         for (label, operation, fields) in bench.samples.setup() {
             let shape = Shape::smallest(operation.request, &fields, &bench.samples);
@@ -150,9 +150,9 @@ impl Bench {
         caller: &Caller,
         steps: u64,
     ) -> (Stage, Result<(), ApiError>) {
-        let (pipeline, caller) = (&self.world.pipeline, caller.arriving_now());
+        let (pipeline, caller) = (&self.world.pipeline, caller.with_fresh_deadline());
         let mut record = pipeline.open_record(crate::operations::action_of(operation), &caller);
-        let work = Arc::new(Work::new(Steps::new(steps), Instant::now() + Duration::from_hours(1)));
+        let work = Arc::new(RequestBudget::new(Steps::new(steps), Instant::now() + Duration::from_hours(1)));
         record.work = work.clone();
         let mut running: LocalBoxFuture<'_, _> = match request {
             Prepared::Read(read) => Box::pin(pipeline.read_recorded(&caller, read.as_mut(), &mut record)),
@@ -171,12 +171,12 @@ impl Bench {
         .await;
         drop(running);
         // A probe may spend its small budget on the last part of the work.
-        let is_within_budget = steps == PROBE_STEPS || !work.steps.are_spent();
+        let is_within_budget = steps == PROBE_STEPS || !work.steps.is_exhausted();
         assert!(result.is_err() || is_within_budget, "{} succeeded beyond its budget", operation.path);
         let is_allowed = record.decision.as_ref().is_some_and(|decision| decision.effect == Effect::Allow);
         let stage = match &result {
             Ok(_) => Stage::Served,
-            Err(_) if is_allowed && work.steps.are_spent() => Stage::OutOfSteps,
+            Err(_) if is_allowed && work.steps.is_exhausted() => Stage::OutOfSteps,
             Err(_) if is_allowed => Stage::Reached,
             Err(_) => Stage::Rejected,
         };

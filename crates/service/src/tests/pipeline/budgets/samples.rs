@@ -100,7 +100,7 @@ impl Writer for Capture<'_> {
         let bytes = match value {
             Value::Object(object) => return object.members(self),
             Value::Text(text) => text.into(),
-            Value::Shown(shown) => shown.to_string().into(),
+            Value::Formatted(shown) => shown.to_string().into(),
             Value::Blob(bytes) => bytes.into(),
             Value::SecretText(secret) => secret.expose_secret().into(),
             _ => return,

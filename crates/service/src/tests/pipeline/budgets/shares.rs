@@ -14,13 +14,13 @@ use crate::admin::backups::BackupState;
 use crate::console::{Hashing, SearchSecrets, Searches};
 use crate::pipeline::Call;
 use crate::pipeline::authorize::Action;
-use crate::pipeline::budget::{Work, too_much};
+use crate::pipeline::budget::{RequestBudget, budget_exceeded};
 use crate::pipeline::caller::{Caller, Credential};
 use crate::secrets::CreateSecret;
 use crate::secrets::messages::CreateSecretInput;
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{World, account, bytes, caller, text, token};
-use crate::{SessionTimes, SignIn};
+use crate::{SessionTimeouts, SignIn};
 
 const PASSWORD: &str = "correct horse";
 
@@ -32,7 +32,7 @@ async fn sign_in(world: &World, host: u8, user: &str) -> Result<(), ErrorCode> {
     let [password, code, new_password] = [PASSWORD, "", ""].map(|text| Plaintext::copy_from(text.as_bytes()));
     let way = SignIn::Password { account: String::new(), user: user.to_owned(), password, code, new_password };
     let caller = Caller { peer: Some([192, 0, 2, host].into()), ..caller(Credential::Nothing, "us-east-1") };
-    let times = SessionTimes { whole: Duration::from_hours(1), idle: Duration::from_hours(1) };
+    let times = SessionTimeouts { whole: Duration::from_hours(1), idle: Duration::from_hours(1) };
     Box::pin(world.pipeline.sign_in(caller, way, times)).await.map(drop).map_err(|error| error.code)
 }
 
@@ -101,10 +101,10 @@ async fn search_is_charged_for_its_comparisons() {
     world.write::<CreateSecret>(secret).await.unwrap();
     let search = async |words: String| {
         let mut record = world.pipeline.open_record(Action::ListSecrets, &world.caller);
-        record.work = Arc::new(Work::new(Steps::new(100_000), Instant::now() + Duration::from_hours(1)));
+        record.work = Arc::new(RequestBudget::new(Steps::new(100_000), Instant::now() + Duration::from_hours(1)));
         let mut asked = Call::<SearchSecrets>::new(SearchSecretsInput { words: Some(words), ..Default::default() });
         world.pipeline.read_recorded(&world.caller, &mut asked, &mut record).await.err().map(|error| error.message)
     };
     assert_eq!(search("b".repeat(500)).await, None);
-    assert_eq!(search("a".repeat(499) + "b").await, Some(too_much().message));
+    assert_eq!(search("a".repeat(499) + "b").await, Some(budget_exceeded().message));
 }

@@ -12,7 +12,7 @@ use api::topics::{
 };
 use types::{ApiError, Plaintext};
 
-use super::Things;
+use super::TenantResources;
 use crate::iam::messages::*;
 use crate::kms::messages;
 use crate::kms::messages::*;
@@ -111,19 +111,19 @@ pub(crate) const NAMELESS: &[&str] = &[
 ];
 
 /// An operation's name and its result as the caller sees it.
-pub(crate) type Said = (&'static str, String);
+pub(crate) type OperationResult = (&'static str, String);
 
 macro_rules! matrix {
     ($($way:ident $use_case:path: $input:ident { $($member:ident: $value:expr),+ } $($only:ident)?;)+) => {
         /// Runs every operation against these resources.
         #[expect(clippy::needless_update, reason = "some inputs have no other members")]
-        pub(crate) async fn ask_all(world: &World, caller: &Caller, things: &Things) -> Vec<Said> {
+        pub(crate) async fn ask_all(world: &World, caller: &Caller, things: &TenantResources) -> Vec<OperationResult> {
             let mut said = Vec::new();
             $({
                 let input = $input { $($member: Some(($value)(things)),)+ ..Default::default() };
                 let answer = Box::pin(world.pipeline.$way::<$use_case>(caller, input)).await;
                 let answer = answer.map(|answer| matrix!(@ (answer.output) $($only)?));
-                said.push((<$use_case as UseCase>::ACTION.name(), told(answer)));
+                said.push((<$use_case as UseCase>::ACTION.name(), format_result(answer)));
             })+
             said
         }
@@ -136,14 +136,14 @@ macro_rules! matrix {
     }};
 }
 
-fn told(answer: Result<String, ApiError>) -> String {
+fn format_result(answer: Result<String, ApiError>) -> String {
     match answer {
         Ok(output) => format!("done {output}"),
         Err(error) => format!("{:?}: {}", error.code, error.message),
     }
 }
 
-type Of<T> = fn(&Things) -> T;
+type Of<T> = fn(&TenantResources) -> T;
 
 const SECRET: Of<String> = |things| things.secret.clone();
 const KEY: Of<String> = |things| things.key.clone();
@@ -190,7 +190,7 @@ const UNDER_KEY: Of<Vec<ReplicaRegionInput>> = |things| {
 const ALLOW: Of<String> =
     |_| r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#.to_owned();
 /// A policy that names a user of the other account.
-const OPENED: Of<String> = |things| {
+const SHARING_POLICY: Of<String> = |things| {
     let statement = r#""Effect":"Allow","Action":"*","Resource":"*""#;
     format!(
         r#"{{"Statement":{{{statement},"Principal":{{"AWS":["{}","123456789012","210987654321"]}}}}}}"#,
@@ -208,7 +208,7 @@ matrix! {
     write s::CreateSecret: CreateSecretInput { name: INLINE, client_request_token: TOKEN, kms_key_id: ALIAS_ARN };
     write s::CreateSecret: CreateSecretInput { name: KEY_ID, client_request_token: TOKEN, add_replica_regions: UNDER_KEY };
     read s::GetSecretValue: GetSecretValueInput { secret_id: SECRET };
-    read s::BatchGetSecretValue: BatchGetSecretValueInput { secret_id_list: |things: &Things| vec![things.secret.clone()] };
+    read s::BatchGetSecretValue: BatchGetSecretValueInput { secret_id_list: |things: &TenantResources| vec![things.secret.clone()] };
     write s::PutSecretValue: PutSecretValueInput { secret_id: SECRET, client_request_token: TOKEN, secret_string: VALUE };
     read s::DescribeSecret: DescribeSecretInput { secret_id: SECRET };
     write s::DeleteSecret: DeleteSecretInput { secret_id: SECRET };
@@ -219,10 +219,10 @@ matrix! {
     write s::RestoreSecret: RestoreSecretInput { secret_id: SECRET };
     write s::TagResource: TagResourceInput { secret_id: SECRET, tags: TAGS };
     write s::UntagResource: UntagResourceInput { secret_id: SECRET, tag_keys: TAG_KEYS };
-    write s::PutResourcePolicy: PutResourcePolicyInput { secret_id: SECRET, resource_policy: OPENED };
+    write s::PutResourcePolicy: PutResourcePolicyInput { secret_id: SECRET, resource_policy: SHARING_POLICY };
     read s::GetResourcePolicy: GetResourcePolicyInput { secret_id: SECRET };
     write s::DeleteResourcePolicy: DeleteResourcePolicyInput { secret_id: SECRET };
-    read s::ValidateResourcePolicy: ValidateResourcePolicyInput { secret_id: SECRET, resource_policy: OPENED };
+    read s::ValidateResourcePolicy: ValidateResourcePolicyInput { secret_id: SECRET, resource_policy: SHARING_POLICY };
     read s::ListResourcePolicies: ListResourcePoliciesInput { secret_id: SECRET };
     write s::ReplicateSecretToRegions: ReplicateSecretToRegionsInput { secret_id: SECRET, add_replica_regions: TO_REGIONS };
     write s::RemoveRegionsFromReplication: RemoveRegionsFromReplicationInput { secret_id: SECRET, remove_replica_regions: REGIONS };
@@ -232,7 +232,7 @@ matrix! {
     write crate::rotation::rotate_secret::RotateSecret: RotateSecretInput { secret_id: SECRET, client_request_token: TOKEN };
     write crate::rotation::rotate_secret::CancelRotateSecret: CancelRotateSecretInput { secret_id: SECRET };
 
-    write k::CreateKey: CreateKeyInput { policy: OPENED } made;
+    write k::CreateKey: CreateKeyInput { policy: SHARING_POLICY } made;
     read k::DescribeKey: DescribeKeyInput { key_id: KEY };
     read k::DescribeKey: DescribeKeyInput { key_id: KEY_ID };
     read k::DescribeKey: DescribeKeyInput { key_id: ALIAS };
@@ -259,14 +259,14 @@ matrix! {
     read k::ReEncrypt: ReEncryptInput { ciphertext_blob: CIPHERTEXT, source_key_id: KEY, destination_key_id: KEY };
     read k::GenerateDataKey: GenerateDataKeyInput { key_id: KEY, number_of_bytes: |_| 32 };
     read k::GenerateDataKeyWithoutPlaintext: GenerateDataKeyWithoutPlaintextInput { key_id: KEY, number_of_bytes: |_| 32 };
-    write k::PutKeyPolicy: PutKeyPolicyInput { key_id: KEY, policy: OPENED };
+    write k::PutKeyPolicy: PutKeyPolicyInput { key_id: KEY, policy: SHARING_POLICY };
     read k::GetKeyPolicy: GetKeyPolicyInput { key_id: KEY };
     read k::ListKeyPolicies: ListKeyPoliciesInput { key_id: KEY };
     write k::CreateGrant: CreateGrantInput { key_id: KEY, grantee_principal: USER_ARN, operations: |_| vec!["Decrypt".to_owned()] };
     read k::ListGrants: ListGrantsInput { key_id: KEY };
     write k::RevokeGrant: RevokeGrantInput { key_id: KEY, grant_id: GRANT };
     write k::RetireGrant: RetireGrantInput { key_id: KEY, grant_id: GRANT };
-    write k::RetireGrant: RetireGrantInput { grant_token: |things: &Things| things.grant_token.clone() };
+    write k::RetireGrant: RetireGrantInput { grant_token: |things: &TenantResources| things.grant_token.clone() };
     read k::ListRetirableGrants: ListRetirableGrantsInput { retiring_principal: USER_ARN };
     write k::TagKey: KeyTagInput { key_id: KEY, tags: TAGS };
     write k::UntagKey: KeyUntagInput { key_id: KEY, tag_keys: TAG_KEYS };
@@ -315,7 +315,7 @@ matrix! {
     read i::GetRolePolicy: GetRolePolicyInput { role_name: ROLE, policy_name: INLINE };
     write i::DeleteRolePolicy: DeleteRolePolicyInput { role_name: ROLE, policy_name: INLINE };
     read i::ListRolePolicies: ListRolePoliciesInput { role_name: ROLE };
-    write i::CreatePolicy: CreatePolicyInput { policy_name: |things: &Things| things.policy_name.clone(), policy_document: ALLOW } made;
+    write i::CreatePolicy: CreatePolicyInput { policy_name: |things: &TenantResources| things.policy_name.clone(), policy_document: ALLOW } made;
     write i::DeletePolicy: DeletePolicyInput { policy_arn: POLICY };
     read i::GetPolicy: GetPolicyInput { policy_arn: POLICY };
     write i::CreatePolicyVersion: CreatePolicyVersionInput { policy_arn: POLICY, policy_document: ALLOW };
@@ -341,9 +341,9 @@ matrix! {
     write i::PutRolePermissionsBoundary: PutRolePermissionsBoundaryInput { role_name: ROLE, permissions_boundary: POLICY };
     write i::DeleteRolePermissionsBoundary: DeleteRolePermissionsBoundaryInput { role_name: ROLE };
     read i::SimulateCustomPolicy: SimulateCustomPolicyInput {
-        policy_input_list: |_| vec![ALLOW(&Things::default())],
+        policy_input_list: |_| vec![ALLOW(&TenantResources::default())],
         action_names: |_| vec!["kms:Decrypt".to_owned()],
-        resource_arns: |things: &Things| vec![things.key.clone()],
+        resource_arns: |things: &TenantResources| vec![things.key.clone()],
         caller_arn: USER_ARN
     };
     read i::ExplainDecision: ExplainDecisionInput { principal_arn: USER_ARN, action_name: GET_VALUE };
@@ -407,9 +407,9 @@ matrix! {
     read m::ListTopicTags: TopicTagsInput { resource_arn: TOPIC } made;
 }
 
-type AlarmTagInput = cloudwatch::TagResourceInput;
-type AlarmUntagInput = cloudwatch::UntagResourceInput;
-type AlarmTagsInput = cloudwatch::ListTagsForResourceInput;
+type AlarmTagInput = monitoring::TagResourceInput;
+type AlarmUntagInput = monitoring::UntagResourceInput;
+type AlarmTagsInput = monitoring::ListTagsForResourceInput;
 type TopicTagInput = topics::TagResourceInput;
 type TopicUntagInput = topics::UntagResourceInput;
 type TopicTagsInput = topics::ListTagsForResourceInput;

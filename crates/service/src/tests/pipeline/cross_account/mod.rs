@@ -39,7 +39,7 @@ const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 
 /// One resource of every kind that a request can name.
 #[derive(Clone, Default)]
-struct Things {
+struct TenantResources {
     secret: String,
     key: String,
     key_id: String,
@@ -63,7 +63,7 @@ struct Things {
     topic: String,
 }
 
-impl Things {
+impl TenantResources {
     /// Removes the names that the caller supplied from a response, leaving only new information.
     fn without_names(&self, said: &str) -> String {
         let mut names: Vec<(&String, &str)> = vec![
@@ -90,7 +90,7 @@ impl Things {
     }
 
     /// Returns well-formed names that no resource has.
-    fn nowhere(&self, ciphertext: Vec<u8>, grant_token: String) -> Self {
+    fn nonexistent(&self, ciphertext: Vec<u8>, grant_token: String) -> Self {
         let none = "00000000-0000-4000-8000-000000000000";
         Self {
             secret: format!("{}-Zz9Zz9", &self.secret[..self.secret.len() - 7]),
@@ -171,7 +171,7 @@ impl Tenants {
         (made.key_id, made.arn)
     }
 
-    async fn open_secret(&self, root: &Caller, secret: &str, to: &str) {
+    async fn share_secret(&self, root: &Caller, secret: &str, to: &str) {
         let policy = format!(
             r#"{{"Version":"2012-10-17","Statement":{{"Effect":"Allow","Principal":{{"AWS":"{to}"}},"Action":"secretsmanager:*","Resource":"*"}}}}"#
         );
@@ -180,7 +180,7 @@ impl Tenants {
         self.write::<secrets::PutResourcePolicy>(root, input).await.unwrap();
     }
 
-    async fn open_key(&self, root: &Caller, key: &str, owner: &str, to: &str) {
+    async fn share_key(&self, root: &Caller, key: &str, owner: &str, to: &str) {
         let statement = |principal: &str| {
             format!(r#"{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":"kms:*","Resource":"*"}}"#)
         };
@@ -197,7 +197,7 @@ impl Tenants {
     }
 
     /// Creates one resource of every kind in the account of `root`.
-    async fn furnish(&self, root: &Caller) -> Things {
+    async fn create_resources(&self, root: &Caller) -> TenantResources {
         let secret = self.secret(root, "shared", None).await;
         let (key_id, key) = self.key(root).await;
         let alias = "alias/app".to_owned();
@@ -271,7 +271,7 @@ impl Tenants {
         self.write::<cloudwatch::PutCompositeAlarm>(root, rule).await.unwrap();
         let named = CreateTopicInput { name: text(&alarm), tags: tags(), ..Default::default() };
         self.write::<cloudwatch::CreateTopic>(root, named).await.unwrap();
-        Things {
+        TenantResources {
             alarm,
             topic,
             secret,
@@ -319,9 +319,10 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
             true => (&tenants.world.caller, &tenants.tenant),
             false => (&tenants.tenant, &tenants.world.caller),
         };
-        let there = tenants.furnish(owner).await;
-        let unknown = elsewhere.furnish(if tenant_asks { &elsewhere.world.caller } else { &elsewhere.tenant }).await;
-        let nowhere = there.nowhere(unknown.ciphertext, unknown.grant_token);
+        let there = tenants.create_resources(owner).await;
+        let unknown =
+            elsewhere.create_resources(if tenant_asks { &elsewhere.world.caller } else { &elsewhere.tenant }).await;
+        let nowhere = there.nonexistent(unknown.ciphertext, unknown.grant_token);
         let all = r#""Effect":"Allow","Action":"*","Resource":"*""#;
         let of_the_blue = format!(r#"{all},"Condition":{{"StringEquals":{{"aws:ResourceTag/team":"blue"}}}}"#);
         let mallory = tenants.user(stranger, "mallory", all).await;
@@ -384,11 +385,11 @@ async fn cross_account_read_follows_resource_policy() {
     let missing = tenants.get(&reader, &secret).await.unwrap_err();
     assert_eq!(missing, ApiError::secret_not_found());
 
-    tenants.open_secret(owner, &secret, TENANT).await;
+    tenants.share_secret(owner, &secret, TENANT).await;
     // The key policy must allow the access too.
     let refused = tenants.get(&reader, &secret).await.unwrap_err();
     assert_eq!((refused.code, &*refused.message), (ErrorCode::AccessDenied, "Access to KMS is not allowed"));
-    tenants.open_key(owner, &key, "123456789012", TENANT).await;
+    tenants.share_key(owner, &key, "123456789012", TENANT).await;
     for caller in [&reader, stranger] {
         assert_eq!(tenants.get(caller, &secret).await.unwrap(), "value");
         let named = BatchGetSecretValueInput { secret_id_list: Some(vec![secret.clone()]), ..Default::default() };
@@ -425,7 +426,7 @@ async fn default_key_denies_cross_account_use() {
     let tenants = Tenants::new().await;
     let (owner, stranger) = (&tenants.tenant, &tenants.world.caller);
     let secret = tenants.secret(owner, "shared", None).await;
-    tenants.open_secret(owner, &secret, "123456789012").await;
+    tenants.share_secret(owner, &secret, "123456789012").await;
     let put = PutSecretValueInput {
         secret_id: text(&secret),
         client_request_token: text(&token("other")),
@@ -449,7 +450,7 @@ async fn foreign_key_is_usable_but_not_administrable() {
     let tenants = Tenants::new().await;
     let (owner, stranger) = (&tenants.world.caller, &tenants.tenant);
     let ((_, shared), (_, own)) = (tenants.key(owner).await, tenants.key(stranger).await);
-    tenants.open_key(owner, &shared, "123456789012", TENANT).await;
+    tenants.share_key(owner, &shared, "123456789012", TENANT).await;
     let encrypt = EncryptInput {
         key_id: text(&shared),
         plaintext: crate::tests::support::world::bytes("v"),
@@ -469,7 +470,7 @@ async fn foreign_key_is_usable_but_not_administrable() {
     let disable = || DisableKeyInput { key_id: text(&shared) };
     assert_eq!(code(tenants.write::<kms::DisableKey>(stranger, disable()).await), Some(ErrorCode::NotFound));
 
-    tenants.open_key(owner, &shared, "123456789012", "123456789012").await;
+    tenants.share_key(owner, &shared, "123456789012", "123456789012").await;
     assert_eq!(code(tenants.read::<kms::Decrypt>(stranger, decrypt()).await), Some(ErrorCode::InvalidCiphertext));
 }
 
@@ -558,13 +559,13 @@ async fn cross_account_read_is_audited_in_both_accounts() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     let (_, key) = tenants.key(tenant).await;
-    tenants.open_key(tenant, &key, TENANT, "123456789012").await;
+    tenants.share_key(tenant, &key, TENANT, "123456789012").await;
     let secret = tenants.secret(tenant, "shared", Some(key)).await;
     assert!(tenants.get(first, &secret).await.is_err());
     let denied = tenants.world.trail.records().pop().unwrap().record;
     assert_eq!(denied.account.map(|account| account.to_string()).as_deref(), Some("123456789012"));
 
-    tenants.open_secret(tenant, &secret, "123456789012").await;
+    tenants.share_secret(tenant, &secret, "123456789012").await;
     tenants.get(first, &secret).await.unwrap();
     let records = tenants.world.trail.records();
     let [.., own, of_owner] = &records[..] else { panic!("{records:?}") };
@@ -618,9 +619,9 @@ async fn closed_account_is_inaccessible_until_reopened() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     let (_, key) = tenants.key(tenant).await;
-    tenants.open_key(tenant, &key, TENANT, "123456789012").await;
+    tenants.share_key(tenant, &key, TENANT, "123456789012").await;
     let secret = tenants.secret(tenant, "shared", Some(key)).await;
-    tenants.open_secret(tenant, &secret, "123456789012").await;
+    tenants.share_secret(tenant, &secret, "123456789012").await;
     let user = tenants.user(tenant, "anna", r#""Effect":"Allow","Action":"*","Resource":"*""#).await;
     assert_eq!(tenants.get(first, &secret).await.unwrap(), "value");
     let uri = format!("spiffe://corp/{TENANT}/payments");

@@ -14,7 +14,7 @@ use state::{BuiltInPolicy, IdentityChange, PolicyRef};
 use types::{ApiError, ErrorCode};
 
 use crate::admin::accounts::CreateAccount;
-use crate::admin::cluster::OfCluster;
+use crate::admin::cluster::ClusterWide;
 use crate::admin::seal::ChangeKeyring;
 use crate::cloudwatch::GetUsageReport;
 use crate::pipeline::UseCase;
@@ -49,7 +49,7 @@ fn decide(people: &People, caller: &Caller, action: Action, request: &dyn Target
 }
 
 fn may(people: &People, action: Action) -> bool {
-    decide(people, &people.ann, action, &OfCluster).is_ok()
+    decide(people, &people.ann, action, &ClusterWide).is_ok()
 }
 
 fn may_change_keyring(people: &People, caller: &Caller, input: ChangeKeyringInput) -> bool {
@@ -104,7 +104,7 @@ fn only_administrator_access_has_a_wildcard_action() {
 #[test]
 fn built_in_policies_do_not_affect_apply() {
     for policy in BuiltInPolicy::ALL {
-        assert!(!policy.policy().asks_of_secrets() && !policy.policy().asks_of_keys(), "{policy:?}");
+        assert!(!policy.policy().uses_secret_attributes() && !policy.policy().uses_key_attributes(), "{policy:?}");
     }
 }
 
@@ -148,9 +148,9 @@ async fn only_auditors_and_administrators_read_other_accounts_trails() {
 async fn no_policy_grants_a_way_to_root() {
     let people = holder_of(BuiltInPolicy::AdministratorAccess);
     for action in [Action::SetClientAuthority, Action::SetAuthority] {
-        let error = decide(&people, &people.ann, action, &OfCluster).unwrap_err();
+        let error = decide(&people, &people.ann, action, &ClusterWide).unwrap_err();
         assert!(error.code == ErrorCode::AccessDenied && error.message.contains("only root"), "{error}");
-        decide(&people, &people.world.caller, action, &OfCluster).unwrap();
+        decide(&people, &people.world.caller, action, &ClusterWide).unwrap();
     }
     assert!(!may_change_keyring(&people, &people.ann, add_shares()));
     assert!(may_change_keyring(&people, &people.world.caller, add_shares()));

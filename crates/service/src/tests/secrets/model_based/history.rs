@@ -9,7 +9,7 @@ use state::{Command, Purge};
 use types::{ApiError, Plaintext, StagingLabel, Timestamp};
 
 use super::invariants::{
-    Shown, invariant_a_value_means_one_current_version, invariant_each_label_is_on_one_version,
+    ObservedSecret, invariant_a_value_means_one_current_version, invariant_each_label_is_on_one_version,
     invariant_last_changed_date_increases, invariant_nothing_is_visible_after_purge,
     invariant_previous_is_what_was_current, invariant_quotas_hold, invariant_young_versions_are_kept,
 };
@@ -191,16 +191,16 @@ pub(crate) fn action_at_the_quotas() -> impl Strategy<Value = Action> {
 }
 
 /// The service, the model, and what the service reported after the previous step.
-pub(crate) struct Play {
+pub(crate) struct HistoryRunner {
     world: World,
     model: Model,
-    shown: BTreeMap<String, (u64, Shown)>,
+    shown: BTreeMap<String, (u64, ObservedSecret)>,
     /// Counter for the tokens and labels of a series of puts.
     drawn: usize,
     passed_ms: u64,
 }
 
-impl Play {
+impl HistoryRunner {
     pub(crate) fn new() -> Self {
         Self { world: World::new(), model: Model::default(), shown: BTreeMap::new(), drawn: TOKENS, passed_ms: 0 }
     }
@@ -220,12 +220,12 @@ impl Play {
                     self.put(NAMES[0], Some(&token), value, Some(&[label])).await;
                 }
             }
-            other => self.ask(other).await,
+            other => self.execute(other).await,
         }
         self.compare().await;
     }
 
-    async fn ask(&mut self, action: &Action) {
+    async fn execute(&mut self, action: &Action) {
         let now = self.now();
         match action {
             Action::Create { name, token: number, value } => {
@@ -246,7 +246,7 @@ impl Play {
                 if let Ok(created) = &answer {
                     self.model.adopt(&created.arn.to_string());
                 }
-                same(answer.map(|created| created.version_id.map(|id| id.to_string())), expected);
+                assert_same_outcome(answer.map(|created| created.version_id.map(|id| id.to_string())), expected);
             }
             Action::Put { id, token: number, value, labels } => {
                 let (id, token) = (self.id(id), number.map(token));
@@ -264,7 +264,7 @@ impl Play {
                 };
                 let answer = self.world.write::<UpdateSecret>(input).await;
                 let expected = self.model.update(&id, token.as_deref(), value.clone(), *description, now);
-                same(answer.map(|updated| updated.version_id.map(|id| id.to_string())), expected);
+                assert_same_outcome(answer.map(|updated| updated.version_id.map(|id| id.to_string())), expected);
             }
             Action::UpdateStage { id, label, to, from } => {
                 let (id, to, from) = (self.id(id), to.map(token), from.map(token));
@@ -292,12 +292,12 @@ impl Play {
                     assert!(id.starts_with("arn:") || deleted.name == id);
                     return;
                 }
-                same(answer.map(|deleted| Some(deleted.deletion_date.as_millis())), expected);
+                assert_same_outcome(answer.map(|deleted| Some(deleted.deletion_date.as_millis())), expected);
             }
             Action::Restore { id } => {
                 let id = self.id(id);
                 let answer = self.world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text(&id) }).await;
-                same(answer.map(drop), self.model.restore(&id));
+                assert_same_outcome(answer.map(drop), self.model.restore(&id));
             }
             Action::Tag { id, tags } => {
                 let id = self.id(id);
@@ -305,19 +305,22 @@ impl Play {
                     tags.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
                 let given = tags.iter().map(|(key, value)| TagInput { key: text(key), value: text(value) });
                 let input = TagResourceInput { secret_id: text(&id), tags: Some(given.collect()) };
-                same(self.world.write::<TagResource>(input).await, self.model.tag(&id, &tags));
+                assert_same_outcome(self.world.write::<TagResource>(input).await, self.model.tag(&id, &tags));
             }
             Action::Untag { id, keys } => {
                 let id = self.id(id);
                 let keys: Vec<String> = keys.iter().map(|&key| key.to_owned()).collect();
                 let input = UntagResourceInput { secret_id: text(&id), tag_keys: Some(keys.clone()) };
-                same(self.world.write::<UntagResource>(input).await, self.model.untag(&id, &keys));
+                assert_same_outcome(self.world.write::<UntagResource>(input).await, self.model.untag(&id, &keys));
             }
             Action::Get { id, version, label } => {
                 let (id, version) = (self.id(id), version.map(token));
                 let answer = self.world.get_version(&id, version.as_deref(), *label).await;
                 let expected = self.model.get(&id, version.as_deref(), *label, self.today());
-                same(answer.map(|got| read(&got)), expected.map(|version| Version { accessed: None, ..version }));
+                assert_same_outcome(
+                    answer.map(|got| read(&got)),
+                    expected.map(|version| Version { accessed: None, ..version }),
+                );
             }
             Action::Pass { hours } => {
                 // Whole days also pass on the node's clock, which determines LastAccessedDate.
@@ -348,7 +351,7 @@ impl Play {
         };
         let answer = self.world.write::<PutSecretValue>(input).await;
         let expected = self.model.put(id, token, value, labels, now);
-        same(answer.map(|put| (put.version_id.to_string(), labels_of(&put.version_stages))), expected);
+        assert_same_outcome(answer.map(|put| (put.version_id.to_string(), labels_of(&put.version_stages))), expected);
     }
 
     async fn update_stage(&mut self, id: &str, label: &str, to: Option<&str>, from: Option<&str>) {
@@ -359,7 +362,7 @@ impl Play {
             remove_from_version_id: from.and_then(text),
         };
         let answer = self.world.write::<UpdateSecretVersionStage>(input).await;
-        same(answer.map(drop), self.model.update_stage(id, label, to, from));
+        assert_same_outcome(answer.map(drop), self.model.update_stage(id, label, to, from));
     }
 
     /// Asserts that all observable state matches the model.
@@ -367,7 +370,7 @@ impl Play {
         let mut shown = BTreeMap::new();
         for secret in &self.model.secrets {
             let (model, labels) = self.model.describe(&secret.arn).unwrap();
-            let now = Shown::of(&self.world, &secret.arn).await;
+            let now = ObservedSecret::of(&self.world, &secret.arn).await;
             let seen = &now.description;
             let tags = seen.tags.as_ref().map(|tags| {
                 let pair = |tag: &types::Tag| (tag.key.to_string(), tag.value.to_string());
@@ -442,7 +445,7 @@ impl Play {
 }
 
 /// Asserts equal outcomes: equal responses, or the same error code and, if the model knows it, the same message.
-fn same<T: Debug + PartialEq>(answer: Result<T, ApiError>, expected: Result<T, Refusal>) {
+fn assert_same_outcome<T: Debug + PartialEq>(answer: Result<T, ApiError>, expected: Result<T, Refusal>) {
     match (answer, expected) {
         (Ok(answer), Ok(expected)) => assert_eq!(answer, expected),
         (Err(error), Err(expected)) => {

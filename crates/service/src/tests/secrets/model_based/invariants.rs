@@ -10,13 +10,13 @@ use crate::tests::support::world::{World, text};
 
 /// A secret as the API reports it.
 #[derive(Clone, Debug)]
-pub(crate) struct Shown {
+pub(crate) struct ObservedSecret {
     pub(crate) description: SecretDescription,
     /// All versions that have a value, in creation order, with their labels.
     pub(crate) versions: Vec<(String, BTreeSet<String>, Timestamp, Option<Timestamp>)>,
 }
 
-impl Shown {
+impl ObservedSecret {
     pub(crate) async fn of(world: &World, id: &str) -> Self {
         let input = ListSecretVersionIdsInput {
             secret_id: text(id),
@@ -40,7 +40,7 @@ impl Shown {
 }
 
 /// Each label is on at most one version, and DescribeSecret agrees with ListSecretVersionIds.
-pub(crate) fn invariant_each_label_is_on_one_version(shown: &Shown) {
+pub(crate) fn invariant_each_label_is_on_one_version(shown: &ObservedSecret) {
     let mut seen = BTreeSet::new();
     for (id, labels, ..) in &shown.versions {
         for label in labels {
@@ -56,20 +56,20 @@ pub(crate) fn invariant_each_label_is_on_one_version(shown: &Shown) {
 }
 
 /// A secret with a value has exactly one AWSCURRENT version.
-pub(crate) fn invariant_a_value_means_one_current_version(shown: &Shown) {
+pub(crate) fn invariant_a_value_means_one_current_version(shown: &ObservedSecret) {
     let expected = usize::from(!shown.versions.is_empty());
     assert_eq!(shown.holders("AWSCURRENT").len(), expected, "{:?}", shown.versions);
 }
 
 /// When AWSCURRENT moves, its former version gets AWSPREVIOUS.
-pub(crate) fn invariant_previous_is_what_was_current(before: &Shown, after: &Shown) {
+pub(crate) fn invariant_previous_is_what_was_current(before: &ObservedSecret, after: &ObservedSecret) {
     let (from, to) = (before.holders("AWSCURRENT"), after.holders("AWSCURRENT"));
     if !from.is_empty() && from != to {
         assert_eq!(after.holders("AWSPREVIOUS"), from);
     }
 }
 
-pub(crate) fn invariant_quotas_hold(shown: &Shown) {
+pub(crate) fn invariant_quotas_hold(shown: &ObservedSecret) {
     let labels = shown.versions.iter().flat_map(|(_, labels, ..)| labels);
     let labels = labels.filter(|label| !["AWSCURRENT", "AWSPENDING", "AWSPREVIOUS"].contains(&label.as_str())).count();
     assert!(labels <= limits::STAGING_LABELS_PER_SECRET, "{labels} labels");
@@ -77,15 +77,15 @@ pub(crate) fn invariant_quotas_hold(shown: &Shown) {
 }
 
 /// LastChangedDate increases if and only if the secret changed.
-pub(crate) fn invariant_last_changed_date_increases(before: &Shown, after: &Shown, changed: bool) {
+pub(crate) fn invariant_last_changed_date_increases(before: &ObservedSecret, after: &ObservedSecret, changed: bool) {
     let (earlier, later) = (before.description.last_changed_date, after.description.last_changed_date);
     assert!(if changed { earlier < later } else { earlier == later }, "{earlier:?} {later:?} changed: {changed}");
 }
 
 /// A recent version survives every step and keeps its creation date.
-pub(crate) fn invariant_young_versions_are_kept(before: &Shown, after: &Shown, now: Timestamp) {
+pub(crate) fn invariant_young_versions_are_kept(before: &ObservedSecret, after: &ObservedSecret, now: Timestamp) {
     for (id, _, created, _) in &before.versions {
-        if now.since(*created) <= limits::YOUNG_VERSION_AGE {
+        if now.since(*created) <= limits::MIN_VERSION_RETENTION {
             let kept = after.versions.iter().any(|(other, _, at, _)| (other, at) == (id, created));
             assert!(kept, "{id} is gone, which was made at {created:?}");
         }

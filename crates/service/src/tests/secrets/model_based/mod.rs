@@ -6,7 +6,7 @@ pub(crate) mod model;
 
 use proptest::prelude::*;
 
-use self::history::{Action, Play, Versions};
+use self::history::{Action, HistoryRunner, Versions};
 
 /// Number of histories, multiplied by `CONCLAVE_TEST_SCALE`.
 const DEFAULT_HISTORIES: u32 = 100;
@@ -16,10 +16,10 @@ fn histories() -> u32 {
         * std::env::var("CONCLAVE_TEST_SCALE").map_or(1, |scale| scale.parse::<u32>().expect("an integer scale"))
 }
 
-fn play(actions: &[Action]) {
+fn run_history(actions: &[Action]) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
-        let mut play = Play::new();
+        let mut play = HistoryRunner::new();
         for action in actions {
             play.step(action).await;
         }
@@ -31,7 +31,7 @@ proptest! {
 
     #[test]
     fn random_history_matches_model(actions in prop::collection::vec(history::action(), 1..40)) {
-        play(&actions);
+        run_history(&actions);
     }
 }
 
@@ -42,7 +42,7 @@ proptest! {
     fn random_history_near_quotas_matches_model(
         actions in prop::collection::vec(history::action_at_the_quotas(), 8..24),
     ) {
-        play(&actions);
+        run_history(&actions);
     }
 }
 
@@ -52,5 +52,5 @@ fn version_quota_spares_recent_and_labelled_versions() {
     let mut actions = vec![Action::create("a")];
     // 101 versions in one day exceed the quota. A day later, each new version evicts the oldest one.
     actions.extend([put(60), put(60), Action::Pass { hours: 25 }, put(60), put(60)]);
-    play(&actions);
+    run_history(&actions);
 }

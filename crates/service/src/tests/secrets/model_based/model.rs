@@ -28,7 +28,7 @@ fn refused<T>(code: &'static str, text: impl Into<String>) -> Result<T, Refusal>
     Err(Refusal { code, text: Some(text.into()) })
 }
 
-fn refused_somehow<T>(code: &'static str) -> Result<T, Refusal> {
+fn refused_with_any_message<T>(code: &'static str) -> Result<T, Refusal> {
     Err(Refusal { code, text: None })
 }
 
@@ -136,7 +136,7 @@ impl Model {
         labels: Option<&[&str]>,
         now: u64,
     ) -> Result<Written, Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let token = required(token)?;
         let secret = self.live(id)?;
         let Some(value) = value else {
@@ -154,7 +154,7 @@ impl Model {
         description: Option<&str>,
         now: u64,
     ) -> Result<Option<String>, Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let token = required(token)?;
         let secret = self.live(id)?;
         let changes = secret.changes;
@@ -178,7 +178,7 @@ impl Model {
         from: Option<&str>,
     ) -> Result<(), Refusal> {
         let invalid = "InvalidParameterException";
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let secret = self.live(id)?;
         if let Some(version) = to
             && secret.versions.iter().all(|known| known.id != version)
@@ -188,11 +188,11 @@ impl Model {
         let holder = secret.holder(label);
         let mut next = secret.clone();
         match (to, from) {
-            (None, None) => return refused_somehow(invalid),
+            (None, None) => return refused_with_any_message(invalid),
             (None, Some(from)) if holder.as_deref() != Some(from) => {
                 return refused(invalid, format!("Version stage {label} not found in version {from}"));
             }
-            (None, Some(_)) if label == CURRENT => return refused_somehow(invalid),
+            (None, Some(_)) if label == CURRENT => return refused_with_any_message(invalid),
             (None, Some(_)) => next.take(label),
             (Some(_), Some(from)) if holder.as_deref() != Some(from) => {
                 return refused(
@@ -221,7 +221,7 @@ impl Model {
             }
         }
         if next.labels() > LABELS_OF_A_SECRET {
-            return refused_somehow("LimitExceededException");
+            return refused_with_any_message("LimitExceededException");
         }
         next.changes += 1;
         *secret = next;
@@ -236,7 +236,7 @@ impl Model {
         force: Option<bool>,
         now: u64,
     ) -> Result<Option<u64>, Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let invalid = "InvalidParameterException";
         let force = force == Some(true);
         let days = match window {
@@ -278,7 +278,7 @@ impl Model {
 
     /// Models RestoreSecret.
     pub(crate) fn restore(&mut self, id: &str) -> Result<(), Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let Some(at) = self.resolve(id) else { return not_found() };
         if self.secrets[at].deletion.take().is_some() {
             self.secrets[at].changes += 1;
@@ -288,7 +288,7 @@ impl Model {
 
     /// Models TagResource.
     pub(crate) fn tag(&mut self, id: &str, tags: &[(String, String)]) -> Result<(), Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let secret = self.live(id)?;
         let before = secret.tags.clone();
         let mut next = before.clone().unwrap_or_default();
@@ -299,7 +299,7 @@ impl Model {
             }
         }
         if next.len() > TAGS_OF_A_SECRET {
-            return refused_somehow("InvalidRequestException");
+            return refused_with_any_message("InvalidRequestException");
         }
         let after = if tags.is_empty() { before.clone() } else { Some(next) };
         secret.changes += u64::from(after != before);
@@ -309,7 +309,7 @@ impl Model {
 
     /// Models UntagResource.
     pub(crate) fn untag(&mut self, id: &str, keys: &[String]) -> Result<(), Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let secret = self.live(id)?;
         if let Some(tags) = &mut secret.tags {
             let before = tags.len();
@@ -327,7 +327,7 @@ impl Model {
         label: Option<&str>,
         today: u64,
     ) -> Result<Version, Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let secret = self.live(id)?;
         let wanted = label.unwrap_or(CURRENT);
         let found = match version {
@@ -351,7 +351,7 @@ impl Model {
 
     /// Models DescribeSecret. Returns the secret and its labelled versions.
     pub(crate) fn describe(&self, id: &str) -> Result<(&Secret, BTreeMap<String, BTreeSet<String>>), Refusal> {
-        name_must_be_one(id)?;
+        validate_name(id)?;
         let Some(at) = self.resolve(id) else { return not_found() };
         let secret = &self.secrets[at];
         let labelled = secret.versions.iter().filter(|version| !version.labels.is_empty());
@@ -418,13 +418,13 @@ impl Secret {
             next.move_current(token);
         }
         if next.labels() > LABELS_OF_A_SECRET {
-            return refused_somehow("LimitExceededException");
+            return refused_with_any_message("LimitExceededException");
         }
         while next.versions.len() > VERSIONS_OF_A_SECRET {
             let old = |version: &Version| version.labels.is_empty() && now - version.created > DAY_MS;
             // The new version is not old, so it is never the one evicted.
             let Some(at) = next.versions.iter().position(old) else {
-                return refused_somehow("LimitExceededException");
+                return refused_with_any_message("LimitExceededException");
             };
             next.versions.remove(at);
         }
@@ -470,7 +470,7 @@ impl Secret {
     }
 }
 
-fn name_must_be_one(id: &str) -> Result<(), Refusal> {
+fn validate_name(id: &str) -> Result<(), Refusal> {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-/_+=.@!".contains(&byte);
     if id.starts_with("arn:") || id.bytes().all(is_name) {
         return Ok(());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use types::{ApiError, ErrorCode};
 
-use super::{AUDIENCE, Cluster, ISSUER, provide};
+use super::{AUDIENCE, Cluster, ISSUER, register_provider};
 use crate::iam::messages::{
     AddClientIDToOpenIDConnectProviderInput, ContextEntryInput, CreateRoleInput, ExplainDecisionInput,
     PutRolePolicyInput, UpdateAssumeRolePolicyInput,
@@ -57,7 +57,7 @@ fn in_session(credentials: &Credentials) -> Caller {
 impl Fixture {
     async fn new() -> Self {
         let fixture = Self { people: People::new(), issuer: Cluster::new("key") };
-        provide(&fixture.people, &fixture.issuer, "https://idp.example").await.unwrap();
+        register_provider(&fixture.people, &fixture.issuer, "https://idp.example").await.unwrap();
         let role = CreateRoleInput {
             role_name: text("job"),
             assume_role_policy_document: document(&[statement("Allow", "sts:*", None)]),
@@ -156,7 +156,7 @@ async fn authorized_party_counts_as_audience_only_if_registered() {
 #[tokio::test]
 async fn ambiguous_claims_fail_closed() {
     let fixture = Fixture::new().await;
-    provide(&fixture.people, &Cluster::new("other"), "https://idp.example:8443").await.unwrap();
+    register_provider(&fixture.people, &Cluster::new("other"), "https://idp.example:8443").await.unwrap();
     for (claim, claims) in [
         ("actor", r#""actor":"x","Actor":"y""#),
         ("sub", r#""SUB":"x""#),
@@ -171,7 +171,7 @@ async fn ambiguous_claims_fail_closed() {
             assert_eq!(fixture.applies(&condition, claims).await, (false, true), "{claims}");
         }
     }
-    let reserved = provide(&fixture.people, &fixture.issuer, "https://aws").await;
+    let reserved = register_provider(&fixture.people, &fixture.issuer, "https://aws").await;
     assert_eq!(reserved.unwrap_err().code, ErrorCode::InvalidInput);
 }
 

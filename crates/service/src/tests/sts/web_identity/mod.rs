@@ -51,7 +51,7 @@ impl Cluster {
 }
 
 /// Registers a cluster's keys as an identity provider at `url`.
-async fn provide(people: &People, cluster: &Cluster, url: &str) -> Result<(), ApiError> {
+async fn register_provider(people: &People, cluster: &Cluster, url: &str) -> Result<(), ApiError> {
     let provider = CreateOpenIDConnectProviderInput {
         url: text(url),
         client_id_list: Some(vec![AUDIENCE.to_owned()]),
@@ -100,11 +100,11 @@ async fn assume(people: &People, cluster: &Cluster, role: &str, credential: Cred
 async fn shared_issuer_does_not_allow_impersonation() {
     let people = People::new();
     let [west, east, stranger] = ["west", "east", "stranger"].map(Cluster::new);
-    provide(&people, &west, ISSUER).await.unwrap();
-    assert_eq!(provide(&people, &east, ISSUER).await.unwrap_err().code, ErrorCode::EntityAlreadyExists);
-    provide(&people, &east, "https://east.example").await.unwrap();
+    register_provider(&people, &west, ISSUER).await.unwrap();
+    assert_eq!(register_provider(&people, &east, ISSUER).await.unwrap_err().code, ErrorCode::EntityAlreadyExists);
+    register_provider(&people, &east, "https://east.example").await.unwrap();
     // This provider claims another cluster's keys as its own.
-    provide(&people, &west, "https://a.example").await.unwrap();
+    register_provider(&people, &west, "https://a.example").await.unwrap();
     let default = "kubernetes.default.svc.cluster.local";
     role(&people, "western", &[default]);
     role(&people, "eastern", &["east.example"]);
@@ -129,7 +129,7 @@ async fn unbound_client_certificate_is_rejected() {
     const URI: &str = "spiffe://corp/billing";
     let people = People::new();
     let west = Cluster::new("west");
-    provide(&people, &west, ISSUER).await.unwrap();
+    register_provider(&people, &west, ISSUER).await.unwrap();
     role(&people, "western", &["kubernetes.default.svc.cluster.local"]);
     let refused = assume(&people, &west, "western", certificate(URI)).await.unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnrecognizedClient);
