@@ -40,16 +40,16 @@ fn cargo_checkout_commit(sources: &Path) -> Option<String> {
 
 /// Returns the `HEAD` commit of the repository that contains `sources`.
 fn head_commit(sources: &Path) -> Option<String> {
-    let entry = sources.ancestors().map(|folder| folder.join(".git")).find(|entry| entry.exists())?;
+    let entry = sources.ancestors().map(|dir| dir.join(".git")).find(|entry| entry.exists())?;
     // In a linked worktree, `.git` is a file that points to the worktree's Git directory, which points to the common
     // one.
-    let folder = match fs::read_to_string(&entry) {
+    let dir = match fs::read_to_string(&entry) {
         Ok(text) => entry.parent()?.join(text.strip_prefix("gitdir:")?.trim()),
         Err(_) => entry,
     };
-    let common = fs::read_to_string(folder.join("commondir")).map_or(folder.clone(), |path| folder.join(path.trim()));
+    let common = fs::read_to_string(dir.join("commondir")).map_or(dir.clone(), |path| dir.join(path.trim()));
 
-    let head = read_tracked(&folder.join("HEAD"))?;
+    let head = read_tracked(&dir.join("HEAD"))?;
     let Some(name) = head.strip_prefix("ref:").map(str::trim) else { return Some(head).filter(|head| is_commit(head)) };
     let loose = read_tracked(&common.join(name));
     let commit = loose.or_else(|| {

@@ -133,13 +133,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_body_times_out() {
-        let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
-        assert_eq!(refusal(Body::from_stream(begun.chain(stream::pending()))).await, ErrorCode::RequestTimeout);
+        let started = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
+        assert_eq!(refusal(Body::from_stream(started.chain(stream::pending()))).await, ErrorCode::RequestTimeout);
     }
 
     #[tokio::test]
     async fn interrupted_body_is_rejected() {
-        let begun = stream::iter([Ok(Bytes::from_static(b"{}")), Err(io::Error::from(io::ErrorKind::ConnectionReset))]);
-        assert_eq!(refusal(Body::from_stream(begun)).await, ErrorCode::Serialization);
+        let started =
+            stream::iter([Ok(Bytes::from_static(b"{}")), Err(io::Error::from(io::ErrorKind::ConnectionReset))]);
+        assert_eq!(refusal(Body::from_stream(started)).await, ErrorCode::Serialization);
     }
 }

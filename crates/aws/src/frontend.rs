@@ -48,8 +48,8 @@ pub fn handler(service: Service) -> Handler {
 fn handler_of<A: UseCases>(api: A) -> Handler {
     let mut global_regions = api.regions().to_vec();
     global_regions.extend(Region::parse(GLOBAL_REGION).ok().filter(|region| !global_regions.contains(region)));
-    let front = Arc::new(AwsFrontend { api, keys: Arc::new(SigningKeys::new()), global_regions });
-    Handler::new(move |request| Box::pin(handle(front.clone(), request)))
+    let frontend = Arc::new(AwsFrontend { api, keys: Arc::new(SigningKeys::new()), global_regions });
+    Handler::new(move |request| Box::pin(handle(frontend.clone(), request)))
 }
 
 struct AwsFrontend<A> {
@@ -59,14 +59,14 @@ struct AwsFrontend<A> {
     global_regions: Vec<Region>,
 }
 
-async fn handle<A: UseCases>(front: Arc<AwsFrontend<A>>, request: Request) -> Response {
+async fn handle<A: UseCases>(frontend: Arc<AwsFrontend<A>>, request: Request) -> Response {
     let mut hyphenated = Uuid::encode_buffer();
     let request_id = &*Uuid::from_bytes(new_request_id()).hyphenated().encode_lower(&mut hyphenated);
     let asked = RequestedOperation::of(&request);
     let wants_json = accepts_json(request.headers());
     let (protocol, is_query_mode) = (asked.protocol(), request.headers().contains_key(QUERY_MODE));
     let mut service = asked.service(request.headers());
-    let result = front.serve(asked, request, request_id, &mut service).await;
+    let result = frontend.serve(asked, request, request_id, &mut service).await;
     if let Err(error) = &result {
         tracing::debug!(request_id, code = error.code.aws_name(), "request refused");
     }

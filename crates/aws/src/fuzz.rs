@@ -56,7 +56,7 @@ pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
 
     let regions = [Region::parse("us-east-1").expect("the region is valid")];
     let expected = ExpectedScope { service: "secretsmanager", regions: &regions, now: NOW };
-    let refused = match SignedRequest::parse(&received, &expected, &Arc::new(SigningKeys::new())) {
+    let rejected = match SignedRequest::parse(&received, &expected, &Arc::new(SigningKeys::new())) {
         Ok(signed) => {
             let unknown = signed.verify(None).expect_err("an unknown key must be rejected");
             assert_eq!(unknown.code, ErrorCode::UnrecognizedClient);
@@ -65,7 +65,7 @@ pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
         }
         Err(error) => Some(error),
     };
-    assert!(refused.is_none_or(|error| !error.message.is_empty() && error.message.len() < 400));
+    assert!(rejected.is_none_or(|error| !error.message.is_empty() && error.message.len() < 400));
 }
 
 /// Decodes a form as inputs of various shapes. Each attempt must succeed or fail with a serialization error.
@@ -113,8 +113,8 @@ mod tests {
     use std::path::Path;
 
     fn for_each_of(corpus: &str, check: impl Fn(&[u8])) {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(corpus);
-        let files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(corpus);
+        let files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert!(files.len() >= 5, "the corpus of {corpus} was not found");
         files.iter().for_each(|file| check(&std::fs::read(file).unwrap()));
     }

@@ -230,8 +230,8 @@ async fn failed_backup_leaves_no_files() {
     let before = fs::read(directory.path().join(&names(directory.path())[0])).unwrap();
 
     let broken = stream::iter([Ok(whole[0].clone()), Err("the node has stopped".to_owned())]).boxed();
-    let refused = place.put(broken, None).await.unwrap_err();
-    assert!(matches!(refused, DestinationError::SourceFailed(why) if why == "the node has stopped"));
+    let rejected = place.put(broken, None).await.unwrap_err();
+    assert!(matches!(rejected, DestinationError::SourceFailed(why) if why == "the node has stopped"));
     assert!(matches!(place.put(pieces(&whole[..whole.len() - 1]), None).await, Err(DestinationError::Backup(_))));
     assert!(matches!(place.put(pieces(&[]), None).await, Err(DestinationError::Backup(_))));
     // Complete, but encrypted with a different barrier key.

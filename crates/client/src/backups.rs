@@ -103,12 +103,12 @@ impl Client {
                 match timeout(START_TIMEOUT, start_download(endpoint.link.clone(), request, &endpoint.address)).await {
                     Ok(Ok(backup)) => return Ok(backup),
                     Ok(Err(status)) => {
-                        let (error, fate) = (endpoint.status_error(&status), AttemptOutcome::from_status(&status));
-                        if fate == AttemptOutcome::Refused {
-                            return Err(final_error(error, false, fate));
+                        let (error, outcome) = (endpoint.status_error(&status), AttemptOutcome::from_status(&status));
+                        if outcome == AttemptOutcome::Refused {
+                            return Err(final_error(error, false, outcome));
                         }
-                        let (error, fate) = best.record(error, fate);
-                        final_error(error, false, fate)
+                        let (error, outcome) = best.record(error, outcome);
+                        final_error(error, false, outcome)
                     }
                     Err(_) => Error::DeadlineExceeded(
                         best.record(endpoint.error(Why::NoAnswer), AttemptOutcome::NotApplied).0,

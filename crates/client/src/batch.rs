@@ -78,9 +78,9 @@ impl Client {
     }
 }
 
-pub(crate) fn batch(answer: pb::BatchGetSecretValueResponse) -> Result<SecretBatch, Error> {
-    let pb::BatchGetSecretValueResponse { secret_values, errors, next_token, applied_index } = answer;
-    let value = |answer| secret(answer).map(|secret| Secret { applied_index, ..secret });
+pub(crate) fn batch(response: pb::BatchGetSecretValueResponse) -> Result<SecretBatch, Error> {
+    let pb::BatchGetSecretValueResponse { secret_values, errors, next_token, applied_index } = response;
+    let value = |response| secret(response).map(|secret| Secret { applied_index, ..secret });
     let secrets = secret_values.into_iter().map(value).collect::<Result<_, _>>()?;
     let errors = errors.into_iter().map(unread_secret).collect();
     Ok(SecretBatch { secrets, errors, next_token, applied_index })

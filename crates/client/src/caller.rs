@@ -76,15 +76,15 @@ impl Caller {
         }
     }
 
-    /// Returns the credential for a call, or a replacement if `refused` was rejected. Fails if a new session is needed
+    /// Returns the credential for a call, or a replacement if `rejected` was rejected. Fails if a new session is needed
     /// and cannot be created.
-    pub(crate) async fn credential(&self, refused: Option<&CallCredential>) -> Result<CallCredential, Error> {
-        let is_second = refused.is_some();
+    pub(crate) async fn credential(&self, rejected: Option<&CallCredential>) -> Result<CallCredential, Error> {
+        let is_second = rejected.is_some();
         match self {
             Self::Fixed(proof) => Ok(CallCredential { proof: proof.clone(), begun: None, is_second }),
             Self::InSession(renewal) => {
-                let Session { proof, begun } = match refused {
-                    Some(refused) => renewal.session_newer_than(refused.begun).await?,
+                let Session { proof, begun } = match rejected {
+                    Some(rejected) => renewal.session_newer_than(rejected.begun).await?,
                     None => renewal.session().await?,
                 };
                 Ok(CallCredential { proof, begun: Some(begun), is_second })
@@ -140,10 +140,10 @@ impl SessionRenewer {
         Ok(session)
     }
 
-    /// Returns a session newer than `begun`, creating one unless a concurrent call already has.
-    async fn session_newer_than(&self, begun: Option<Instant>) -> Result<Session, Error> {
+    /// Returns a session newer than `started`, creating one unless a concurrent call already has.
+    async fn session_newer_than(&self, started: Option<Instant>) -> Result<Session, Error> {
         let _turn = self.turn.lock().await;
-        let present = self.lock().clone().filter(|session| Some(session.begun) > begun);
+        let present = self.lock().clone().filter(|session| Some(session.begun) > started);
         match present {
             Some(session) => Ok(session),
             None => self.create_session().await,
@@ -152,8 +152,8 @@ impl SessionRenewer {
 
     async fn create_session(&self) -> Result<Session, Error> {
         let begun = Instant::now();
-        let answer = self.base.call(RetryPolicy::Read, self.request.clone()).await?;
-        let proof = answer.credentials.and_then(|credentials| self.to_credential(&credentials));
+        let response = self.base.call(RetryPolicy::Read, self.request.clone()).await?;
+        let proof = response.credentials.and_then(|credentials| self.to_credential(&credentials));
         let session = Session { proof: proof.ok_or(Error::Incomplete("credentials"))?, begun };
         *self.lock() = Some(session.clone());
         Ok(session)
@@ -214,7 +214,7 @@ mod tests {
     #[tokio::test]
     async fn mfa_session_cannot_auto_renew() {
         let request = AssumeRoleRequest { token_code: Some("123456".to_owned()), ..Default::default() };
-        let refused = TestCluster::default().client().in_role(request).unwrap_err();
-        assert!(refused.to_string().contains("MFA"), "{refused}");
+        let rejected = TestCluster::default().client().in_role(request).unwrap_err();
+        assert!(rejected.to_string().contains("MFA"), "{rejected}");
     }
 }

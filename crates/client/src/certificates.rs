@@ -64,8 +64,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
     pub async fn certificates(&self) -> Result<ClusterCertificates, Error> {
-        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::ListCertificatesRequest {}).await?;
-        let pb::ListCertificatesResponse { certificates, authorities, clients, applied_index: _ } = answer;
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::ListCertificatesRequest {}).await?;
+        let pb::ListCertificatesResponse { certificates, authorities, clients, applied_index: _ } = response;
         let certificate = |pb::NodeCertificate { node, kind, ends_ms, renews_ms, path }| NodeCertificate {
             node,
             kind,

@@ -240,17 +240,17 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_health(&self) -> Result<ClusterHealth, Error> {
-        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::StatusRequest {}).await?;
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::StatusRequest {}).await?;
         let has_none = |node: &&pb::NodeStatus| node.facts.as_ref().is_some_and(|facts| facts.quorum == Some(false));
-        let without_quorum = answer.nodes.iter().filter(has_none).map(|node| node.id).collect();
-        let nodes = answer.nodes.into_iter().map(node_status).collect();
-        let backups = answer.backups.map(|status| BackupHealth {
+        let without_quorum = response.nodes.iter().filter(has_none).map(|node| node.id).collect();
+        let nodes = response.nodes.into_iter().map(node_status).collect();
+        let backups = response.backups.map(|status| BackupHealth {
             last: status.last.map(|last| (last.at_ms, last.bytes)),
             failure: Some(status.failure).filter(|failure| !failure.is_empty()),
             overdue: status.overdue,
         });
-        let status = ClusterStatus { cluster_id: answer.cluster_id, nodes };
-        Ok(ClusterHealth { status, without_quorum, held: answer.held, backups })
+        let status = ClusterStatus { cluster_id: response.cluster_id, nodes };
+        Ok(ClusterHealth { status, without_quorum, held: response.held, backups })
     }
 
     /// Forces a checkpoint on every reachable member.
@@ -258,8 +258,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_checkpoint(&self) -> Result<Vec<NodeCheckpoint>, Error> {
-        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, pb::CheckpointRequest {}).await?;
-        answer.nodes.into_iter().map(node_checkpoint).collect()
+        let response = self.cluster.call_admin(RetryPolicy::Idempotent, pb::CheckpointRequest {}).await?;
+        response.nodes.into_iter().map(node_checkpoint).collect()
     }
 
     /// Returns the digest of every member's state.
@@ -267,8 +267,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn cluster_digest(&self) -> Result<Vec<NodeDigest>, Error> {
-        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::DigestRequest {}).await?;
-        answer.nodes.into_iter().map(node_digest).collect()
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::DigestRequest {}).await?;
+        response.nodes.into_iter().map(node_digest).collect()
     }
 
     /// Verifies the audit hash chains on every member against their anchors.
@@ -276,8 +276,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn verify_trail(&self) -> Result<Vec<NodeTrail>, Error> {
-        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::VerifyTrailRequest {}).await?;
-        Ok(answer.nodes.into_iter().map(node_trail).collect())
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::VerifyTrailRequest {}).await?;
+        Ok(response.nodes.into_iter().map(node_trail).collect())
     }
 
     /// Returns the audit trail's anchors as signed lines.
@@ -296,8 +296,8 @@ impl Client {
     pub async fn add_node(&self, id: u64, peer_address: &str, client_address: &str) -> Result<Vec<u64>, Error> {
         let message =
             pb::AddNodeRequest { id, peer_address: peer_address.to_owned(), client_address: client_address.to_owned() };
-        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
-        Ok(answer.voters)
+        let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
+        Ok(response.voters)
     }
 
     /// Permanently removes a node; its ID cannot be reused. Returns the resulting voters. This operation is idempotent.
@@ -307,8 +307,8 @@ impl Client {
     /// quorum.
     pub async fn remove_node(&self, id: u64) -> Result<Vec<u64>, Error> {
         let message = pb::RemoveNodeRequest { id };
-        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
-        Ok(answer.voters)
+        let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
+        Ok(response.voters)
     }
 
     /// Transfers leadership to the voter `id`, or to the most up-to-date voter if `id` is `None`. Returns the new
@@ -319,8 +319,8 @@ impl Client {
     pub async fn transfer_leader(&self, id: Option<u64>) -> Result<u64, Error> {
         // Without a target, a retry would transfer leadership again.
         let repeat = if id.is_some() { RetryPolicy::Idempotent } else { RetryPolicy::Never };
-        let answer = self.cluster.call_admin(repeat, pb::TransferLeaderRequest { id }).await?;
-        Ok(answer.leader)
+        let response = self.cluster.call_admin(repeat, pb::TransferLeaderRequest { id }).await?;
+        Ok(response.leader)
     }
 
     /// Returns the cluster version and the software version of each member.
@@ -366,8 +366,8 @@ impl Client {
     pub async fn shred_status(&self, key_id: &str, compact: bool) -> Result<ShredStatus, Error> {
         let message = pb::ShredStatusRequest { key_id: key_id.to_owned(), compact };
         let repeat = if compact { RetryPolicy::Idempotent } else { RetryPolicy::Read };
-        let answer = self.cluster.call_admin(repeat, message).await?;
-        let pb::ShredStatusResponse { key_id, destroyed_ms, destroyed_index, deletion_ms, gone, nodes } = answer;
+        let response = self.cluster.call_admin(repeat, message).await?;
+        let pb::ShredStatusResponse { key_id, destroyed_ms, destroyed_index, deletion_ms, gone, nodes } = response;
         let nodes = nodes.into_iter().map(node_remains).collect::<Result<_, _>>()?;
         Ok(ShredStatus { key_id, destroyed_ms, destroyed_index, deletion_ms, gone, nodes })
     }
@@ -377,8 +377,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn quotas(&self) -> Result<Vec<Quota>, Error> {
-        let answer = self.cluster.call_admin(RetryPolicy::Read, pb::ListQuotasRequest {}).await?;
-        Ok(answer.quotas.into_iter().map(quota).collect())
+        let response = self.cluster.call_admin(RetryPolicy::Read, pb::ListQuotasRequest {}).await?;
+        Ok(response.quotas.into_iter().map(quota).collect())
     }
 
     /// Sets a quota. This operation is idempotent.
@@ -391,13 +391,13 @@ impl Client {
     /// range.
     pub async fn set_quota(&self, name: &str, value: u64) -> Result<Quota, Error> {
         let message = pb::SetQuotaRequest { name: name.to_owned(), value };
-        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
-        answer.quota.map(quota).ok_or(Error::Incomplete("quota"))
+        let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
+        response.quota.map(quota).ok_or(Error::Incomplete("quota"))
     }
 }
 
-fn upgrade(answer: pb::UpgradeStatusResponse) -> Result<UpgradeStatus, Error> {
-    let pb::UpgradeStatusResponse { level, held, rises_in_ms, nodes } = answer;
+fn upgrade(response: pb::UpgradeStatusResponse) -> Result<UpgradeStatus, Error> {
+    let pb::UpgradeStatusResponse { level, held, rises_in_ms, nodes } = response;
     let nodes = nodes.into_iter().map(node_levels).collect::<Result<_, _>>()?;
     Ok(UpgradeStatus { level, held, rises_in: rises_in_ms.map(Duration::from_millis), nodes })
 }

@@ -89,9 +89,9 @@ async fn connect(
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| ALPN_PROTOCOLS.contains(&protocol)) {
         return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2").into());
     }
-    exchange_preface(stream).await.map_err(|refusal| match identity.rejection_reason() {
+    exchange_preface(stream).await.map_err(|rejection| match identity.rejection_reason() {
         Some(fault) => DialError::Certificate(fault),
-        None => refusal.into(),
+        None => rejection.into(),
     })
 }
 

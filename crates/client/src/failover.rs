@@ -182,8 +182,8 @@ impl Cluster {
         let encoded = Bytes::from_owner(Zeroizing::new(message.encode_to_vec()));
         drop(message);
         let send = |link, request| unary(link, M::PATH, request);
-        let (endpoint, answer) = self.boxed_retry_loop(repeat, limits, M::PATH, encoded, &send).await?;
-        M::Response::decode(answer).map_err(|error| {
+        let (endpoint, response) = self.boxed_retry_loop(repeat, limits, M::PATH, encoded, &send).await?;
+        M::Response::decode(response).map_err(|error| {
             let status = Status::internal(format!("Cannot decode the response: {error}"));
             final_error(
                 endpoint.status_error(&status),
@@ -214,8 +214,8 @@ impl Cluster {
         message: Bytes,
         send: &SendFn<'_>,
     ) -> Result<(&Endpoint, Bytes), Error> {
-        let begun = Instant::now();
-        let deadline = begun + limits.whole;
+        let started = Instant::now();
+        let deadline = started + limits.whole;
         let first = self.endpoints.preferred();
         let mut held = self.credential(None, deadline).await?;
         // The latest attempt that may have applied the write. It takes precedence over attempts that report no change.
@@ -241,27 +241,27 @@ impl Cluster {
                 Err(_) => return Err(endpoint.timeout_error(repeat)),
             };
 
-            let fate = AttemptOutcome::from_status(&status);
+            let outcome = AttemptOutcome::from_status(&status);
             let error = endpoint.status_error(&status);
-            if repeat != RetryPolicy::Read && matches!(fate, AttemptOutcome::Indeterminate { .. }) {
+            if repeat != RetryPolicy::Read && matches!(outcome, AttemptOutcome::Indeterminate { .. }) {
                 in_doubt = Some(error.clone());
             }
             if held.needs_renewal(&error) && in_doubt.is_none() {
                 held = self.credential(Some(&held), deadline).await?;
                 continue;
             }
-            if !fate.allows_retry(repeat) {
-                return Err(final_error(error, in_doubt.is_some(), fate));
+            if !outcome.allows_retry(repeat) {
+                return Err(final_error(error, in_doubt.is_some(), outcome));
             }
             self.endpoints.avoid(position);
             tracing::debug!(endpoint = &*endpoint.address, attempt, status = ?status.code(), "attempt failed");
 
             attempt += 1;
-            let pause = self.backoff_before(attempt, fate);
-            let all_have_answered = attempt >= self.endpoints.count() && begun.elapsed() >= limits.again;
-            let (error, fate) = best.record(error, fate);
+            let pause = self.backoff_before(attempt, outcome);
+            let all_have_answered = attempt >= self.endpoints.count() && started.elapsed() >= limits.again;
+            let (error, outcome) = best.record(error, outcome);
             if attempt == MAX_ATTEMPTS || all_have_answered || Instant::now() + pause >= deadline {
-                return Err(in_doubt.map_or_else(|| final_error(error, false, fate), Error::OutcomeUnknown));
+                return Err(in_doubt.map_or_else(|| final_error(error, false, outcome), Error::OutcomeUnknown));
             }
             sleep(pause).await;
         }
@@ -273,11 +273,11 @@ impl Cluster {
     /// Fails if a session cannot be created before `deadline`. No other request is sent.
     pub(crate) async fn credential(
         &self,
-        refused: Option<&CallCredential>,
+        rejected: Option<&CallCredential>,
         deadline: Instant,
     ) -> Result<CallCredential, Error> {
         let late = |_| self.endpoints.at(self.endpoints.preferred()).timeout_error(RetryPolicy::Read);
-        timeout_at(deadline, self.caller.credential(refused)).await.map_err(late)?
+        timeout_at(deadline, self.caller.credential(rejected)).await.map_err(late)?
     }
 
     /// Builds the request for an endpoint, including its metadata and credential.
@@ -308,8 +308,8 @@ impl Cluster {
 
     /// Returns the backoff before an attempt: zero for an endpoint that has not been tried yet, otherwise random. A
     /// throttled call always backs off.
-    fn backoff_before(&self, attempt: usize, fate: AttemptOutcome) -> Duration {
-        let asked_at_once = if fate == AttemptOutcome::Throttled { 1 } else { self.endpoints.count() };
+    fn backoff_before(&self, attempt: usize, outcome: AttemptOutcome) -> Duration {
+        let asked_at_once = if outcome == AttemptOutcome::Throttled { 1 } else { self.endpoints.count() };
         jittered_backoff(attempt, asked_at_once, MAX_BACKOFF)
     }
 }
@@ -378,7 +378,7 @@ mod tests {
         let endpoints = (0..endpoints).map(endpoint).collect();
         let cluster = Cluster::new(endpoints, true, None, Consistency::Linearizable, DEFAULT_DEADLINE);
         let asked = AtomicUsize::new(0);
-        let begun = Instant::now();
+        let started = Instant::now();
         let send = |_: Transport, _: Request<Bytes>| -> ResponseFuture {
             asked.fetch_add(1, Ordering::Relaxed);
             Box::pin(async {
@@ -388,7 +388,7 @@ mod tests {
         };
         let limits = RetryLimits { whole: ADMIN_DEADLINE, again: ADMIN_RETRY_WINDOW };
         let error = cluster.retry_loop(RetryPolicy::Idempotent, limits, "/", Bytes::new(), &send).await.err().unwrap();
-        (asked.into_inner(), begun.elapsed(), error)
+        (asked.into_inner(), started.elapsed(), error)
     }
 
     #[tokio::test(start_paused = true)]

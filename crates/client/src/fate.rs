@@ -71,11 +71,11 @@ impl AttemptOutcome {
 }
 
 /// Converts the failure of a call's last attempt into the error that the call returns.
-pub(crate) fn final_error(error: AttemptError, in_doubt: bool, fate: AttemptOutcome) -> Error {
+pub(crate) fn final_error(error: AttemptError, in_doubt: bool, outcome: AttemptOutcome) -> Error {
     if in_doubt {
         return Error::OutcomeUnknown(error);
     }
-    match (fate, error) {
+    match (outcome, error) {
         (
             AttemptOutcome::Refused | AttemptOutcome::Throttled | AttemptOutcome::Indeterminate { passing: false },
             AttemptError { why: Why::Answer(refusal), .. },
@@ -93,9 +93,9 @@ pub(crate) struct BestFailure(Option<(AttemptError, AttemptOutcome)>);
 
 impl BestFailure {
     /// Records a failure and returns the most informative one so far. Among equals, the latest wins.
-    pub(crate) fn record(&mut self, error: AttemptError, fate: AttemptOutcome) -> (AttemptError, AttemptOutcome) {
+    pub(crate) fn record(&mut self, error: AttemptError, outcome: AttemptOutcome) -> (AttemptError, AttemptOutcome) {
         let earlier = self.0.take().filter(|(best, _)| best.why.rank() > error.why.rank());
-        self.0.insert(earlier.unwrap_or((error, fate))).clone()
+        self.0.insert(earlier.unwrap_or((error, outcome))).clone()
     }
 }
 
@@ -144,14 +144,14 @@ mod tests {
     #[test]
     fn only_five_error_codes_are_retryable() {
         for &code in ErrorCode::ALL {
-            let fate = AttemptOutcome::from_status(&to_wire_error(&ApiError::from(code), "r-1"));
+            let outcome = AttemptOutcome::from_status(&to_wire_error(&ApiError::from(code), "r-1"));
             let expected = match code {
                 ErrorCode::ServiceUnavailable | ErrorCode::RequestTimeout | ErrorCode::KeyUnavailable => NOT_APPLIED,
                 ErrorCode::Throttling => AttemptOutcome::Throttled,
                 ErrorCode::OutcomeUnknown => TRANSIENT_INDETERMINATE,
                 _ => AttemptOutcome::Refused,
             };
-            assert_eq!(fate, expected, "{code:?}");
+            assert_eq!(outcome, expected, "{code:?}");
         }
     }
 

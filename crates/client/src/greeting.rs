@@ -121,9 +121,9 @@ mod tests {
         let mut greeted = exchange_preface(near).await.unwrap();
         greeted.write_all(&PREFACE[..10]).await.unwrap();
         greeted.write_all(&[&PREFACE[10..], b"request"].concat()).await.unwrap();
-        let mut answer = [0; 100];
-        greeted.read_exact(&mut answer).await.unwrap();
-        assert_eq!(answer, [7; 100]);
+        let mut response = [0; 100];
+        greeted.read_exact(&mut response).await.unwrap();
+        assert_eq!(response, [7; 100]);
         greeted.shutdown().await.unwrap();
         assert_eq!(node.await.unwrap(), b"request");
     }

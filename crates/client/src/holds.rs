@@ -64,10 +64,10 @@ impl Client {
     pub async fn try_rotations(&self) -> Result<RotationTrial, Error> {
         let (mut trial, mut from) = (RotationTrial::default(), 0);
         loop {
-            let answer = self.cluster.call_admin(RetryPolicy::Read, pb::TryRotationsRequest { from }).await?;
-            trial.tried += answer.tried;
-            trial.failures.extend(answer.failures.into_iter().map(|failed| (failed.secret, failed.why)));
-            match answer.next {
+            let response = self.cluster.call_admin(RetryPolicy::Read, pb::TryRotationsRequest { from }).await?;
+            trial.tried += response.tried;
+            trial.failures.extend(response.failures.into_iter().map(|failed| (failed.secret, failed.why)));
+            match response.next {
                 Some(next) if next > from => from = next,
                 _ => return Ok(trial),
             }
@@ -85,8 +85,8 @@ impl Client {
     }
 }
 
-fn hold(answer: pb::DescribeHoldResponse) -> ClusterHold {
-    let pb::DescribeHoldResponse { held, epoch, restored_ms, rival, due, due_count, rotating } = answer;
+fn hold(response: pb::DescribeHoldResponse) -> ClusterHold {
+    let pb::DescribeHoldResponse { held, epoch, restored_ms, rival, due, due_count, rotating } = response;
     let due = due.into_iter().map(|pb::DueDeletion { kind, name, due_ms }| DueDeletion { kind, name, due_ms });
     ClusterHold { held, epoch, restored_ms, rival, due: due.collect(), due_count, rotating }
 }

@@ -172,15 +172,15 @@ impl CacheEntry {
             sleep_until(last.began + pause).await;
         }
         let (turn, began) = (self.turns.fetch_add(1, Ordering::Relaxed) + 1, Instant::now());
-        let answer = cluster.call(RetryPolicy::Read, self.request.clone()).await.and_then(secret);
-        let result = self.store_response(answer, began);
+        let response = cluster.call(RetryPolicy::Read, self.request.clone()).await.and_then(secret);
+        let result = self.store_response(response, began);
         *last = Some(LastFetch { turn, began, result: result.clone() });
         result
     }
 
-    fn store_response(&self, answer: Result<Secret, Error>, began: Instant) -> Result<(), Error> {
+    fn store_response(&self, response: Result<Secret, Error>, began: Instant) -> Result<(), Error> {
         let mut result = Ok(());
-        self.known.send_if_modified(|known| match answer {
+        self.known.send_if_modified(|known| match response {
             Ok(secret) => {
                 known.schedule_fetch(if known.is_watched { WATCHED_POLL_INTERVAL } else { UNWATCHED_POLL_INTERVAL });
                 known.store_response(secret, began)
@@ -297,12 +297,12 @@ fn not_readable() -> Refusal {
 
 /// Returns true if the rejection means that access is denied or the value does not exist. Other rejections are treated
 /// like an outage.
-fn drops_value(refusal: &Refusal) -> bool {
+fn drops_value(rejection: &Refusal) -> bool {
     use ErrorCode::{InternalService, InvalidSignature, RequestTooLarge, Throttling};
-    match refusal.code {
+    match rejection.code {
         Some(InternalService | InvalidSignature | RequestTooLarge | Throttling) => false,
         Some(_) => true,
         // An unknown code with a request ID comes from a newer cluster. Without one, it comes from a proxy.
-        None => refusal.request_id.is_some(),
+        None => rejection.request_id.is_some(),
     }
 }

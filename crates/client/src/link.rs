@@ -55,8 +55,8 @@ pub(crate) async fn streaming(
     match link {
         Transport::Channel(channel) => {
             let mut grpc = ready(channel).await?;
-            let answer = grpc.server_streaming(request, PathAndQuery::from_static(path), PassthroughCodec).await?;
-            Ok(Box::pin(answer.into_inner()))
+            let response = grpc.server_streaming(request, PathAndQuery::from_static(path), PassthroughCodec).await?;
+            Ok(Box::pin(response.into_inner()))
         }
         Transport::Test(cluster) if path == crate::watch::PATH => cluster.watch(request),
         Transport::Test(_) => Err(Status::unimplemented("the test cluster does not support this method")),

@@ -41,8 +41,8 @@ impl Client {
     ) -> Result<RecoveredSecret, Error> {
         let (secret_id, client_request_token) = (secret_id.into(), new_token());
         let request = pb::RecoverSecretRequest { secret_id, at_ms, new_name, client_request_token };
-        let answer = self.cluster.call_backup_search(RetryPolicy::Idempotent, request).await?;
-        let pb::RecoverSecretResponse { arn, name, version_id, backup, backup_at_ms, policy_restored, .. } = answer;
+        let response = self.cluster.call_backup_search(RetryPolicy::Idempotent, request).await?;
+        let pb::RecoverSecretResponse { arn, name, version_id, backup, backup_at_ms, policy_restored, .. } = response;
         Ok(RecoveredSecret { arn, name, version_id, backup, backup_at_ms, policy_restored })
     }
 }

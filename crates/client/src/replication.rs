@@ -74,8 +74,8 @@ impl Client {
         // in the meantime.
         let repeat =
             if request.0.force_overwrite_replica_secret { RetryPolicy::Never } else { RetryPolicy::Idempotent };
-        let answer = self.cluster.call(repeat, request.0).await?;
-        let pb::ReplicateSecretToRegionsResponse { arn, replication_status, applied_index } = answer;
+        let response = self.cluster.call(repeat, request.0).await?;
+        let pb::ReplicateSecretToRegionsResponse { arn, replication_status, applied_index } = response;
         Ok(ReplicatedSecret { arn, replication_status: statuses(replication_status), applied_index })
     }
 
@@ -91,8 +91,8 @@ impl Client {
     ) -> Result<ReplicatedSecret, Error> {
         let remove_replica_regions = regions.into_iter().map(Into::into).collect();
         let message = pb::RemoveRegionsFromReplicationRequest { secret_id: secret_id.into(), remove_replica_regions };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        let pb::RemoveRegionsFromReplicationResponse { arn, replication_status, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        let pb::RemoveRegionsFromReplicationResponse { arn, replication_status, applied_index } = response;
         Ok(ReplicatedSecret { arn, replication_status: statuses(replication_status), applied_index })
     }
 
@@ -104,8 +104,8 @@ impl Client {
     /// unknown.
     pub async fn stop_replication_to_replica(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::StopReplicationToReplicaRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.arn)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.arn)
     }
 }
 

@@ -57,8 +57,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
     /// unknown.
     pub async fn put_resource_policy(&self, request: PutResourcePolicy) -> Result<ChangedSecret, Error> {
-        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
-        let pb::PutResourcePolicyResponse { arn, name, policy_name: _, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, request.0).await?;
+        let pb::PutResourcePolicyResponse { arn, name, policy_name: _, applied_index } = response;
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
@@ -68,8 +68,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn get_resource_policy(&self, secret_id: impl Into<String>) -> Result<ResourcePolicy, Error> {
         let message = pb::GetResourcePolicyRequest { secret_id: secret_id.into(), policy_name: None };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        let pb::GetResourcePolicyResponse { arn, name, resource_policy, policy_name: _, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
+        let pb::GetResourcePolicyResponse { arn, name, resource_policy, policy_name: _, applied_index } = response;
         Ok(ResourcePolicy { arn, name, resource_policy, applied_index })
     }
 
@@ -80,8 +80,8 @@ impl Client {
     /// unknown.
     pub async fn delete_resource_policy(&self, secret_id: impl Into<String>) -> Result<ChangedSecret, Error> {
         let message = pb::DeleteResourcePolicyRequest { secret_id: secret_id.into(), policy_name: None };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        let pb::DeleteResourcePolicyResponse { arn, name, policy_name: _, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        let pb::DeleteResourcePolicyResponse { arn, name, policy_name: _, applied_index } = response;
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
@@ -95,9 +95,9 @@ impl Client {
         resource_policy: impl Into<String>,
     ) -> Result<Vec<PolicyFinding>, Error> {
         let message = pb::ValidateResourcePolicyRequest { secret_id, resource_policy: resource_policy.into() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         let finding = |pb::ValidationError { check_name, error_message }| PolicyFinding { check_name, error_message };
-        Ok(answer.validation_errors.into_iter().map(finding).collect())
+        Ok(response.validation_errors.into_iter().map(finding).collect())
     }
 
     /// Lists a secret's policy names: `default` if it has a policy, otherwise none.
@@ -106,7 +106,7 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn list_resource_policies(&self, secret_id: impl Into<String>) -> Result<Vec<String>, Error> {
         let message = pb::ListResourcePoliciesRequest { secret_id: secret_id.into(), ..Default::default() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        Ok(answer.resource_policies.into_iter().map(|policy| policy.policy_name).collect())
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
+        Ok(response.resource_policies.into_iter().map(|policy| policy.policy_name).collect())
     }
 }

@@ -110,8 +110,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn rotate_secret(&self, request: RotateSecret) -> Result<RotatedSecret, Error> {
-        let answer = self.cluster.call(RetryPolicy::Idempotent, request.0).await?;
-        let pb::RotateSecretResponse { arn, name, version_id, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Idempotent, request.0).await?;
+        let pb::RotateSecretResponse { arn, name, version_id, applied_index } = response;
         Ok(RotatedSecret { arn, name, version_id, applied_index })
     }
 
@@ -123,8 +123,8 @@ impl Client {
     /// unknown.
     pub async fn cancel_rotate_secret(&self, secret_id: impl Into<String>) -> Result<RotatedSecret, Error> {
         let message = pb::CancelRotateSecretRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        let pb::CancelRotateSecretResponse { arn, name, version_id, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        let pb::CancelRotateSecretResponse { arn, name, version_id, applied_index } = response;
         Ok(RotatedSecret { arn, name, version_id, applied_index })
     }
 }

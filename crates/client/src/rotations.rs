@@ -189,16 +189,16 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn describe_rotation(&self, secret_id: impl Into<String>) -> Result<RotationReport, Error> {
         let message = pb::DescribeRotationRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(RotationReport {
-            arn: answer.arn,
-            name: answer.name,
-            enabled: answer.rotation_enabled,
-            lambda_arn: answer.rotation_lambda_arn,
-            last_rotated_date: optional_time(answer.last_rotated_date.as_ref()),
-            next_rotation_date: optional_time(answer.next_rotation_date.as_ref()),
-            pending_version_id: answer.pending_version_id,
-            progress: answer.progress.map(progress).transpose()?,
+            arn: response.arn,
+            name: response.name,
+            enabled: response.rotation_enabled,
+            lambda_arn: response.rotation_lambda_arn,
+            last_rotated_date: optional_time(response.last_rotated_date.as_ref()),
+            next_rotation_date: optional_time(response.next_rotation_date.as_ref()),
+            pending_version_id: response.pending_version_id,
+            progress: response.progress.map(progress).transpose()?,
         })
     }
 
@@ -209,8 +209,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It is rejected if there is no such rotation.
     pub async fn retry_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RetryRotationRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Idempotent, message).await?;
-        Ok(answer.version_id)
+        let response = self.cluster.call(RetryPolicy::Idempotent, message).await?;
+        Ok(response.version_id)
     }
 
     /// Rolls back an unfinished rotation: reinstates the AWSCURRENT value and abandons the pending version. Returns the
@@ -221,8 +221,8 @@ impl Client {
     /// not support rollback, and is not retried if its outcome is unknown.
     pub async fn roll_back_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RollBackRotationRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.version_id)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.version_id)
     }
 
     /// Registers a rotator and returns the ARN to pass as RotationLambdaARN. This operation is idempotent.
@@ -231,8 +231,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn create_rotator(&self, request: CreateRotator) -> Result<String, Error> {
         let message = pb::CreateRotatorRequest { rotator: Some(request.rotator), account_id: request.account_id };
-        let answer = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
-        Ok(answer.arn)
+        let response = self.cluster.call_admin(RetryPolicy::Idempotent, message).await?;
+        Ok(response.arn)
     }
 
     /// Lists an account's rotators in the region. `account_id` defaults to the caller's account.
@@ -241,8 +241,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn rotators(&self, account_id: Option<&str>) -> Result<Vec<RotatorDescription>, Error> {
         let message = pb::ListRotatorsRequest { account_id: account_id.map(str::to_owned) };
-        let answer = self.cluster.call_admin(RetryPolicy::Read, message).await?;
-        answer.rotators.into_iter().map(rotator_description).collect()
+        let response = self.cluster.call_admin(RetryPolicy::Read, message).await?;
+        response.rotators.into_iter().map(rotator_description).collect()
     }
 
     /// Tests a secret's current value with a rotator, without modifying anything. Returns the failure reason, or `None`
@@ -252,8 +252,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn test_rotator(&self, name: &str, secret_id: &str) -> Result<Option<String>, Error> {
         let message = pb::TestRotatorRequest { name: name.to_owned(), secret_id: secret_id.to_owned() };
-        let answer = self.cluster.call_admin(RetryPolicy::Read, message).await?;
-        Ok(answer.failure)
+        let response = self.cluster.call_admin(RetryPolicy::Read, message).await?;
+        Ok(response.failure)
     }
 
     /// Deletes a rotator. `account_id` defaults to the caller's account.

@@ -553,8 +553,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn get_secret_value(&self, request: impl Into<GetSecretValue>) -> Result<Secret, Error> {
-        let answer = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
-        secret(answer)
+        let response = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
+        secret(response)
     }
 
     /// Creates a secret.
@@ -562,8 +562,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_secret(&self, request: CreateSecret) -> Result<CreatedSecret, Error> {
-        let answer = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
-        let pb::CreateSecretResponse { arn, name, version_id, replication_status, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
+        let pb::CreateSecretResponse { arn, name, version_id, replication_status, applied_index } = response;
         let replication_status = statuses(replication_status);
         Ok(CreatedSecret { arn, name, version_id, replication_status, applied_index })
     }
@@ -573,8 +573,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn put_secret_value(&self, request: PutSecretValue) -> Result<SecretVersion, Error> {
-        let answer = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
-        let pb::PutSecretValueResponse { arn, name, version_id, version_stages, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Idempotent, request.message).await?;
+        let pb::PutSecretValueResponse { arn, name, version_id, version_stages, applied_index } = response;
         Ok(SecretVersion { arn, name, version_id, version_stages, applied_index })
     }
 
@@ -584,8 +584,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails.
     pub async fn describe_secret(&self, secret_id: impl Into<String>) -> Result<SecretDescription, Error> {
         let message = pb::DescribeSecretRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        description(answer.secret.ok_or(Error::Incomplete("secret"))?)
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
+        description(response.secret.ok_or(Error::Incomplete("secret"))?)
     }
 
     /// Returns one page of secrets.
@@ -593,9 +593,9 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn list_secrets(&self, request: ListSecrets) -> Result<SecretPage, Error> {
-        let answer = self.cluster.call(RetryPolicy::Read, request.0).await?;
-        let secrets = answer.secret_list.into_iter().map(description).collect::<Result<_, _>>()?;
-        Ok(SecretPage { secrets, next_token: answer.next_token, applied_index: answer.applied_index })
+        let response = self.cluster.call(RetryPolicy::Read, request.0).await?;
+        let secrets = response.secret_list.into_iter().map(description).collect::<Result<_, _>>()?;
+        Ok(SecretPage { secrets, next_token: response.next_token, applied_index: response.applied_index })
     }
 
     /// Deletes a secret. Pass a name or ARN for the default 30-day recovery window, or a [`DeleteSecret`] for other
@@ -605,8 +605,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
     /// unknown.
     pub async fn delete_secret(&self, request: impl Into<DeleteSecret>) -> Result<DeletedSecret, Error> {
-        let answer = self.cluster.call(RetryPolicy::Never, request.into().0).await?;
-        let pb::DeleteSecretResponse { arn, name, deletion_date, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, request.into().0).await?;
+        let pb::DeleteSecretResponse { arn, name, deletion_date, applied_index } = response;
         Ok(DeletedSecret { arn, name, deletion_date: time("deletion_date", deletion_date.as_ref())?, applied_index })
     }
 
@@ -615,8 +615,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails. An update without a value is not retried if its outcome is unknown.
     pub async fn update_secret(&self, request: UpdateSecret) -> Result<UpdatedSecret, Error> {
-        let answer = self.cluster.call(request.retry_policy(), request.message).await?;
-        let pb::UpdateSecretResponse { arn, name, version_id, applied_index } = answer;
+        let response = self.cluster.call(request.retry_policy(), request.message).await?;
+        let pb::UpdateSecretResponse { arn, name, version_id, applied_index } = response;
         Ok(UpdatedSecret { arn, name, version_id, applied_index })
     }
 
@@ -626,8 +626,8 @@ impl Client {
     /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
     /// unknown.
     pub async fn update_secret_version_stage(&self, request: UpdateSecretVersionStage) -> Result<ChangedSecret, Error> {
-        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
-        let pb::UpdateSecretVersionStageResponse { arn, name, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, request.0).await?;
+        let pb::UpdateSecretVersionStageResponse { arn, name, applied_index } = response;
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
@@ -640,8 +640,8 @@ impl Client {
         &self,
         request: impl Into<ListSecretVersionIds>,
     ) -> Result<VersionPage, Error> {
-        let answer = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
-        let pb::ListSecretVersionIdsResponse { arn, name, versions, next_token, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
+        let pb::ListSecretVersionIdsResponse { arn, name, versions, next_token, applied_index } = response;
         let versions = versions.into_iter().map(version).collect::<Result<_, _>>()?;
         Ok(VersionPage { arn, name, versions, next_token, applied_index })
     }
@@ -653,8 +653,8 @@ impl Client {
     /// unknown.
     pub async fn restore_secret(&self, secret_id: impl Into<String>) -> Result<ChangedSecret, Error> {
         let message = pb::RestoreSecretRequest { secret_id: secret_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        let pb::RestoreSecretResponse { arn, name, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        let pb::RestoreSecretResponse { arn, name, applied_index } = response;
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
@@ -671,8 +671,8 @@ impl Client {
     ) -> Result<u64, Error> {
         let tags = tags.into_iter().map(|(key, value)| pb::Tag { key: key.into(), value: value.into() }).collect();
         let message = pb::TagResourceRequest { secret_id: secret_id.into(), tags };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Removes the tags with the given keys from a secret. `secret_id` is a name or ARN. Returns the log index of the
@@ -688,8 +688,8 @@ impl Client {
     ) -> Result<u64, Error> {
         let tag_keys = tag_keys.into_iter().map(Into::into).collect();
         let message = pb::UntagResourceRequest { secret_id: secret_id.into(), tag_keys };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Generates a random password on the cluster. The password is not stored.
@@ -697,8 +697,8 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn get_random_password(&self, request: GetRandomPassword) -> Result<SecretValue, Error> {
-        let mut answer = self.cluster.call(RetryPolicy::Read, request.0).await?;
-        Ok(SecretValue::string(std::mem::take(&mut answer.random_password)))
+        let mut response = self.cluster.call(RetryPolicy::Read, request.0).await?;
+        Ok(SecretValue::string(std::mem::take(&mut response.random_password)))
     }
 }
 
@@ -710,20 +710,20 @@ pub(crate) fn new_token() -> String {
     Uuid::new_v4().to_string()
 }
 
-pub(crate) fn secret(mut answer: pb::GetSecretValueResponse) -> Result<Secret, Error> {
-    let value = match (answer.secret_string.take(), answer.secret_binary.take()) {
+pub(crate) fn secret(mut response: pb::GetSecretValueResponse) -> Result<Secret, Error> {
+    let value = match (response.secret_string.take(), response.secret_binary.take()) {
         (Some(text), _) => SecretValue::string(text),
         (None, Some(bytes)) => SecretValue::binary(bytes),
         (None, None) => return Err(Error::Incomplete("value")),
     };
     Ok(Secret {
-        arn: std::mem::take(&mut answer.arn),
-        name: std::mem::take(&mut answer.name),
-        version_id: std::mem::take(&mut answer.version_id),
-        version_stages: std::mem::take(&mut answer.version_stages),
-        created_date: time("created_date", answer.created_date.as_ref())?,
+        arn: std::mem::take(&mut response.arn),
+        name: std::mem::take(&mut response.name),
+        version_id: std::mem::take(&mut response.version_id),
+        version_stages: std::mem::take(&mut response.version_stages),
+        created_date: time("created_date", response.created_date.as_ref())?,
         value,
-        applied_index: answer.applied_index,
+        applied_index: response.applied_index,
     })
 }
 

@@ -184,25 +184,25 @@ impl TestCluster {
         if let Some(code) = stored.refusal {
             return Err(code);
         }
-        let answer = stored.respond(name, state.index);
+        let response = stored.respond(name, state.index);
         state.reads += 1;
-        Ok(answer)
+        Ok(response)
     }
 
     fn batch(&self, request: pb::BatchGetSecretValueRequest) -> pb::BatchGetSecretValueResponse {
-        let mut answer = pb::BatchGetSecretValueResponse { applied_index: self.lock().index, ..Default::default() };
+        let mut response = pb::BatchGetSecretValueResponse { applied_index: self.lock().index, ..Default::default() };
         for secret_id in request.secret_id_list {
             let request = pb::GetSecretValueRequest { secret_id, ..Default::default() };
             match self.get(&request) {
-                Ok(value) => answer.secret_values.push(value),
-                Err(code) => answer.errors.push(pb::BatchError {
+                Ok(value) => response.secret_values.push(value),
+                Err(code) => response.errors.push(pb::BatchError {
                     secret_id: request.secret_id,
                     error_code: code.aws_name().to_owned(),
                     message: code.default_message().to_owned(),
                 }),
             }
         }
-        answer
+        response
     }
 
     fn create(&self, mut request: pb::CreateSecretRequest) -> Result<pb::CreateSecretResponse, ErrorCode> {
@@ -314,17 +314,17 @@ impl State {
 
 impl StoredSecret {
     fn respond(&self, name: &str, applied_index: u64) -> pb::GetSecretValueResponse {
-        let mut answer = pb::GetSecretValueResponse::default();
+        let mut response = pb::GetSecretValueResponse::default();
         match self.value.expose_str() {
-            Some(text) => answer.secret_string = Some(text.to_owned()),
-            None => answer.secret_binary = Some(self.value.expose_bytes().to_vec()),
+            Some(text) => response.secret_string = Some(text.to_owned()),
+            None => response.secret_binary = Some(self.value.expose_bytes().to_vec()),
         }
-        (answer.arn, answer.name) = (arn(name), name.to_owned());
-        answer.version_id.clone_from(&self.version_id);
-        answer.version_stages = vec![CURRENT.to_owned()];
-        answer.created_date = Some(self.date);
-        answer.applied_index = applied_index;
-        answer
+        (response.arn, response.name) = (arn(name), name.to_owned());
+        response.version_id.clone_from(&self.version_id);
+        response.version_stages = vec![CURRENT.to_owned()];
+        response.created_date = Some(self.date);
+        response.applied_index = applied_index;
+        response
     }
 
     fn entry(&self, name: &str) -> pb::SecretEntry {
@@ -353,8 +353,8 @@ fn serve<M: Method + Default>(
     serve: impl FnOnce(M) -> Result<M::Response, ErrorCode>,
 ) -> Result<Bytes, Status> {
     let request = M::decode(message).map_err(|_| Status::invalid_argument("malformed request"))?;
-    let answer = serve(request).map_err(|code| to_wire_error(&code.into(), "test"))?;
-    Ok(Bytes::from(answer.encode_to_vec()))
+    let response = serve(request).map_err(|code| to_wire_error(&code.into(), "test"))?;
+    Ok(Bytes::from(response.encode_to_vec()))
 }
 
 /// The state of one watch, including the log index at which each reported secret last changed.

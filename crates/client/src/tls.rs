@@ -259,11 +259,11 @@ mod tests {
 
     use super::*;
 
-    /// Writes a certificate to `folder` and returns its key.
-    fn write(folder: &Path, name: &str) -> KeyPair {
+    /// Writes a certificate to `dir` and returns its key.
+    fn write(dir: &Path, name: &str) -> KeyPair {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new([name.to_owned()]).unwrap().self_signed(&key).unwrap();
-        fs::write(folder.join("client.pem"), certificate.pem()).unwrap();
+        fs::write(dir.join("client.pem"), certificate.pem()).unwrap();
         key
     }
 
@@ -273,9 +273,9 @@ mod tests {
 
     #[tokio::test]
     async fn renewed_files_apply_once_key_matches() {
-        let folder = tempfile::tempdir().unwrap();
-        let (certificate, key) = (folder.path().join("client.pem"), folder.path().join("client.key"));
-        fs::write(&key, write(folder.path(), "old").serialize_pem()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (certificate, key) = (dir.path().join("client.pem"), dir.path().join("client.key"));
+        fs::write(&key, write(dir.path(), "old").serialize_pem()).unwrap();
         let ca = Pem::from_bytes("CA", &fs::read(&certificate).unwrap());
         let identity = Some((file("client certificate", certificate.clone()), file("private key", key.clone())));
         let tls = Tls::new(TlsMaterial { ca, identity }).unwrap();
@@ -283,7 +283,7 @@ mod tests {
         // Unchanged files reuse the configuration, including its TLS session cache.
         assert!(Arc::ptr_eq(&first.pems, &tls.current().await.pems));
 
-        let renewed = write(folder.path(), "new");
+        let renewed = write(dir.path(), "new");
         let between = tls.current().await;
         assert!(Arc::ptr_eq(&first.pems, &between.pems));
         let unusable = between.unusable.unwrap();

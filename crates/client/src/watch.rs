@@ -267,8 +267,8 @@ impl WatchDriver {
         let message = Bytes::from(self.request.encode_to_vec());
         let request = self.cluster.request(endpoint, PATH, message, RetryPolicy::Read, &held);
         self.held = Some(held);
-        let begun = timeout_at(deadline, streaming(endpoint.link.clone(), PATH, request)).await;
-        begun.map_err(|_| StreamEnd::TimedOut)?.map_err(StreamEnd::Status)
+        let started = timeout_at(deadline, streaming(endpoint.link.clone(), PATH, request)).await;
+        started.map_err(|_| StreamEnd::TimedOut)?.map_err(StreamEnd::Status)
     }
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {

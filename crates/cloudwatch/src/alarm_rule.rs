@@ -244,7 +244,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_input_parses_or_reports_error(text in r#"(ALARM|OK|NOT|AND|OR|TRUE|[()" é\\])*"#) {
-            prop_assert!(parse(&text).map_or_else(|why| why.contains("AlarmRule"), |rule| rule.children().len() <= CHILDREN));
+            prop_assert!(parse(&text).map_or_else(|reason| reason.contains("AlarmRule"), |rule| rule.children().len() <= CHILDREN));
         }
     }
 }

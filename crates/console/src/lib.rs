@@ -72,7 +72,7 @@ impl Console {
             let console = console.clone();
             async move {
                 let mut response = match security::check_request(&console.settings, &request) {
-                    Some(refusal) => refusal,
+                    Some(rejection) => rejection,
                     None => Box::pin(pages::handle(&console, request)).await,
                 };
                 security::add_security_headers(&console.settings, response.headers_mut());

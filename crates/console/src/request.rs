@@ -151,8 +151,9 @@ pub(crate) const fn is_signed_out(error: &ApiError) -> bool {
 }
 
 /// Turns an error into a message for one section of a page. Errors from a missing or expired session are propagated.
-pub(crate) fn inline_error(answer: Result<Doc, ApiError>) -> Result<Doc, ApiError> {
-    answer.or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(Doc::Failed(error.message.into_owned())) })
+pub(crate) fn inline_error(response: Result<Doc, ApiError>) -> Result<Doc, ApiError> {
+    response
+        .or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(Doc::Failed(error.message.into_owned())) })
 }
 
 /// Generates an idempotency token, which makes a repeated click harmless.

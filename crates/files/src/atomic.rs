@@ -127,8 +127,8 @@ mod tests {
         fs::write(&path, "key").unwrap();
         for mode in [0o644, 0o640, 0o604, 0o620, 0o602] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
-            let refused = ensure_private(&path).unwrap_err().to_string();
-            assert!(refused.contains(&format!("chmod 600 {}", path.display())), "{refused}");
+            let rejected = ensure_private(&path).unwrap_err().to_string();
+            assert!(rejected.contains(&format!("chmod 600 {}", path.display())), "{rejected}");
         }
         for mode in [0o600, 0o400] {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();

@@ -28,9 +28,9 @@ pub fn user(id: u32) -> String {
 /// denied.
 pub fn explain_denied_access<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) -> Option<String> {
     let is_refused = |path: &Path, access| rustix::fs::access(path, access) == Err(Errno::ACCESS);
-    let refused: Vec<&Path> = paths.into_iter().filter(|path| is_refused(path, access)).collect();
+    let rejected: Vec<&Path> = paths.into_iter().filter(|path| is_refused(path, access)).collect();
     let own = effective_uid();
-    let first = refused.first()?;
+    let first = rejected.first()?;
     // An inaccessible parent directory denies access regardless of the file's mode.
     let shut: Option<PathBuf> = first
         .ancestors()
@@ -43,7 +43,7 @@ pub fn explain_denied_access<'a>(paths: impl IntoIterator<Item = &'a Path>, acce
         return Some(directory_advice(&dir, owner, own));
     }
     let owner = fs::metadata(first).map_or(own, |metadata| metadata.uid());
-    let of_owner = refused.into_iter().filter(|path| fs::metadata(path).is_ok_and(|metadata| metadata.uid() == owner));
+    let of_owner = rejected.into_iter().filter(|path| fs::metadata(path).is_ok_and(|metadata| metadata.uid() == owner));
     Some(ownership_advice(&of_owner.collect::<Vec<_>>(), owner, own))
 }
 

@@ -27,7 +27,7 @@ pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
         read_into(Vec::with_capacity(bytes.min(MAX_FILE_BYTES) + 1), file, MAX_FILE_BYTES)
     };
     read().with_context(|| match ownership::explain_denied_access([path], rustix::fs::Access::READ_OK) {
-        Some(refusal) => format!("cannot read {} ({refusal})", path.display()),
+        Some(rejection) => format!("cannot read {} ({rejection})", path.display()),
         None => format!("cannot read {}", path.display()),
     })
 }

@@ -46,10 +46,10 @@ async fn respond<U: BackupSource>(
 ) -> Result<Response<Messages>, Status> {
     let (Call { caller }, _) = Call::begin(request, use_cases.regions())?;
     let id = caller.request_id.clone();
-    let refused = move |error: ApiError| to_wire_error(&error, &id);
-    let BackupDownload { secrets, pieces } = use_cases.back_up(caller).await.map_err(&refused)?;
+    let rejected = move |error: ApiError| to_wire_error(&error, &id);
+    let BackupDownload { secrets, pieces } = use_cases.back_up(caller).await.map_err(&rejected)?;
     let message = move |piece| pb::CreateBackupResponse { secrets, piece };
-    let mut response = Response::new(pieces.map(move |piece| piece.map(message).map_err(&refused)).boxed());
+    let mut response = Response::new(pieces.map(move |piece| piece.map(message).map_err(&rejected)).boxed());
     response.extensions_mut().insert(UnboundedResponse);
     // The reader may be slow, such as a tape drive or a process behind a pipe.
     response.extensions_mut().insert(ExtraSendTime(limits::BACKUP_READ_TIMEOUT.saturating_sub(limits::SEND_TIMEOUT)));

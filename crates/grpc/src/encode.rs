@@ -26,8 +26,8 @@ impl PreparedResponse {
     /// # Errors
     /// InternalService if a secret string is not UTF-8, which should be impossible because it was validated before it
     /// was stored.
-    pub(crate) fn new(answer: ServiceResponse<Box<dyn Output>>, message: &'static Message) -> Result<Self, ApiError> {
-        let ServiceResponse { output, applied_index, .. } = answer;
+    pub(crate) fn new(response: ServiceResponse<Box<dyn Output>>, message: &'static Message) -> Result<Self, ApiError> {
+        let ServiceResponse { output, applied_index, .. } = response;
         let mut answered = Self { output, applied_index, message, length: 0 };
         let mut counted = Protobuf::default();
         answered.write_to(&mut counted);
@@ -64,9 +64,9 @@ impl Encoder for ResponseEncoder {
     type Item = PreparedResponse;
     type Error = Status;
 
-    fn encode(&mut self, answer: PreparedResponse, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        out.reserve(answer.length());
-        answer.write(out);
+    fn encode(&mut self, response: PreparedResponse, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        out.reserve(response.length());
+        response.write(out);
         Ok(())
     }
 }

@@ -63,8 +63,8 @@ pub fn has_service(name: &str) -> bool {
 
 fn handler_of<U: WatchSource + BackupSource>(use_cases: U) -> Handler {
     let reflection = Handler::from(reflection::add_services(Routes::default()).into_axum_router());
-    let front = Arc::new(GrpcFrontend { use_cases, reflection });
-    Handler::new(move |request| Box::pin(front.clone().serve(request)))
+    let frontend = Arc::new(GrpcFrontend { use_cases, reflection });
+    Handler::new(move |request| Box::pin(frontend.clone().serve(request)))
 }
 
 struct GrpcFrontend<U> {

@@ -319,24 +319,24 @@ impl Barrier {
         self.seal_with_prefix(&[], kind, key, plaintext)
     }
 
-    /// Like [`Self::seal`], but prepends `front` to the result unchanged.
-    pub fn seal_with_prefix(&self, front: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
-        self.seal_under(&self.active(), &random::bytes(), front, kind, key, plaintext)
+    /// Like [`Self::seal`], but prepends `frontend` to the result unchanged.
+    pub fn seal_with_prefix(&self, frontend: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
+        self.seal_under(&self.active(), &random::bytes(), frontend, kind, key, plaintext)
     }
 
     fn seal_under(
         &self,
         term: &Term,
         nonce: &[u8; NONCE_BYTES],
-        front: &[u8],
+        frontend: &[u8],
         kind: SealedKind,
         key: &[u8],
         plaintext: &[u8],
     ) -> Vec<u8> {
         term.sealed.fetch_add(1, Ordering::Relaxed);
-        let before = front.len() + HEADER_BYTES;
+        let before = frontend.len() + HEADER_BYTES;
         let mut sealed = Vec::with_capacity(before + plaintext.len() + TAG_BYTES);
-        sealed.extend_from_slice(front);
+        sealed.extend_from_slice(frontend);
         sealed.push(VERSION);
         sealed.extend_from_slice(&term.number.to_le_bytes());
         sealed.extend_from_slice(nonce);
@@ -529,13 +529,13 @@ mod tests {
         for bit in 0..sealed.len() * 8 {
             let mut changed = sealed.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
-            let refused = barrier.open(SealedKind::StateRecord, b"key", &changed).unwrap_err();
+            let rejected = barrier.open(SealedKind::StateRecord, b"key", &changed).unwrap_err();
             let fits = match bit / 8 {
-                0 => matches!(refused, OpenError::UnknownVersion(_)),
-                1..=4 => matches!(refused, OpenError::UnknownTerm(_)),
-                _ => refused == OpenError::NotAuthentic,
+                0 => matches!(rejected, OpenError::UnknownVersion(_)),
+                1..=4 => matches!(rejected, OpenError::UnknownTerm(_)),
+                _ => rejected == OpenError::NotAuthentic,
             };
-            assert!(fits, "bit {bit}: {refused}");
+            assert!(fits, "bit {bit}: {rejected}");
         }
     }
 
@@ -616,8 +616,8 @@ mod tests {
         assert_eq!((climber.terms(), climber.lacks_chain_tip(&chain)), (vec![1, 2, 3], Ok(false)));
         assert_eq!(climber.admit_chain(&chain[1..]), Err(OpenError::Malformed));
 
-        let stranger = Barrier::ephemeral(golden::CLUSTER);
-        assert_eq!(stranger.admit_successor(&to_second), Err(OpenError::NotAuthentic));
+        let outsider = Barrier::ephemeral(golden::CLUSTER);
+        assert_eq!(outsider.admit_successor(&to_second), Err(OpenError::NotAuthentic));
         let mut renumbered = to_second;
         renumbered[0] = 4;
         assert_eq!(old().admit_successor(&renumbered), Err(OpenError::NotAuthentic));

@@ -127,19 +127,19 @@ mod tests {
         let blob = material.encrypt(&context, &Plaintext::copy_from(b"value")).unwrap();
         assert_eq!(blob.len(), OVERHEAD_BYTES + 5);
         for bit in 0..blob.len() * 8 {
-            let refused = material.decrypt(&context, &flipped(&blob, bit)).unwrap_err();
+            let rejected = material.decrypt(&context, &flipped(&blob, bit)).unwrap_err();
             let cause = match bit / 8 {
                 0..PREFIX_BYTES => Cause::OtherKey,
                 PREFIX_BYTES..101 => Cause::Commitment,
                 _ => Cause::Tag,
             };
-            assert_eq!(refused, DecryptionError(cause), "bit {bit}");
+            assert_eq!(rejected, DecryptionError(cause), "bit {bit}");
         }
         for bit in 0..context.canonical().len() * 8 {
             let by = material.name();
             let changed = flipped(context.canonical(), bit);
-            let refused = committing_aead::open_blob(&by, material.secret(), &changed, &blob).unwrap_err();
-            assert_eq!(refused, DecryptionError(Cause::Commitment), "bit {bit} of the context");
+            let rejected = committing_aead::open_blob(&by, material.secret(), &changed, &blob).unwrap_err();
+            assert_eq!(rejected, DecryptionError(Cause::Commitment), "bit {bit} of the context");
         }
     }
 

@@ -300,8 +300,8 @@ mod tests {
             assert!(unwrap_key(&BY, &key, aad, &flipped(&blob, bit)).is_err(), "bit {bit} of the blob");
         }
         for bit in 0..aad.len() * 8 {
-            let refused = unwrap_key(&BY, &key, &flipped(aad, bit), &blob).unwrap_err();
-            assert_eq!(refused, DecryptionError(Cause::Commitment), "bit {bit} of the aad");
+            let rejected = unwrap_key(&BY, &key, &flipped(aad, bit), &blob).unwrap_err();
+            assert_eq!(rejected, DecryptionError(Cause::Commitment), "bit {bit} of the aad");
         }
     }
 
@@ -354,8 +354,8 @@ mod tests {
             SealingKey { id: *b"0123456789abcdeF", ..BY },
             SealingKey { number: 4, ..BY },
         ] {
-            let refused = unwrap_key(&other, &key, b"", &blob).unwrap_err();
-            assert_eq!(refused, DecryptionError(Cause::OtherKey), "{other:?}");
+            let rejected = unwrap_key(&other, &key, b"", &blob).unwrap_err();
+            assert_eq!(rejected, DecryptionError(Cause::OtherKey), "{other:?}");
         }
     }
 

@@ -199,8 +199,8 @@ mod tests {
             Barrier::from_first_term(ClusterId([2; 16]), 1, &term),
             Barrier::from_first_term(ClusterId([1; 16]), 2, &term),
         ] {
-            let refused = KeyMaterial::open(&other, golden::account(), golden::KEY, 3, &sealed).unwrap_err();
-            assert_eq!(refused, DecryptionError(Cause::OtherKey), "{other:?}");
+            let rejected = KeyMaterial::open(&other, golden::account(), golden::KEY, 3, &sealed).unwrap_err();
+            assert_eq!(rejected, DecryptionError(Cause::OtherKey), "{other:?}");
         }
         assert_eq!(KeyMaterial::open(&barrier, golden::account(), golden::KEY, 3, b"KS").unwrap_err().0, Cause::Format);
     }

@@ -285,8 +285,8 @@ mod tests {
             assert_eq!(opened.and_then(|keyfile| keyfile.health()).is_ok(), may, "mode {mode:o}");
         }
         for name in ["", ".", "..", "../root-key", "/etc/passwd", "a/b", "root-key/"] {
-            let refused = Keyfile::open_credential(dir.path(), name);
-            assert!(matches!(refused, Err(ProviderError::Unsafe { .. } | ProviderError::Io { .. })), "{name}");
+            let rejected = Keyfile::open_credential(dir.path(), name);
+            assert!(matches!(rejected, Err(ProviderError::Unsafe { .. } | ProviderError::Io { .. })), "{name}");
         }
     }
 
@@ -299,8 +299,8 @@ mod tests {
         if std::os::unix::fs::chown(&path, Some(65_534), None).is_err() {
             return;
         }
-        let refused = Keyfile::open(&path).unwrap_err().to_string();
-        assert!(refused.contains("belongs to another user") || refused.contains("could not open"), "{refused}");
+        let rejected = Keyfile::open(&path).unwrap_err().to_string();
+        assert!(rejected.contains("belongs to another user") || rejected.contains("could not open"), "{rejected}");
     }
 
     #[test]

@@ -279,12 +279,12 @@ impl Wrap {
         if wrapped.is_empty() || wrapped.len() > MAX_WRAP_BYTES {
             return Err(failed(ProviderError::Unavailable("its wrapped key must be 1 to 4096 bytes".to_owned())));
         }
-        let made = Self { name, added, wrapped };
-        let back = made.open(cluster, provider)?;
+        let created = Self { name, added, wrapped };
+        let back = created.open(cluster, provider)?;
         if !back.expose_secret().ct_eq(root.expose_secret()) {
             return Err(failed(ProviderError::Refused));
         }
-        Ok(made)
+        Ok(created)
     }
 
     fn open(&self, cluster: ClusterId, provider: &dyn RootKeyProvider) -> Result<RootKey, ProviderFailure> {

@@ -239,8 +239,9 @@ fn parse_header(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), P
 pub fn passphrase_cost(memory_mib: Option<u32>) -> Result<PassphraseCost, String> {
     let Some(memory_mib) = memory_mib else { return Ok(PassphraseCost::default()) };
     let bounds = PassphraseCost::MEMORY_MIB;
-    let refusal = || format!("the passphrase memory cost must be between {} and {} MiB", bounds.start(), bounds.end());
-    PassphraseCost::with_memory_mib(memory_mib).ok_or_else(refusal)
+    let rejection =
+        || format!("the passphrase memory cost must be between {} and {} MiB", bounds.start(), bounds.end());
+    PassphraseCost::with_memory_mib(memory_mib).ok_or_else(rejection)
 }
 
 #[cfg(test)]
@@ -308,8 +309,8 @@ mod tests {
         let short = passphrase("eleven char");
         assert!(matches!(short.wrap(&RootKey::generate(), b""), Err(ProviderError::Weak(_))));
         for length in [0, MAX_PASSPHRASE_BYTES + 1] {
-            let made = Passphrase::new("id", Zeroizing::new(vec![b'a'; length]), PassphraseCost::FLOOR);
-            assert!(matches!(made, Err(ProviderError::Weak(_))), "{length} bytes");
+            let created = Passphrase::new("id", Zeroizing::new(vec![b'a'; length]), PassphraseCost::FLOOR);
+            assert!(matches!(created, Err(ProviderError::Weak(_))), "{length} bytes");
         }
     }
 

@@ -34,9 +34,11 @@ mod tests {
 
     #[test]
     fn only_correct_password_verifies() {
-        let made = hash(b"correct horse").unwrap();
-        assert_ne!(Some(&made), hash(b"correct horse").as_ref());
-        assert!(verify(b"correct horse", Some(&made)));
-        assert!(!verify(b"correct horsf", Some(&made)) && !verify(b"correct horse", None) && !verify(b"", Some(&[])));
+        let created = hash(b"correct horse").unwrap();
+        assert_ne!(Some(&created), hash(b"correct horse").as_ref());
+        assert!(verify(b"correct horse", Some(&created)));
+        assert!(
+            !verify(b"correct horsf", Some(&created)) && !verify(b"correct horse", None) && !verify(b"", Some(&[]))
+        );
     }
 }

@@ -132,7 +132,7 @@ impl Pkcs11 {
         let state = self.pin_state();
         let answered = match child.call(request, self.config.timeout) {
             Ok(HelperResponse::PinRefused) => Err(self.record_pin_rejection(state?)),
-            Ok(answer) => self.interpret_response(answer),
+            Ok(response) => self.interpret_response(response),
             Err(error) => Err(error),
         };
         // After any helper failure, the next use starts a new helper.
@@ -167,8 +167,8 @@ impl Pkcs11 {
         }
     }
 
-    fn interpret_response(&self, answer: HelperResponse) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
-        match answer {
+    fn interpret_response(&self, response: HelperResponse) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+        match response {
             HelperResponse::Done(body) => Ok(body),
             HelperResponse::Refused => Err(ProviderError::Refused),
             HelperResponse::PinRefused => Err(self.pin_rejected_error()),
@@ -221,8 +221,8 @@ impl RootKeyProvider for Pkcs11 {
 
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let wrapping = random::key();
-        let answer = self.call(&Request::Encrypt { aad: &token_aad(aad), plaintext: wrapping.expose_secret() })?;
-        let mut reader = Reader::new(&answer);
+        let response = self.call(&Request::Encrypt { aad: &token_aad(aad), plaintext: wrapping.expose_secret() })?;
+        let mut reader = Reader::new(&response);
         let iv = reader.prefixed().filter(|iv| (1..=MAX_IV_BYTES).contains(&iv.len()));
         let iv = iv.ok_or_else(|| unavailable("the token returned no IV"))?;
         let encrypted = reader.rest();
@@ -295,8 +295,8 @@ fn token_aad(aad: &[u8]) -> Vec<u8> {
     [AAD_LABEL, &Sha256::digest(aad)].concat()
 }
 
-fn unavailable(why: &str) -> ProviderError {
-    ProviderError::Unavailable(why.to_owned())
+fn unavailable(reason: &str) -> ProviderError {
+    ProviderError::Unavailable(reason.to_owned())
 }
 
 /// The helper process, which is killed on drop.

@@ -342,8 +342,8 @@ mod tests {
         let mut mixed = picked(&shares, &[0, 1]);
         mixed.push(strange[3].duplicate());
         let (found, expected) = (strange[0].set, shares[0].set);
-        let refused = Shamir::from_shares(mixed, Some(expected)).unwrap_err();
-        assert_eq!(refused, ShareError::WrongSet { index: 4, found, expected });
+        let rejected = Shamir::from_shares(mixed, Some(expected)).unwrap_err();
+        assert_eq!(rejected, ShareError::WrongSet { index: 4, found, expected });
 
         let twice = Shamir::from_shares(picked(&shares, &[4, 1, 4]), None).unwrap_err();
         assert_eq!(twice, ShareError::Duplicate { index: 5 });
@@ -351,8 +351,8 @@ mod tests {
         let mut forged = picked(&shares, &[0, 1, 2, 3]);
         forged[3].secret = random::key();
         let given = Shamir::from_shares(forged, None).unwrap();
-        let refused = given.unwrap(&wrap, b"aad").unwrap_err();
-        assert!(matches!(refused, ProviderError::Shares(ShareError::Forged { index: 4 })), "{refused}");
+        let rejected = given.unwrap(&wrap, b"aad").unwrap_err();
+        assert!(matches!(rejected, ProviderError::Shares(ShareError::Forged { index: 4 })), "{rejected}");
 
         let mut other_numbers = picked(&shares, &[0, 1]);
         other_numbers[1].threshold = 2;
@@ -360,8 +360,8 @@ mod tests {
         // All shares forged consistently, to claim a lower threshold than the real one.
         let mut fewer = picked(&shares, &[0, 1]);
         fewer.iter_mut().for_each(|share| share.threshold = 2);
-        let refused = Shamir::from_shares(fewer, None).unwrap().unwrap(&wrap, b"aad").unwrap_err();
-        assert!(matches!(refused, ProviderError::Shares(ShareError::Forged { index: 1 })), "{refused}");
+        let rejected = Shamir::from_shares(fewer, None).unwrap().unwrap(&wrap, b"aad").unwrap_err();
+        assert!(matches!(rejected, ProviderError::Shares(ShareError::Forged { index: 1 })), "{rejected}");
     }
 
     #[test]
@@ -370,9 +370,9 @@ mod tests {
         let mut texts: Vec<String> = shares.iter().map(|share| share.to_text().to_string()).collect();
         let last = texts[1].pop().unwrap();
         texts[1].push(if last == '0' { '1' } else { '0' });
-        let refused = Shamir::from_texts(&texts[..3], None).unwrap_err();
-        assert_eq!(refused, ShareError::Format { place: 2, source: ShareFormatError::Checksum });
-        assert!(refused.to_string().starts_with("share number 2 of those given"), "{refused}");
+        let rejected = Shamir::from_texts(&texts[..3], None).unwrap_err();
+        assert_eq!(rejected, ShareError::Format { place: 2, source: ShareFormatError::Checksum });
+        assert!(rejected.to_string().starts_with("share number 2 of those given"), "{rejected}");
         assert!(Shamir::from_texts(&texts[2..], Some(shares[0].set)).is_ok());
     }
 
@@ -417,8 +417,8 @@ mod tests {
             assert!(wrong, "{index}");
         }
         let (_, strangers) = Shamir::generate(3, 5).unwrap();
-        let refused = strangers[1].check(&keyring);
-        assert!(matches!(refused, Err(ProviderError::Shares(ShareError::NoSuchSet { index: 2, .. }))));
+        let rejected = strangers[1].check(&keyring);
+        assert!(matches!(rejected, Err(ProviderError::Shares(ShareError::NoSuchSet { index: 2, .. }))));
         // An index beyond the real share count.
         let beyond = Share { index: 6, count: 6, ..shares[0].duplicate() };
         assert!(beyond.check(&keyring).is_err());

@@ -127,8 +127,8 @@ fn with_key<T>(
     info: &[u8],
     lend: impl FnOnce(&[u8; 32], &[u8; NONCE_BYTES]) -> T,
 ) -> Result<T, TransferRefused> {
-    let refused = TransferRefused("the public key is invalid");
-    agree_ephemeral(private, UnparsedPublicKey::new(&X25519, theirs), refused, |shared| {
+    let rejected = TransferRefused("the public key is invalid");
+    agree_ephemeral(private, UnparsedPublicKey::new(&X25519, theirs), rejected, |shared| {
         let mut okm = Zeroizing::new([0; 32 + NONCE_BYTES]);
         Hkdf::<Sha256>::new(None, shared).expand(info, okm.as_mut_slice()).expect("HKDF expands to 56 bytes");
         let (key, nonce) = okm.split_first_chunk::<32>().expect("the HKDF output is 56 bytes");
@@ -184,14 +184,14 @@ mod tests {
     #[test]
     fn wrong_key_cluster_or_binding_is_rejected() {
         let giving = giving();
-        let refused = TransferRefused("it is not authentic");
+        let rejected = TransferRefused("it is not authentic");
         let (key, other) = (TransferKey::generate(), TransferKey::generate());
         let transfer = giving.seal_for(key.public(), b"binding").unwrap();
-        assert_eq!(other.open(CLUSTER, b"binding", &transfer).unwrap_err(), refused);
-        assert_eq!(key.open(CLUSTER, b"bindinh", &transfer).unwrap_err(), refused);
+        assert_eq!(other.open(CLUSTER, b"binding", &transfer).unwrap_err(), rejected);
+        assert_eq!(key.open(CLUSTER, b"bindinh", &transfer).unwrap_err(), rejected);
         let key = TransferKey::generate();
         let transfer = giving.seal_for(key.public(), b"").unwrap();
-        assert_eq!(key.open(ClusterId([8; 16]), b"", &transfer).unwrap_err(), refused);
+        assert_eq!(key.open(ClusterId([8; 16]), b"", &transfer).unwrap_err(), rejected);
     }
 
     #[test]

@@ -38,12 +38,12 @@ impl SoftHsm {
         let configuration = format!("directories.tokendir = {}\nlog.level = ERROR\n", hsm.tokens().display());
         fs::write(hsm.configuration(), configuration).unwrap();
         hsm.write_pin(PIN);
-        let made = Command::new("softhsm2-util")
+        let created = Command::new("softhsm2-util")
             .args(["--init-token", "--free", "--label", TOKEN, "--so-pin", "abcdef654321", "--pin", PIN])
             .env("SOFTHSM2_CONF", hsm.configuration())
             .output()
             .unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
         hsm
     }
 
@@ -179,8 +179,8 @@ fn wrong_pin_is_tried_once() {
     hsm.write_pin("000000");
     let provider = hsm.provider("root");
     for _ in 0..2 {
-        let refused = provider.health().unwrap_err().to_string();
-        assert!(refused.contains("holds a PIN that the token refused"), "{refused}");
+        let rejected = provider.health().unwrap_err().to_string();
+        assert!(rejected.contains("holds a PIN that the token refused"), "{rejected}");
     }
     hsm.write_pin(PIN);
     provider.health().unwrap();
@@ -200,11 +200,11 @@ fn missing_token_falls_back_to_other_provider() {
     fs::create_dir(hsm.tokens()).unwrap();
 
     let provider = hsm.provider("root");
-    let refused = keyring.unseal(&[&provider]).unwrap_err();
-    assert!(matches!(refused, UnsealError::Providers(_)));
-    let refused = refused.to_string();
-    assert!(refused.contains("pkcs11 provider pkcs11-conclave test/root failed"), "{refused}");
-    assert!(refused.ends_with("token conclave test is not there"), "{refused}");
+    let rejected = keyring.unseal(&[&provider]).unwrap_err();
+    assert!(matches!(rejected, UnsealError::Providers(_)));
+    let rejected = rejected.to_string();
+    assert!(rejected.contains("pkcs11 provider pkcs11-conclave test/root failed"), "{rejected}");
+    assert!(rejected.ends_with("token conclave test is not there"), "{rejected}");
 
     let second = keyring.unseal(&[&provider, &keyfile]).unwrap();
     assert_eq!(second.opened_by, ProviderName::of(&keyfile));

@@ -45,8 +45,8 @@ impl WrongServer {
         None
     }
 
-    fn from_certificate_error(refusal: &CertificateError) -> Option<Self> {
-        match refusal {
+    fn from_certificate_error(rejection: &CertificateError) -> Option<Self> {
+        match rejection {
             CertificateError::UnknownIssuer => Some(Self::UnknownCa),
             CertificateError::Other(OtherError(why)) => match why.downcast_ref::<UntrustedNodeCa>() {
                 Some(untrusted) => Some(Self::UntrustedCa(untrusted.clone())),
@@ -65,9 +65,9 @@ mod tests {
 
     #[test]
     fn certificate_error_is_found_inside_io_errors() {
-        let of = |refusal: CertificateError| {
-            let refused = io::Error::new(io::ErrorKind::InvalidData, rustls::Error::InvalidCertificate(refusal));
-            WrongServer::of(&io::Error::other(refused))
+        let of = |rejection: CertificateError| {
+            let rejected = io::Error::new(io::ErrorKind::InvalidData, rustls::Error::InvalidCertificate(rejection));
+            WrongServer::of(&io::Error::other(rejected))
         };
         let identity = |error: IdentityError| CertificateError::Other(OtherError(Arc::new(error)));
         assert_eq!(of(CertificateError::UnknownIssuer), Some(WrongServer::UnknownCa));

@@ -467,11 +467,11 @@ mod tests {
         let dialer = PeerDialer::new(roots, &node.certificate, &node.key, CLUSTER).unwrap();
         let signature = dialer.sign(b"message").unwrap();
         let leaf = certificates(&node.certificate, "certificate").unwrap().remove(0);
-        let stranger = ca.issue_node(CLUSTER, NodeId(2), &[], now).unwrap();
-        let stranger = certificates(&stranger.certificate, "certificate").unwrap().remove(0);
+        let outsider = ca.issue_node(CLUSTER, NodeId(2), &[], now).unwrap();
+        let outsider = certificates(&outsider.certificate, "certificate").unwrap().remove(0);
         assert!(verify_node_signature(&leaf, b"message", &signature));
         assert!(!verify_node_signature(&leaf, b"massage", &signature));
-        assert!(!verify_node_signature(&stranger, b"message", &signature));
+        assert!(!verify_node_signature(&outsider, b"message", &signature));
 
         let other = ClusterId([8; 16]);
         let error = peer_server_config(roots, &node.certificate, &node.key, other).unwrap_err();

@@ -335,7 +335,7 @@ async fn peer_port_accepts_only_cluster_nodes() {
 
     let now = SystemTime::now();
     let nodes = &pki.nodes;
-    let refused = [
+    let rejected = [
         ("no certificate", None),
         ("a client", Some(pki.client())),
         ("a node of another authority", Some(Pki::new().node(2))),
@@ -345,7 +345,7 @@ async fn peer_port_accepts_only_cluster_nodes() {
         ("an expired node", Some(nodes.issue_node(CLUSTER, NodeId(2), &[], now - 2 * YEAR).unwrap())),
         ("a node of next year", Some(nodes.issue_node(CLUSTER, NodeId(2), &[], now + YEAR).unwrap())),
     ];
-    for (count, (what, certificate)) in (1..).zip(&refused) {
+    for (count, (what, certificate)) in (1..).zip(&rejected) {
         let mut config = (*dial(nodes, certificate.as_ref())).clone();
         config.alpn_protocols = vec![b"h2".to_vec()];
         let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), Arc::new(config));
@@ -390,12 +390,12 @@ async fn client_port_rejects_non_client_certificates() {
     let stats = server.handle.stats().clone();
     let now = SystemTime::now();
     let clients = &pki.clients;
-    let refused = [
+    let rejected = [
         ("a node", pki.node(2)),
         ("a client of another authority", Pki::new().client()),
         ("a server", clients.issue_server(&hosts(), now).unwrap()),
     ];
-    for (count, (what, certificate)) in (1..).zip(&refused) {
+    for (count, (what, certificate)) in (1..).zip(&rejected) {
         send_once(server.address, &dial(clients, Some(certificate))).await.expect_err(what);
         eventually(|| stats.failed_handshakes() >= count).await;
     }
@@ -674,9 +674,9 @@ async fn send_whole(server: SocketAddr, config: &ClientConfig, head: &str, rest:
     for _ in 0..rest / piece.len() {
         stream.write_all(&piece).await.unwrap();
     }
-    let mut answer = vec![0; 64];
-    let length = timeout(EVENT_TIMEOUT, stream.read(&mut answer)).await.unwrap().unwrap();
-    String::from_utf8_lossy(&answer[..length]).into_owned()
+    let mut response = vec![0; 64];
+    let length = timeout(EVENT_TIMEOUT, stream.read(&mut response)).await.unwrap().unwrap();
+    String::from_utf8_lossy(&response[..length]).into_owned()
 }
 
 #[tokio::test]
@@ -685,12 +685,12 @@ async fn oversized_request_still_gets_response() {
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
     let headers = "POST /who HTTP/1.1\r\nhost: localhost\r\nx-long: ";
-    let answer = send_whole(server.address, &config, headers, LARGE_BYTES).await;
-    assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
+    let response = send_whole(server.address, &config, headers, LARGE_BYTES).await;
+    assert!(response.starts_with("HTTP/1.1 431 "), "{response}");
     // The server neither reads this body nor waits for it to finish.
     let body = format!("GET /who HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", 2 * LARGE_BYTES);
-    let answer = send_whole(server.address, &config, &body, LARGE_BYTES).await;
-    assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+    let response = send_whole(server.address, &config, &body, LARGE_BYTES).await;
+    assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     timeout(EVENT_TIMEOUT, eventually(|| server.handle.stats().connections() == 0)).await.unwrap();
 }
 
@@ -736,8 +736,8 @@ async fn retired_node_refuses_standard_grpc_clients() {
     server.retired.cancel();
     let leave = async { while call(others.clone()).await.is_ok() {} };
     timeout(EVENT_TIMEOUT, leave).await.expect("the connection stays open");
-    let refused = call(others).await.unwrap_err();
-    assert!(causes(&refused).contains("NoApplicationProtocol"), "{}", causes(&refused));
+    let rejected = call(others).await.unwrap_err();
+    assert!(causes(&rejected).contains("NoApplicationProtocol"), "{}", causes(&rejected));
     // The first call may race with the old connection closing.
     let _ended = call(own.clone()).await;
     for _ in 0..2 {
@@ -841,8 +841,8 @@ async fn keep_alive_fails_call_on_dead_link() {
     timeout(EVENT_TIMEOUT, server.entered.notified()).await.unwrap();
     cut.notify_one();
     let bound = connect::PEER_KEEP_ALIVE_INTERVAL + connect::PEER_KEEP_ALIVE_TIMEOUT + Duration::from_secs(3);
-    let answer = timeout(bound, call).await.expect("the call outlived the keep-alive");
-    answer.unwrap().unwrap_err();
+    let response = timeout(bound, call).await.expect("the call outlived the keep-alive");
+    response.unwrap().unwrap_err();
 }
 
 /// Sends the channel binding and accepts a peer that has the same one.
@@ -900,8 +900,8 @@ async fn peer_exchange_is_bound_to_its_connection() {
     let good = channel(None);
     assert_eq!(call(good.clone()).await.unwrap(), "Term(7)");
     let of_another = binding.lock().unwrap().clone();
-    for refused in [of_another, Vec::new(), vec![0; EXCHANGE_MESSAGE_BYTES + 1]] {
-        call(channel(Some(refused))).await.unwrap_err();
+    for rejected in [of_another, Vec::new(), vec![0; EXCHANGE_MESSAGE_BYTES + 1]] {
+        call(channel(Some(rejected))).await.unwrap_err();
     }
     // One client sends nothing, and another starts HTTP/2 immediately.
     let silent = tls_stream_with(address.parse().unwrap(), &config, vec![b"h2".to_vec()]).await.unwrap();

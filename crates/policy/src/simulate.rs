@@ -283,7 +283,7 @@ impl<'a> PreparedSimulation<'_, 'a> {
             ..Layers::default()
         };
         let asked = Some(resource).filter(|resource| *resource != "*");
-        let why = explain(&self.subject, action, asked, &self.context, &layers);
+        let reason = explain(&self.subject, action, asked, &self.context, &layers);
         let allowed_by_boundary = self.simulation.boundary.map(|_| {
             let request = request(&self.subject, action, asked, &self.context, &layers);
             request.is_some_and(|request| {
@@ -294,21 +294,21 @@ impl<'a> PreparedSimulation<'_, 'a> {
         EvaluationResult {
             action,
             resource,
-            decision: self.reborrow_decision(&why.decision),
-            matched: self.deciding_statements(&why),
-            missing_context_values: why.missing_keys,
+            decision: self.reborrow_decision(&reason.decision),
+            matched: self.deciding_statements(&reason),
+            missing_context_values: reason.missing_keys,
             allowed_by_boundary,
         }
     }
 
-    fn deciding_statements(&self, why: &Explanation<'_>) -> Vec<MatchedStatement<'a>> {
-        let wanted = match why.decision.effect {
+    fn deciding_statements(&self, reason: &Explanation<'_>) -> Vec<MatchedStatement<'a>> {
+        let wanted = match reason.decision.effect {
             Outcome::Allow => Effect::Allow,
             Outcome::ExplicitDeny => Effect::Deny,
             Outcome::ImplicitDeny => return Vec::new(),
         };
         let decides = |layer| wanted == Effect::Deny || layer != Layer::Boundary;
-        let deciding = why.matched.iter().filter(|matched| matched.effect == wanted && decides(matched.layer));
+        let deciding = reason.matched.iter().filter(|matched| matched.effect == wanted && decides(matched.layer));
         deciding
             .filter_map(|matched| self.statement(matched.layer, matched.statement.policy, matched.statement.statement))
             .collect()

@@ -184,8 +184,8 @@ mod tests {
         let url = format!("http://{}/", server.local_addr().unwrap()).parse().unwrap();
         let tls = Arc::new(Roots::read(None).unwrap().tls(&[]).unwrap());
         assert!(connect(&url, &tls, &DefaultEgress).await.is_ok());
-        let Err(refused) = connect(&url, &tls, &DenyAll).await else { panic!("it was called") };
-        assert_eq!(refused.kind(), io::ErrorKind::PermissionDenied, "{refused}");
+        let Err(rejected) = connect(&url, &tls, &DenyAll).await else { panic!("it was called") };
+        assert_eq!(rejected.kind(), io::ErrorKind::PermissionDenied, "{rejected}");
     }
 
     #[test]

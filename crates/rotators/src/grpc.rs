@@ -50,11 +50,11 @@ impl Rotator for Service {
             rotation_token: rotation_token(invocation),
         };
         Box::pin(async move {
-            let answer = RotatorClient::new(self.channel.clone()).rotate(request).await;
+            let response = RotatorClient::new(self.channel.clone()).rotate(request).await;
             // Drop the status message, which may reveal what the service tried. It belongs in the service's own log.
             let failed =
                 |status: Status| Failure::new(format_args!("the service at {} answered {:?}", self.url, status.code()));
-            answer.map(drop).map_err(failed)
+            response.map(drop).map_err(failed)
         })
     }
 }

@@ -49,9 +49,9 @@ impl Function {
     }
 
     async fn call(&self, event: &Value) -> Result<(), Failure> {
-        let answer = self.send(event, None).await?;
-        check_response(&answer)?;
-        if answer.is_empty() && self.path().ends_with(EMULATOR_PATH) {
+        let response = self.send(event, None).await?;
+        check_response(&response)?;
+        if response.is_empty() && self.path().ends_with(EMULATOR_PATH) {
             self.ensure_exits_are_reported(event).await
         } else {
             Ok(())
@@ -62,8 +62,8 @@ impl Function {
     ///
     /// A new emulator rejects the probe. An old one repeats the step, which the function must tolerate.
     async fn ensure_exits_are_reported(&self, event: &Value) -> Result<(), Failure> {
-        let answer = self.send(event, Some((CLIENT_CONTEXT, "?"))).await?;
-        if answer.status == StatusCode::INTERNAL_SERVER_ERROR {
+        let response = self.send(event, Some((CLIENT_CONTEXT, "?"))).await?;
+        if response.status == StatusCode::INTERNAL_SERVER_ERROR {
             return Ok(());
         }
         Err(Failure::new(
@@ -86,17 +86,17 @@ impl Function {
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(socket)).await.map_err(|error| unreachable(&error))?;
         let connection = tokio::spawn(connection);
-        let answer = async {
-            let answer = sender.send_request(self.request(event, header)?).await;
-            let (head, body) = answer.map_err(|error| unreachable(&error))?.into_parts();
+        let response = async {
+            let response = sender.send_request(self.request(event, header)?).await;
+            let (head, body) = response.map_err(|error| unreachable(&error))?.into_parts();
             let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
             let body =
                 body.map_err(|error| Failure::new(format_args!("the function's answer was cut off: {error}")))?;
             Ok(InvokeResponse { status: head.status, headers: head.headers, body: body.to_bytes() })
         };
-        let answer = answer.await;
+        let response = response.await;
         connection.abort();
-        answer
+        response
     }
 
     fn path(&self) -> &str {
@@ -149,22 +149,22 @@ pub(crate) fn rotation_token(invocation: &Invocation) -> String {
 ///
 /// Only the error type is reported. A function's output may reveal what it tried, and callers who can see a rotation
 /// failure may not be allowed to read the secret.
-fn check_response(answer: &InvokeResponse) -> Result<(), Failure> {
-    let text = String::from_utf8_lossy(&answer.body);
+fn check_response(response: &InvokeResponse) -> Result<(), Failure> {
+    let text = String::from_utf8_lossy(&response.body);
     let said = serde_json::from_str::<Value>(&text).ok();
     let error = said.as_ref().and_then(|said| said.get("errorMessage"));
     if text.starts_with(TIMED_OUT) || error.and_then(Value::as_str).is_some_and(|said| said.contains(TIMED_OUT)) {
         return Err(Failure::new("the function's own time was up"));
     }
-    if error.is_some() || answer.headers.contains_key("X-Amz-Function-Error") {
+    if error.is_some() || response.headers.contains_key("X-Amz-Function-Error") {
         let kind = said.as_ref().and_then(|said| said.get("errorType")?.as_str()).filter(|kind| is_error_type(kind));
         let kind = kind.map(|kind| format!(" with {kind}")).unwrap_or_default();
         return Err(Failure::new(format_args!("the function has failed{kind}: its own log says why")));
     }
-    if !answer.status.is_success() {
-        return Err(Failure::new(format_args!("the function's server answered {}", answer.status)));
+    if !response.status.is_success() {
+        return Err(Failure::new(format_args!("the function's server answered {}", response.status)));
     }
-    if said.is_none() && !answer.is_empty() {
+    if said.is_none() && !response.is_empty() {
         return Err(Failure::new("the function has failed: its own log says why"));
     }
     Ok(())

@@ -214,8 +214,8 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Upstream, ga
             Ok(server) => _ = passing.spawn(forward(driver, server, gate.clone())),
             // Dropping the driver's socket signals that the server is unavailable.
             Err(error) => {
-                let mut refusal = findings.refusal.lock().unwrap_or_else(PoisonError::into_inner);
-                refusal.get_or_insert_with(|| (error.kind(), crate::connection::error_chain(&error)));
+                let mut rejection = findings.refusal.lock().unwrap_or_else(PoisonError::into_inner);
+                rejection.get_or_insert_with(|| (error.kind(), crate::connection::error_chain(&error)));
             }
         }
     }

@@ -134,8 +134,8 @@ impl Child {
             match ChildMessage::decode(&frame).ok_or(std::io::ErrorKind::InvalidData)? {
                 ChildMessage::Done(done) => return Ok(done),
                 ChildMessage::StoreRequest(ask) => {
-                    let answer = serve_request(ask, invocation.step, store).await;
-                    protocol::write_frame(&mut self.requests, &answer.encode(), protocol::FRAME_BYTES).await?;
+                    let response = serve_request(ask, invocation.step, store).await;
+                    protocol::write_frame(&mut self.requests, &response.encode(), protocol::FRAME_BYTES).await?;
                 }
             }
         }
@@ -195,12 +195,12 @@ mod tests {
     struct RecordingStore(Mutex<Vec<&'static str>>);
 
     impl RecordingStore {
-        fn note<T>(&self, what: &'static str, answer: T) -> RotationFuture<'_, T>
+        fn note<T>(&self, what: &'static str, response: T) -> RotationFuture<'_, T>
         where
             T: Send + 'static,
         {
             self.0.lock().unwrap().push(what);
-            Box::pin(async { Ok(answer) })
+            Box::pin(async { Ok(response) })
         }
     }
 

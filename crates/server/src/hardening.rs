@@ -18,8 +18,8 @@ fn defer_warning(what: String) {
 
 /// Logs the buffered hardening warnings.
 pub(crate) fn log_pending_warnings() {
-    for refusal in PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
-        tracing::warn!("{refusal}");
+    for rejection in PENDING_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        tracing::warn!("{rejection}");
     }
 }
 

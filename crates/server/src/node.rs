@@ -145,10 +145,10 @@ async fn open(
     };
     let barrier = match attempt {
         Ok(barrier) => barrier,
-        Err(why) => {
+        Err(reason) => {
             client_port = client_port.listen().context(CLIENT_PORT)?;
             peer_port = peer_port.listen().context(PEER_PORT)?;
-            match sealed::wait(config, &tls, (&client_port, &peer_port), why, signals).await? {
+            match sealed::wait(config, &tls, (&client_port, &peer_port), reason, signals).await? {
                 Some(barrier) => barrier,
                 None => return Ok(None),
             }

@@ -130,8 +130,8 @@ impl State {
     /// A secret's last change is not before its creation, and nothing was created after log time. A promoted replica
     /// may be newer than the versions that it inherited.
     fn check_secret_timestamps(&self, secret: &Secret) -> Checked {
-        let made = secret.versions.iter().all(|entry| entry.version.created <= self.time);
-        let holds = made && secret.created <= secret.last_changed && secret.created <= self.time;
+        let created = secret.versions.iter().all(|entry| entry.version.created <= self.time);
+        let holds = created && secret.created <= secret.last_changed && secret.created <= self.time;
         require(holds, || key_of(secret), "has inconsistent timestamps")
     }
 }

@@ -115,13 +115,13 @@ impl From<ApiError> for Refusal {
 }
 
 impl From<KeyRefusal> for Refusal {
-    fn from(refusal: KeyRefusal) -> Self {
-        Self::Key(refusal)
+    fn from(rejection: KeyRefusal) -> Self {
+        Self::Key(rejection)
     }
 }
 
 impl From<IdentityRefusal> for Refusal {
-    fn from(refusal: IdentityRefusal) -> Self {
-        Self::Identity(refusal)
+    fn from(rejection: IdentityRefusal) -> Self {
+        Self::Identity(rejection)
     }
 }

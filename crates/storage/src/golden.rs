@@ -66,9 +66,9 @@ impl Golden {
     }
 
     #[track_caller]
-    pub(crate) fn check(&self, name: &str, made: &[u8]) {
+    pub(crate) fn check(&self, name: &str, created: &[u8]) {
         let recorded = self.0.get(name).map(hex::encode);
-        assert_eq!(Some(hex::encode(made)), recorded, "golden entry {name}");
+        assert_eq!(Some(hex::encode(created)), recorded, "golden entry {name}");
     }
 }
 

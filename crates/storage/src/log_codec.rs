@@ -212,8 +212,8 @@ mod tests {
         let codec = codec();
         let payload = codec.seal_command(&golden::envelope());
         for length in 0..payload.len() {
-            let refused = codec.open_command(&payload.slice(..length)).unwrap_err();
-            assert_eq!(refused == PayloadError::TooShort, length < PROPOSAL_BYTES, "{length}: {refused}");
+            let rejected = codec.open_command(&payload.slice(..length)).unwrap_err();
+            assert_eq!(rejected == PayloadError::TooShort, length < PROPOSAL_BYTES, "{length}: {rejected}");
         }
     }
 

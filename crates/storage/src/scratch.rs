@@ -17,8 +17,8 @@ const MIN_TMPFS_FREE_BYTES: u64 = 512 << 20;
 pub fn directory() -> TempDir {
     let memory = Path::new("/dev/shm");
     let free = rustix::fs::statvfs(memory).map_or(0, |free| free.f_bavail.saturating_mul(free.f_frsize));
-    let made = if free > MIN_TMPFS_FREE_BYTES { TempDir::new_in(memory) } else { TempDir::new() };
-    made.expect("a temporary directory can be created")
+    let created = if free > MIN_TMPFS_FREE_BYTES { TempDir::new_in(memory) } else { TempDir::new() };
+    created.expect("a temporary directory can be created")
 }
 
 /// Returns a keyring whose keyfile has been deleted, so that it cannot be unsealed.
@@ -28,6 +28,6 @@ pub fn directory() -> TempDir {
 pub fn keyring(cluster: ClusterId) -> Keyring {
     let place = directory();
     let keyfile = Keyfile::create(place.path().join("keyfile")).expect("a keyfile can be created");
-    let made = Keyring::create(cluster, &[&keyfile], Timestamp::ZERO);
-    made.expect("a keyfile can wrap a root key").0
+    let created = Keyring::create(cluster, &[&keyfile], Timestamp::ZERO);
+    created.expect("a keyfile can wrap a root key").0
 }

@@ -30,11 +30,11 @@ impl AwsCli {
     pub fn run(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Result<ProcessOutput> {
         let variables: BTreeMap<&str, &str> = variables.iter().copied().collect();
         let question = json!({"arguments": arguments, "variables": variables});
-        let answer = self.0.lock().unwrap_or_else(PoisonError::into_inner).call(&question)?;
-        let text = |member: &str| answer[member].as_str().unwrap_or_default().to_owned();
+        let response = self.0.lock().unwrap_or_else(PoisonError::into_inner).call(&question)?;
+        let text = |member: &str| response[member].as_str().unwrap_or_default().to_owned();
         Ok(ProcessOutput {
             command: format!("aws {}", arguments.join(" ")),
-            code: answer["status"].as_i64().and_then(|status| i32::try_from(status).ok()),
+            code: response["status"].as_i64().and_then(|status| i32::try_from(status).ok()),
             stdout: text("stdout"),
             stderr: text("stderr"),
         })

@@ -72,9 +72,9 @@ impl Caller {
             // Nodes close connections that have been idle for a long time.
             self.connection = self.client.connect().await?;
         }
-        let answer = self.connection.send(client.sign(request, SystemTime::now())?).await?;
-        ensure!(answer.status.is_success(), "{}: {} {}", call.operation, answer.status, answer.body);
-        Ok(answer)
+        let response = self.connection.send(client.sign(request, SystemTime::now())?).await?;
+        ensure!(response.status.is_success(), "{}: {} {}", call.operation, response.status, response.body);
+        Ok(response)
     }
 }
 

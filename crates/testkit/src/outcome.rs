@@ -40,7 +40,7 @@ pub fn classify_failure(status: &Status) -> WriteFailure {
 
 /// Returns whether the server itself reported an unknown outcome.
 pub fn is_reported_unknown(status: &Status) -> bool {
-    as_rejection(status).is_some_and(|refusal| refusal.status == Code::Unknown)
+    as_rejection(status).is_some_and(|rejection| rejection.status == Code::Unknown)
 }
 
 /// Returns the error details if the error came from Conclave itself.
@@ -64,9 +64,9 @@ mod tests {
 
     #[test]
     fn only_server_errors_are_definite_rejections() {
-        let refused = classify_failure(&ours(Code::NotFound, "ResourceNotFoundException"));
+        let rejected = classify_failure(&ours(Code::NotFound, "ResourceNotFoundException"));
         assert!(
-            matches!(refused, WriteFailure::Refused(r) if r.code == "ResourceNotFoundException" && r.message == "text")
+            matches!(rejected, WriteFailure::Refused(r) if r.code == "ResourceNotFoundException" && r.message == "text")
         );
         assert!(matches!(classify_failure(&ours(Code::Unavailable, "ServiceUnavailable")), WriteFailure::Refused(_)));
         assert!(matches!(classify_failure(&ours(Code::Unknown, "InternalServiceError")), WriteFailure::Unknown(_)));

@@ -139,8 +139,8 @@ impl StoreServer {
         let (instructions, _) = sign(signable, &params.into())?.into_parts();
         let mut request = Request::builder().method(method).uri(&uri).body(Bytes::from(body))?;
         instructions.apply_to_request_http1x(&mut request);
-        let answer = net::send_request(request, Trust::Authorities(&self.ca), |_, _| true);
-        Ok(tokio::time::timeout(RESPONSE_TIMEOUT, answer).await??.status())
+        let response = net::send_request(request, Trust::Authorities(&self.ca), |_, _| true);
+        Ok(tokio::time::timeout(RESPONSE_TIMEOUT, response).await??.status())
     }
 
     fn log(&self) -> String {

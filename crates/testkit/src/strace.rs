@@ -104,12 +104,13 @@ fn calls(output: &str) -> Result<Vec<Call>> {
         let Some((thread, rest)) = line.split_once(' ') else { continue };
         let Some((time, rest)) = rest.trim_start().split_once(' ') else { continue };
         let at = micros(time).with_context(|| format!("no timestamp in {line:?}"))?;
-        if let Some(begun) = rest.strip_suffix(" <unfinished ...>") {
-            unfinished.push((thread, at, begun));
+        if let Some(started) = rest.strip_suffix(" <unfinished ...>") {
+            unfinished.push((thread, at, started));
         } else if let Some((_, end)) = rest.strip_prefix("<... ").and_then(|rest| rest.split_once(" resumed>")) {
             let Some(at_begin) = unfinished.iter().position(|(other, ..)| *other == thread) else { continue };
-            let (_, began, begun) = unfinished.swap_remove(at_begin);
-            calls.extend(call(&format!("{begun}{end}"), began).map(|call| Call { ended: at.max(call.began), ..call }));
+            let (_, began, started) = unfinished.swap_remove(at_begin);
+            calls
+                .extend(call(&format!("{started}{end}"), began).map(|call| Call { ended: at.max(call.began), ..call }));
         } else {
             calls.extend(call(rest, at));
         }

@@ -14,14 +14,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// Fails if `look` fails or the timeout elapses. Both errors mention `what`.
-pub fn until<T>(what: &str, patience: Duration, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + patience;
+pub fn until<T>(what: &str, timeout: Duration, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    let deadline = Instant::now() + timeout;
     loop {
         if let Some(seen) = look().with_context(|| format!("while waiting for {what}"))? {
             return Ok(seen);
         }
         if Instant::now() >= deadline {
-            bail!("timed out after {patience:?} waiting for {what}");
+            bail!("timed out after {timeout:?} waiting for {what}");
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -30,16 +30,16 @@ pub fn until<T>(what: &str, patience: Duration, mut look: impl FnMut() -> Result
 /// Like [`until`], but polls an async closure.
 pub async fn until_async<T>(
     what: &str,
-    patience: Duration,
+    timeout: Duration,
     mut look: impl AsyncFnMut() -> Result<Option<T>>,
 ) -> Result<T> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         if let Some(seen) = look().await.with_context(|| format!("while waiting for {what}"))? {
             return Ok(seen);
         }
         if Instant::now() >= deadline {
-            bail!("timed out after {patience:?} waiting for {what}");
+            bail!("timed out after {timeout:?} waiting for {what}");
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -150,7 +150,7 @@ fn confined_libraries_stay_in_their_crates() {
 #[test]
 fn crate_names_match_directories() {
     for package in &metadata().packages {
-        let folder = package.manifest_path.parent().unwrap().file_name().unwrap();
-        assert_eq!(package.name.as_str(), folder, "{}", package.manifest_path);
+        let dir = package.manifest_path.parent().unwrap().file_name().unwrap();
+        assert_eq!(package.name.as_str(), dir, "{}", package.manifest_path);
     }
 }

@@ -12,7 +12,7 @@ fn files(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name();
-        if IGNORED_ENTRIES.iter().any(|folder| name == *folder) {
+        if IGNORED_ENTRIES.iter().any(|dir| name == *dir) {
             continue;
         }
         let kind = entry.file_type().unwrap();

@@ -115,7 +115,7 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
     let interpreter = directory.join("bin/python");
     // The stamp is written last, so an environment without it is incomplete.
     let stamp = directory.join("requirements.txt");
-    if fs::read_to_string(&stamp).is_ok_and(|made| made == pins) && exists(&interpreter, "--version") {
+    if fs::read_to_string(&stamp).is_ok_and(|created| created == pins) && exists(&interpreter, "--version") {
         return Ok(interpreter);
     }
     if directory.exists() {
@@ -165,7 +165,7 @@ pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     let pins = fs::read_to_string(root().join(PACKAGES_DIR).join("package-lock.json"))?;
     // The stamp is written last, so a directory without it is incomplete.
     let stamp = directory.join("installed.json");
-    if fs::read_to_string(&stamp).is_ok_and(|made| made == pins) && exists(&interpreter, "--version") {
+    if fs::read_to_string(&stamp).is_ok_and(|created| created == pins) && exists(&interpreter, "--version") {
         return Ok(interpreter);
     }
     if !exists("node", "--version") || !exists("npm", "--version") {
@@ -250,8 +250,8 @@ pub(crate) fn faketime() -> Result<PathBuf> {
     // The library may or may not be in a multiarch directory, depending on the distribution.
     let found = || {
         let kinds = fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
-        let folders = kinds.chain(["/usr/lib".into(), "/usr/lib64".into()]);
-        folders.map(|folder| folder.join("faketime/libfaketimeMT.so.1")).find(|library| library.is_file())
+        let dirs = kinds.chain(["/usr/lib".into(), "/usr/lib64".into()]);
+        dirs.map(|dir| dir.join("faketime/libfaketimeMT.so.1")).find(|library| library.is_file())
     };
     if let Some(found) = found() {
         return Ok(found);
@@ -548,18 +548,18 @@ pub(crate) fn check_can_chroot() -> Result<()> {
 /// Returns a pinned Cargo tool under `target/tools`. If it is missing, installs it from conda-forge or else from
 /// source.
 pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static str) -> Result<PathBuf> {
-    let folder = target.join(format!("tools/{package}-{version}"));
-    let program = folder.join("bin").join(package);
+    let dir = target.join(format!("tools/{package}-{version}"));
+    let program = dir.join("bin").join(package);
     if exists(&program, "--version") {
         return Ok(program);
     }
-    if conda_forge(package, &folder, &[&format!("{package}={version}")]).is_ok() {
+    if conda_forge(package, &dir, &[&format!("{package}={version}")]).is_ok() {
         return Ok(program);
     }
     // Build without optimizations or debug info, since the tool only runs for seconds.
     Step::cargo("install")
         .args(["install", "--quiet", "--debug", "--locked", "--force", "--version", version, package, "--root"])
-        .args([&folder])
+        .args([&dir])
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .run_in_background()
         .with_context(|| format!("{package} is missing"))?;

@@ -253,8 +253,8 @@ impl TestDependencies {
         }
         // Building the previous release takes as long as everything else together, so it is opt-in.
         if std::env::var_os(PREVIOUS).is_none() {
-            let why = anyhow!("{PREVIOUS} names no program; `cargo xtask previous` builds one");
-            provided.skipped.push((PREVIOUS_TESTS, why));
+            let reason = anyhow!("{PREVIOUS} names no program; `cargo xtask previous` builds one");
+            provided.skipped.push((PREVIOUS_TESTS, reason));
         }
         match provision::debian(target) {
             Ok(debian) => provided.debian = Some(debian),

@@ -324,9 +324,9 @@ async fn a_node_without_space_for_records_rejects_reads() {
         ended.unwrap();
     }
     let mut client = cluster.secrets(victim).unwrap();
-    let refused = client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unavailable);
-    assert!(refused.message().contains("the disk of its audit trail is full"), "{refused}");
+    let rejected = client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap_err();
+    assert_eq!(rejected.code(), Code::Unavailable);
+    assert!(rejected.message().contains("the disk of its audit trail is full"), "{rejected}");
     cluster.secrets(leader).unwrap().get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
     // The victim was the leader, so another node takes over.
     cluster.leader(Some(victim)).await.unwrap();
@@ -361,6 +361,6 @@ async fn the_record_is_synced_before_the_response() {
         client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
     }
     let calls = watched.finish().unwrap();
-    let answers = response_times(&calls, &node, WATCHED_READS);
-    assert_synced_before(&answers, &calls, &node.data_dir.join("audit").join("log"));
+    let responses = response_times(&calls, &node, WATCHED_READS);
+    assert_synced_before(&responses, &calls, &node.data_dir.join("audit").join("log"));
 }

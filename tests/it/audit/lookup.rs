@@ -54,8 +54,8 @@ fn unmodified_clients_find_secret_readers() {
 
     let python = run_json(cluster.python(&[&script("lookup_events.py")]).unwrap());
     assert_eq!(python["ids"], json!(ids));
-    let refused = ["InvalidLookupAttributes", "InvalidMaxResults", "InvalidTimeRange", "InvalidNextToken"];
-    assert_eq!(python["refused"], json!(refused.map(|name| format!("{name}Exception"))));
+    let rejected = ["InvalidLookupAttributes", "InvalidMaxResults", "InvalidTimeRange", "InvalidNextToken"];
+    assert_eq!(python["refused"], json!(rejected.map(|name| format!("{name}Exception"))));
     let lookup = source_root().join("tests/clients/javascript/lookup_events.cjs").display().to_string();
     assert_eq!(run_json(cluster.javascript(&[&lookup]).unwrap())["ids"], json!(ids));
     let rust = cluster.provision().sibling_binary("examples/lookup_events").unwrap();
@@ -135,9 +135,10 @@ fn no_secret_appears_in_audit_events() {
         (&["sts", "get-session-token"], "/Credentials/SessionToken"),
         (&["kms", "generate-random", "--number-of-bytes", "32"], "/Plaintext"),
     ] {
-        let answer = aws(&cli, command);
-        secrets
-            .push(answer.pointer(member).unwrap_or_else(|| panic!("{command:?}: {answer}")).as_str().unwrap().into());
+        let response = aws(&cli, command);
+        secrets.push(
+            response.pointer(member).unwrap_or_else(|| panic!("{command:?}: {response}")).as_str().unwrap().into(),
+        );
     }
     let events = run_json(cluster.conclave(["audit", "lookup", "--max-items", "1000", "--output", "json"]));
     let (events, written) = (events["events"].as_array().unwrap().len(), events.to_string());

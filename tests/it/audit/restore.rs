@@ -148,8 +148,8 @@ async fn trail_restores_from_bucket_or_reports_loss() {
     }
     let check =
         |more: &[&str]| node.restore(damaged.path(), &node.keyfile()).args(["--check"]).args(more).run().unwrap();
-    let refused = check(&[]);
-    assert!(refused.code == Some(1) && refused.stderr.contains(".manifest: the file is damaged"), "{refused:?}");
+    let rejected = check(&[]);
+    assert!(rejected.code == Some(1) && rejected.stderr.contains(".manifest: the file is damaged"), "{rejected:?}");
     assert!(check(&["--skip-unreadable"]).success().unwrap().contains("skipped audit/"));
 
     let output = node.restore(manual.path(), &node.keyfile()).run().unwrap().success().unwrap();

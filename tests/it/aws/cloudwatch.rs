@@ -72,8 +72,8 @@ impl Receivers {
             .collect()
     }
 
-    fn wait_for(&self, kind: &str, count: usize, patience: Duration) -> Vec<Value> {
-        until(kind, patience, || Ok(Some(self.received(kind)).filter(|all| all.len() >= count))).unwrap()
+    fn wait_for(&self, kind: &str, count: usize, timeout: Duration) -> Vec<Value> {
+        until(kind, timeout, || Ok(Some(self.received(kind)).filter(|all| all.len() >= count))).unwrap()
     }
 }
 
@@ -142,9 +142,9 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
         .success()
         .unwrap();
     assert!(trail.contains("sns.amazonaws.com") && !trail.contains("token="), "{trail}");
-    let folder = cluster.dir().to_owned();
+    let dir = cluster.dir().to_owned();
     cluster.kill_9(&[1]).unwrap();
-    let scan = Canary::new([("name", CANARY)]).unwrap().scan([folder]).unwrap();
+    let scan = Canary::new([("name", CANARY)]).unwrap().scan([dir]).unwrap();
     assert!(scan.findings.is_empty(), "{:?}", scan.findings);
     cluster.terminate().unwrap();
 }
@@ -197,14 +197,14 @@ fn disallowed_receiver_is_never_contacted() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']")]).unwrap();
     shell(&cluster, "aws sns create-topic --name security").success().unwrap();
     for endpoint in [receivers.webhook(), receivers.webhook().replace("localhost", "127.0.0.1")] {
-        let refused = shell(
+        let rejected = shell(
             &cluster,
             &format!("aws sns subscribe --topic-arn {TOPIC} --protocol https --notification-endpoint {endpoint}"),
         );
         assert!(
-            refused.stderr.contains("(InvalidParameter)") && refused.stderr.contains("[notify]"),
+            rejected.stderr.contains("(InvalidParameter)") && rejected.stderr.contains("[notify]"),
             "{}",
-            refused.stderr
+            rejected.stderr
         );
     }
     assert_eq!(shell(&cluster, "aws sns list-subscriptions").json().unwrap(), json!({"Subscriptions": []}));

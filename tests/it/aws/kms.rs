@@ -25,18 +25,18 @@ fn script(name: &str) -> String {
 }
 
 async fn ok(client: &SignedClient, operation: &str, body: Value) -> Value {
-    let answer = client.call(operation, &body).await.unwrap();
-    assert!(answer.status.is_success(), "{operation} {body}: {}", answer.body);
-    answer.json().unwrap()
+    let response = client.call(operation, &body).await.unwrap();
+    assert!(response.status.is_success(), "{operation} {body}: {}", response.body);
+    response.json().unwrap()
 }
 
 /// Expects an error, and returns its code and message.
 async fn expect_error(client: &SignedClient, operation: &str, body: Value) -> (String, String) {
-    let answer = client.call(operation, &body).await.unwrap();
-    assert!(!answer.status.is_success(), "{operation} {body}: {}", answer.body);
-    let json = answer.json().unwrap();
+    let response = client.call(operation, &body).await.unwrap();
+    assert!(!response.status.is_success(), "{operation} {body}: {}", response.body);
+    let json = response.json().unwrap();
     let message = json["message"].as_str().or(json["Message"].as_str()).unwrap_or_default();
-    (answer.error_code(), message.to_owned())
+    (response.error_code(), message.to_owned())
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -96,13 +96,13 @@ impl Reader {
             let mut reads = Vec::new();
             while !*stopped.borrow() {
                 let began = Instant::now();
-                let answer = client.call("GetSecretValue", &json!({ "SecretId": secret })).await.unwrap();
-                let code = match answer.status.is_success() {
+                let response = client.call("GetSecretValue", &json!({ "SecretId": secret })).await.unwrap();
+                let code = match response.status.is_success() {
                     true => {
-                        assert_eq!(answer.json().unwrap()["SecretString"], "hunter2");
+                        assert_eq!(response.json().unwrap()["SecretString"], "hunter2");
                         None
                     }
-                    false => Some(answer.error_code()),
+                    false => Some(response.error_code()),
                 };
                 reads.push(Read { began, ended: Instant::now(), code });
                 counted.send_replace(reads.len());
@@ -191,29 +191,29 @@ async fn shared_endpoint_rejects_cross_service_signatures() {
         [(&kms, &mut secret_request, "secretsmanager"), (&secrets, &mut key_request, "kms")]
     {
         let signed = client.sign(request.clone(), now).unwrap();
-        let answer = client.send(signed).await.unwrap();
-        assert_eq!(answer.error_code(), "InvalidSignatureException");
-        assert!(answer.body.contains(&format!("Credential should be scoped to correct service: '{service}'.")));
+        let response = client.send(signed).await.unwrap();
+        assert_eq!(response.error_code(), "InvalidSignatureException");
+        assert!(response.body.contains(&format!("Credential should be scoped to correct service: '{service}'.")));
     }
     for (client, request) in [(&secrets, secret_request), (&kms, key_request)] {
-        let answer = client.send(client.sign(request, now).unwrap()).await.unwrap();
-        assert!(answer.status.is_success(), "{}", answer.body);
-        assert!(answer.headers.contains_key("x-amzn-requestid"));
+        let response = client.send(client.sign(request, now).unwrap()).await.unwrap();
+        assert!(response.status.is_success(), "{}", response.body);
+        assert!(response.headers.contains_key("x-amzn-requestid"));
     }
     // KMS always uses a lowercase `message` key, even for errors that it shares with Secrets Manager.
-    let answer = kms.call("Frobnicate", &json!({})).await.unwrap();
-    assert_eq!(answer.error_code(), "UnknownOperationException");
-    let answer = kms.call("DescribeKey", &json!({"KeyId": "alias/none"})).await.unwrap();
-    let body = answer.json().unwrap();
-    assert_eq!((answer.status.as_u16(), &body["__type"]), (400, &json!("NotFoundException")));
+    let response = kms.call("Frobnicate", &json!({})).await.unwrap();
+    assert_eq!(response.error_code(), "UnknownOperationException");
+    let response = kms.call("DescribeKey", &json!({"KeyId": "alias/none"})).await.unwrap();
+    let body = response.json().unwrap();
+    assert_eq!((response.status.as_u16(), &body["__type"]), (400, &json!("NotFoundException")));
     assert!(body["message"].is_string() && body.get("Message").is_none(), "{body}");
     let described = expect_error(&kms, "DescribeKey", json!({})).await;
     assert_eq!(described.0, "ValidationException");
     assert_eq!(expect_error(&kms, "Encrypt", json!({"KeyId": 7})).await.0, "SerializationException");
     // A duplicate JSON key is rejected rather than resolved.
     let twice = kms.request("GenerateRandom", r#"{"NumberOfBytes": 1, "NumberOfBytes": 2}"#);
-    let answer = kms.send(kms.sign(twice, now).unwrap()).await.unwrap();
-    assert_eq!(answer.error_code(), "SerializationException");
+    let response = kms.send(kms.sign(twice, now).unwrap()).await.unwrap();
+    assert_eq!(response.error_code(), "SerializationException");
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -229,10 +229,10 @@ async fn grant_dry_runs_change_nothing() {
     let mut dry = grant.clone();
     dry["DryRun"] = json!(true);
     assert_eq!(expect_error(&kms, "CreateGrant", dry).await.0, "DryRunOperationException");
-    let made = ok(&kms, "CreateGrant", grant).await;
-    let revoke = json!({"KeyId": key["KeyId"], "GrantId": made["GrantId"], "DryRun": true});
-    let retire = json!({"KeyId": key["Arn"], "GrantId": made["GrantId"], "DryRun": true});
-    let by_token = json!({"GrantToken": made["GrantToken"], "DryRun": true});
+    let created = ok(&kms, "CreateGrant", grant).await;
+    let revoke = json!({"KeyId": key["KeyId"], "GrantId": created["GrantId"], "DryRun": true});
+    let retire = json!({"KeyId": key["Arn"], "GrantId": created["GrantId"], "DryRun": true});
+    let by_token = json!({"GrantToken": created["GrantToken"], "DryRun": true});
     for (operation, body) in [("RevokeGrant", revoke), ("RetireGrant", retire), ("RetireGrant", by_token)] {
         assert_eq!(expect_error(&kms, operation, body).await.0, "DryRunOperationException");
     }
@@ -240,7 +240,7 @@ async fn grant_dry_runs_change_nothing() {
     assert_eq!(listed["Grants"].as_array().unwrap().len(), 1);
     let arn =
         key["Arn"].as_str().unwrap().replace(key["KeyId"].as_str().unwrap(), "00000000-0000-4000-8000-000000000000");
-    let missing = json!({"KeyId": arn, "GrantId": made["GrantId"]});
+    let missing = json!({"KeyId": arn, "GrantId": created["GrantId"]});
     assert_eq!(expect_error(&kms, "RetireGrant", missing).await.0, "NotFoundException");
 }
 
@@ -310,8 +310,8 @@ fn check_cli(cluster: &Cluster, key: &str) {
     let json = |arguments: &[&str]| run(arguments).run().unwrap().json().unwrap();
     assert_eq!(json(&["describe", "alias/app"])["KeyMetadata"]["KeyId"], key);
     assert!(json(&["list"])["Keys"].as_array().unwrap().iter().any(|listed| listed["KeyId"] == key));
-    let made = json(&["create", "--description", "second", "--tag", "a=b"])["KeyMetadata"].clone();
-    let second = made["KeyId"].as_str().unwrap();
+    let created = json(&["create", "--description", "second", "--tag", "a=b"])["KeyMetadata"].clone();
+    let second = created["KeyId"].as_str().unwrap();
     assert_eq!(json(&["tags", second])["Tags"], json!([{"TagKey": "a", "TagValue": "b"}]));
 
     let sealed = cluster.conclave(["key", "encrypt", "alias/app", "--context", "a=b"]).stdin("hunter2");
@@ -339,7 +339,7 @@ fn check_cli(cluster: &Cluster, key: &str) {
     json(&["disable-rotation", second]);
     let policy = json(&["policy", "get", second])["Policy"].as_str().unwrap().to_owned();
     assert_eq!(run(&["policy", "put", second]).stdin(policy.as_str()).run().unwrap().code, Some(0));
-    let account = made["AWSAccountId"].as_str().unwrap();
+    let account = created["AWSAccountId"].as_str().unwrap();
     let root = format!("arn:aws:iam::{account}:root");
     let grant = json(&["grant", "create", second, "--grantee-principal", &root, "--operation", "Decrypt"]);
     let id = grant["GrantId"].as_str().unwrap();
@@ -347,8 +347,8 @@ fn check_cli(cluster: &Cluster, key: &str) {
     json(&["grant", "revoke", second, id]);
     assert_eq!(json(&["grant", "list", second])["Grants"], json!([]));
     json(&["disable", second]);
-    let refused = run(&["generate-data-key", second]).run().unwrap();
-    assert!(refused.code == Some(1) && refused.stderr.contains("DisabledException"), "{}", refused.stderr);
+    let rejected = run(&["generate-data-key", second]).run().unwrap();
+    assert!(rejected.code == Some(1) && rejected.stderr.contains("DisabledException"), "{}", rejected.stderr);
     json(&["enable", second]);
     assert_eq!(json(&["schedule-deletion", second, "--pending-window-in-days", "7"])["PendingWindowInDays"], 7);
     json(&["cancel-deletion", second]);

@@ -6,15 +6,15 @@ use uuid::Uuid;
 
 /// Calls an operation, expects success, and returns the response body.
 async fn ok(node: &SignedClient, operation: &str, body: Value) -> Value {
-    let answer = node.call(operation, &body).await.unwrap();
-    assert!(answer.status.is_success(), "{operation}: {}", answer.body);
-    answer.json().unwrap()
+    let response = node.call(operation, &body).await.unwrap();
+    assert!(response.status.is_success(), "{operation}: {}", response.body);
+    response.json().unwrap()
 }
 
 async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> String {
-    let answer = node.call(operation, &body).await.unwrap();
-    assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
-    answer.json().unwrap()["Message"].as_str().unwrap_or_default().to_owned()
+    let response = node.call(operation, &body).await.unwrap();
+    assert_eq!(response.status, 400, "{operation}: {}", response.body);
+    response.json().unwrap()["Message"].as_str().unwrap_or_default().to_owned()
 }
 
 fn token() -> String {
@@ -74,15 +74,15 @@ async fn replica_tracks_and_outlives_its_primary() {
     let body = json!({"Name": "app/db", "ClientRequestToken": token(), "SecretString": "other"});
     ok(&east[0].in_region("eu-west-1"), "CreateSecret", body).await;
     let replicate = ["secret", "replicate", "app/db", "eu-west-1", "--output", "json"];
-    let answer = cluster.conclave(replicate).run().unwrap().json().unwrap();
-    assert_eq!(answer["ReplicationStatus"][1]["Status"], "Failed");
+    let response = cluster.conclave(replicate).run().unwrap().json().unwrap();
+    assert_eq!(response["ReplicationStatus"][1]["Status"], "Failed");
     let forced = replicate.iter().chain(&["--force-overwrite"]);
-    let answer = cluster.conclave(forced).run().unwrap().json().unwrap();
-    assert_eq!(answer["ReplicationStatus"][1]["Status"], "InSync");
+    let response = cluster.conclave(forced).run().unwrap().json().unwrap();
+    assert_eq!(response["ReplicationStatus"][1]["Status"], "InSync");
     assert_eq!(value(&east[1].in_region("eu-west-1"), "app/db").await, "four");
     let remove = ["secret", "remove-regions", "app/db", "eu-west-1", "--output", "json"];
-    let answer = cluster.conclave(remove).run().unwrap().json().unwrap();
-    assert_eq!(answer["ReplicationStatus"].as_array().unwrap().len(), 1);
+    let response = cluster.conclave(remove).run().unwrap().json().unwrap();
+    assert_eq!(response["ReplicationStatus"].as_array().unwrap().len(), 1);
 
     // The replica survives a restart from a checkpoint.
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();

@@ -27,17 +27,17 @@ fn broad(marker: &str) -> String {
 
 /// Calls an operation, expects success, and returns the response body.
 async fn ok(node: &SignedClient, operation: &str, body: Value) -> Value {
-    let answer = node.call(operation, &body).await.unwrap();
-    assert!(answer.status.is_success(), "{operation}: {}", answer.body);
-    answer.json().unwrap()
+    let response = node.call(operation, &body).await.unwrap();
+    assert!(response.status.is_success(), "{operation}: {}", response.body);
+    response.json().unwrap()
 }
 
 /// Expects an error, and returns its code and message.
 async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
-    let answer = node.call(operation, &body).await.unwrap();
-    assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
-    let message = answer.json().unwrap()["Message"].as_str().unwrap_or_default().to_owned();
-    (answer.error_code(), message)
+    let response = node.call(operation, &body).await.unwrap();
+    assert_eq!(response.status, 400, "{operation}: {}", response.body);
+    let message = response.json().unwrap()["Message"].as_str().unwrap_or_default().to_owned();
+    (response.error_code(), message)
 }
 
 async fn put(node: &SignedClient, id: &str, policy: &str) {

@@ -28,8 +28,9 @@ async fn both_apis_match_aws_behavior() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     // Each API uses a different node, which may be the leader or a follower.
-    let mut fronts = [Frontend::Aws(cluster.signed(ids[0]).unwrap()), Frontend::Grpc(cluster.secrets(ids[1]).unwrap())];
-    for front in &mut fronts {
+    let mut frontends =
+        [Frontend::Aws(cluster.signed(ids[0]).unwrap()), Frontend::Grpc(cluster.secrets(ids[1]).unwrap())];
+    for front in &mut frontends {
         let api = &mut Api { prefix: format!("{}/", front.name()), front };
         api.check_lifecycle().await;
         api.listings_filter_and_page().await;
@@ -51,8 +52,8 @@ impl Api<'_> {
     }
 
     async fn ok(&mut self, operation: &str, body: Value) -> Value {
-        let answer = self.front.call(operation, body.clone()).await;
-        answer.unwrap_or_else(|refused| panic!("{operation} {body} over {}: {refused:?}", self.front.name()))
+        let response = self.front.call(operation, body.clone()).await;
+        response.unwrap_or_else(|rejected| panic!("{operation} {body} over {}: {rejected:?}", self.front.name()))
     }
 
     /// Expects an error with `code` whose message contains `message`.
@@ -60,10 +61,10 @@ impl Api<'_> {
         let shown = body.to_string().chars().take(300).collect::<String>();
         let place = format!("{operation} {shown} over {}", self.front.name());
         match self.front.call(operation, body).await {
-            Ok(answer) => panic!("{place} is answered, not refused with {code}: {answer}"),
-            Err(refused) => {
-                assert_eq!(refused.code, code, "{place}: {refused:?}");
-                assert!(refused.message.contains(message), "{place}: {:?} lacks {message:?}", refused.message);
+            Ok(response) => panic!("{place} is answered, not refused with {code}: {response}"),
+            Err(rejected) => {
+                assert_eq!(rejected.code, code, "{place}: {rejected:?}");
+                assert!(rejected.message.contains(message), "{place}: {:?} lacks {message:?}", rejected.message);
             }
         }
     }
@@ -374,25 +375,25 @@ async fn malformed_requests_are_rejected(client: &SignedClient) {
         ("MakeCoffee", "{}", "UnknownOperationException"),
     ] {
         let request = client.sign(client.request(operation, body), now).unwrap();
-        let answer = client.send(request).await.unwrap();
+        let response = client.send(request).await.unwrap();
         assert_eq!(
-            (answer.status, answer.error_code().as_str()),
+            (response.status, response.error_code().as_str()),
             (StatusCode::BAD_REQUEST, code),
             "{operation} {body}"
         );
     }
     // Unknown fields are ignored.
     let body = json!({"SecretId": "not/there", "Unknown": {"a": [1, null]}});
-    let answer = client.call("DescribeSecret", &body).await.unwrap();
-    assert_eq!(answer.error_code(), "ResourceNotFoundException");
+    let response = client.call("DescribeSecret", &body).await.unwrap();
+    assert_eq!(response.error_code(), "ResourceNotFoundException");
 
     let huge = json!({"SecretId": "x", "SecretString": "y".repeat(2 << 20)}).to_string();
     let request = client.sign(client.request("PutSecretValue", &huge), now).unwrap();
     match client.send(request).await {
-        Ok(answer) => assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE),
+        Ok(response) => assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE),
         // The server may close the connection before it has read the whole request.
         Err(_closed) => {}
     }
-    let answer = client.call("ListSecrets", &json!({})).await.unwrap();
-    assert_eq!(answer.status, StatusCode::OK, "the server goes on");
+    let response = client.call("ListSecrets", &json!({})).await.unwrap();
+    assert_eq!(response.status, StatusCode::OK, "the server goes on");
 }

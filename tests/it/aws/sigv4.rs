@@ -27,8 +27,11 @@ async fn bad_signatures_get_aws_error_codes() {
         let request = || good.request("GetSecretValue", &body);
         let sent = |request: Request<Bytes>| good.send(request);
 
-        let answer = sent(good.sign(request(), now).unwrap()).await.unwrap();
-        assert_eq!((answer.status, answer.json().unwrap()["SecretString"].clone()), (StatusCode::OK, json!("value")));
+        let response = sent(good.sign(request(), now).unwrap()).await.unwrap();
+        assert_eq!(
+            (response.status, response.json().unwrap()["SecretString"].clone()),
+            (StatusCode::OK, json!("value"))
+        );
 
         let wrong_key = good.with_secret("wrong");
         assert_error(&sent(wrong_key.sign(request(), now).unwrap()).await.unwrap(), "InvalidSignatureException");
@@ -60,8 +63,13 @@ async fn bad_signatures_get_aws_error_codes() {
         assert_error(&sent(unreadable).await.unwrap(), "IncompleteSignatureException");
 
         let elsewhere = good.in_region("mars-north-1");
-        let answer = sent(elsewhere.sign(request(), now).unwrap()).await.unwrap();
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST, "a region that the cluster does not serve: {}", answer.body);
+        let response = sent(elsewhere.sign(request(), now).unwrap()).await.unwrap();
+        assert_eq!(
+            response.status,
+            StatusCode::BAD_REQUEST,
+            "a region that the cluster does not serve: {}",
+            response.body
+        );
 
         // Each region of the cluster is a separate namespace.
         let other_region = good.in_region("eu-west-1");
@@ -69,11 +77,11 @@ async fn bad_signatures_get_aws_error_codes() {
     }
 }
 
-fn assert_error(answer: &AwsResponse, code: &str) {
-    assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{code}: {}", answer.body);
-    assert_eq!(answer.error_code(), code, "{}", answer.body);
-    assert_eq!(answer.headers["x-amzn-errortype"], code);
-    assert!(answer.headers.contains_key("x-amzn-requestid"));
-    assert!(answer.headers.contains_key("date"), "SDKs correct their clocks by it");
-    assert!(!answer.body.contains("value"), "{}", answer.body);
+fn assert_error(response: &AwsResponse, code: &str) {
+    assert_eq!(response.status, StatusCode::BAD_REQUEST, "{code}: {}", response.body);
+    assert_eq!(response.error_code(), code, "{}", response.body);
+    assert_eq!(response.headers["x-amzn-errortype"], code);
+    assert!(response.headers.contains_key("x-amzn-requestid"));
+    assert!(response.headers.contains_key("date"), "SDKs correct their clocks by it");
+    assert!(!response.body.contains("value"), "{}", response.body);
 }

@@ -76,10 +76,10 @@ async fn user(cluster: &Cluster) -> (String, SignedClient) {
         policy_document: READ.to_owned(),
     };
     identity.put_user_policy(request).await.unwrap();
-    let made = identity.create_access_key(CreateAccessKeyRequest { user_name: Some(user_name) }).await.unwrap();
+    let created = identity.create_access_key(CreateAccessKeyRequest { user_name: Some(user_name) }).await.unwrap();
     let first = cluster.ids().unwrap()[0];
-    let key = made.access_key.clone().unwrap().access_key_id;
-    let client = cluster.signed(first).unwrap().with_key(&key, &made.secret_access_key);
+    let key = created.access_key.clone().unwrap().access_key_id;
+    let client = cluster.signed(first).unwrap().with_key(&key, &created.secret_access_key);
     (arn.split(':').nth(4).unwrap().to_owned(), client)
 }
 
@@ -101,9 +101,9 @@ async fn role(cluster: &Cluster, name: &str, trust: Value) {
 }
 
 /// Returns a client for each node that uses the session credentials in an STS response.
-fn session_clients(cluster: &Cluster, answer: &AwsResponse) -> Vec<SignedClient> {
+fn session_clients(cluster: &Cluster, response: &AwsResponse) -> Vec<SignedClient> {
     let [id, secret, token] =
-        ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| answer.element(name).unwrap());
+        ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| response.element(name).unwrap());
     let at = |id_of_node| cluster.signed(id_of_node).unwrap().with_session(id, secret, token);
     cluster.ids().unwrap().into_iter().map(at).collect()
 }
@@ -117,9 +117,9 @@ async fn check_immediate_revocation(cluster: &Cluster, account: &str, user: &Sig
     let arn = format!("arn:aws:iam::{account}:role/app");
     let sessions = cluster.client().unwrap().sessions();
     for turn in 0..scaled(REVOCATIONS) {
-        let begun = user.sts("AssumeRole", &[("RoleArn", arn.as_str()), ("RoleSessionName", "night")]).await.unwrap();
-        assert!(begun.status.is_success(), "{}", begun.body);
-        let clients = session_clients(cluster, &begun);
+        let started = user.sts("AssumeRole", &[("RoleArn", arn.as_str()), ("RoleSessionName", "night")]).await.unwrap();
+        assert!(started.status.is_success(), "{}", started.body);
+        let clients = session_clients(cluster, &started);
         for client in &clients {
             assert_eq!(get(client).await, "", "turn {turn}, {client:?}");
         }
@@ -195,9 +195,9 @@ async fn web_identity(cluster: &Cluster, account: &str) {
         let parameters = [("RoleArn", arn.as_str()), ("RoleSessionName", "pod-1"), ("WebIdentityToken", token)];
         node.sts("AssumeRoleWithWebIdentity", &parameters).await.unwrap()
     };
-    let begun = assume(&provider.token("1", &claims(|_| ()))).await;
-    assert_eq!(begun.element("SubjectFromWebIdentityToken").unwrap(), SUBJECT);
-    for client in session_clients(cluster, &begun) {
+    let started = assume(&provider.token("1", &claims(|_| ()))).await;
+    assert_eq!(started.element("SubjectFromWebIdentityToken").unwrap(), SUBJECT);
+    for client in session_clients(cluster, &started) {
         assert_eq!(get(&client).await, "");
     }
 
@@ -218,8 +218,8 @@ async fn web_identity(cluster: &Cluster, account: &str) {
         ("one of the future", provider.token("1", &claims(future)), "IDPRejectedClaim"),
         ("another subject", provider.token("1", &claims(|it| it["sub"] = json!("eve"))), "AccessDenied"),
     ] {
-        let answer = assume(&token).await;
-        assert_eq!(answer.element("Code").unwrap(), code, "{what}: {}", answer.body);
+        let response = assume(&token).await;
+        assert_eq!(response.element("Code").unwrap(), code, "{what}: {}", response.body);
     }
 }
 
@@ -247,8 +247,8 @@ fn login(cluster: &Cluster, account: &str) {
     fs::create_dir_all(home.join("conclave")).unwrap();
     fs::write(home.join("conclave/config.toml"), profile).unwrap();
     as_ann(&["login", "--profile", "work"]).success().unwrap();
-    let begun = who(&["whoami"]);
-    assert!(begun.starts_with(&format!("arn:aws:sts::{account}:assumed-role/app/conclave-cli until ")), "{begun}");
+    let started = who(&["whoami"]);
+    assert!(started.starts_with(&format!("arn:aws:sts::{account}:assumed-role/app/conclave-cli until ")), "{started}");
     assert_eq!(as_ann(&["secret", "get", "db"]).success().unwrap().trim_end(), "v");
     let kept: Vec<_> = fs::read_dir(home.join("conclave/sessions")).unwrap().map(Result::unwrap).collect();
     assert_eq!(kept.len(), 1);

@@ -102,9 +102,13 @@ fn commands_use_documented_exit_codes() {
         &["secret", "put", "b", "--value", "hunter2"],
         &["secret", "put", "b", "--secret-string", "hunter2"],
     ] {
-        let refused = run(arguments, "");
-        assert_eq!(refused.code, USAGE, "{arguments:?}");
-        assert!(refused.stderr.contains("command line") && !refused.stderr.contains("hunter2"), "{}", refused.stderr);
+        let rejected = run(arguments, "");
+        assert_eq!(rejected.code, USAGE, "{arguments:?}");
+        assert!(
+            rejected.stderr.contains("command line") && !rejected.stderr.contains("hunter2"),
+            "{}",
+            rejected.stderr
+        );
     }
     for arguments in [&["secret"][..], &["secret", "brew"], &["cluster", "status", "--output", "xml"], &["nothing"]] {
         assert_eq!(run(arguments, "").code, USAGE, "{arguments:?}");
@@ -208,9 +212,9 @@ fn status_with(cluster: &Cluster, reachable: usize) -> Value {
         let status = cluster.conclave(["cluster", "status", "--output", "json"]).run()?.json()?;
         let nodes = status["nodes"].as_array().unwrap();
         assert_eq!(nodes.len(), 3, "{status}");
-        let answer = nodes.iter().filter(|node| node["reachable"] == true).count();
+        let response = nodes.iter().filter(|node| node["reachable"] == true).count();
         let leaders = nodes.iter().filter(|node| node["role"] == "leader").count();
-        Ok((answer == reachable && leaders == 1).then_some(status))
+        Ok((response == reachable && leaders == 1).then_some(status))
     })
     .unwrap()
 }

@@ -56,8 +56,8 @@ fn login_saves_access_key_without_its_secret() {
     let denied = run(&cluster, &["cluster", "status"], &alone);
     assert!(denied.code == REFUSED && denied.stderr.contains("user/billing is not authorized"), "{denied:?}");
     let wrong = [&alone[..], &[("AWS_SECRET_ACCESS_KEY", "wrong")]].concat();
-    let refused = run(&cluster, &["secret", "get", "prod/db"], &wrong);
-    assert!(refused.code == REFUSED && refused.stderr.contains("InvalidSignatureException"), "{refused:?}");
+    let rejected = run(&cluster, &["secret", "get", "prod/db"], &wrong);
+    assert!(rejected.code == REFUSED && rejected.stderr.contains("InvalidSignatureException"), "{rejected:?}");
 
     // Another shell needs only the cluster name. The saved file contains no secret.
     run(&cluster, &["login", "--cluster", "prod"], &alone).success().unwrap();

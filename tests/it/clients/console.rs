@@ -43,9 +43,9 @@ fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
         Canary::new([("value", CANARY), ("name", "MyTestSecret")]).unwrap().scan([cluster.dir().to_owned()]).unwrap();
     assert!(scan.findings.is_empty(), "{:?}", scan.findings);
     cluster.terminate().unwrap();
-    let figures = serde_json::from_slice(&done.stdout).unwrap();
-    println!("{figures}");
-    figures
+    let metrics = serde_json::from_slice(&done.stdout).unwrap();
+    println!("{metrics}");
+    metrics
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -180,11 +180,11 @@ fn versions_list_diff_and_roll_back() {
         "secretsmanager rotate-secret --secret-id prod/db {rotator} --rotation-rules AutomaticallyAfterDays=30 --no-rotate-immediately"
     );
     cluster.aws(&rotate.split(' ').collect::<Vec<_>>()).unwrap().run().unwrap().success().unwrap();
-    let refused = run("secret rollback prod/db --to 2");
+    let rejected = run("secret rollback prod/db --to 2");
     assert!(
-        refused.stderr.contains("prod/db is rotated, and the database has the password of version 1"),
+        rejected.stderr.contains("prod/db is rotated, and the database has the password of version 1"),
         "{}",
-        refused.stderr
+        rejected.stderr
     );
     run("secret rollback prod/db --to 2 --label-only").success().unwrap();
     assert_eq!(run("secret get prod/db --field password").success().unwrap().trim(), "two");

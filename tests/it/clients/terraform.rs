@@ -144,10 +144,10 @@ async fn plan_applies_updates_and_destroys() {
 
 /// Returns the value of the plan's secret, or `None` if it does not exist.
 async fn read(node: &SignedClient) -> Option<String> {
-    let answer = node.call("GetSecretValue", &json!({"SecretId": "terraform/db"})).await.unwrap();
-    let json = answer.json().unwrap();
-    if !answer.status.is_success() {
-        assert_eq!(answer.error_code(), "ResourceNotFoundException");
+    let response = node.call("GetSecretValue", &json!({"SecretId": "terraform/db"})).await.unwrap();
+    let json = response.json().unwrap();
+    if !response.status.is_success() {
+        assert_eq!(response.error_code(), "ResourceNotFoundException");
         return None;
     }
     json["SecretString"].as_str().map(str::to_owned)

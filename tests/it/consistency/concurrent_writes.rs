@@ -81,16 +81,16 @@ impl Client {
                 let version_stages = label.map(|label| pb::Stages { stages: vec![label.to_owned()] });
                 let mut request = put_secret_value(SECRET, token, value);
                 request.version_stages = version_stages;
-                let answer = grpc_result(client.put_secret_value(request).await)?;
-                Ok((answer.applied_index, answer.version_stages.into_iter().collect()))
+                let response = grpc_result(client.put_secret_value(request).await)?;
+                Ok((response.applied_index, response.version_stages.into_iter().collect()))
             }
             Self::Aws(client) => {
                 let mut body = json!({"SecretId": SECRET, "ClientRequestToken": token, "SecretString": value});
                 if let Some(label) = label {
                     body["VersionStages"] = json!([label]);
                 }
-                let (index, answer) = call_aws(client, "PutSecretValue", &body).await?;
-                Ok((index, texts(&answer["VersionStages"])))
+                let (index, response) = call_aws(client, "PutSecretValue", &body).await?;
+                Ok((index, texts(&response["VersionStages"])))
             }
         }
     }
@@ -120,13 +120,16 @@ impl Client {
         match self {
             Self::Grpc(client) => {
                 let request = pb::DescribeSecretRequest { secret_id: SECRET.to_owned() };
-                let answer = grpc_result(client.describe_secret(request).await).unwrap();
-                let versions = answer.secret.unwrap().version_ids_to_stages.into_iter();
-                (answer.applied_index, versions.map(|(id, labels)| (id, labels.stages.into_iter().collect())).collect())
+                let response = grpc_result(client.describe_secret(request).await).unwrap();
+                let versions = response.secret.unwrap().version_ids_to_stages.into_iter();
+                (
+                    response.applied_index,
+                    versions.map(|(id, labels)| (id, labels.stages.into_iter().collect())).collect(),
+                )
             }
             Self::Aws(client) => {
-                let (index, answer) = call_aws(client, "DescribeSecret", &json!({"SecretId": SECRET})).await.unwrap();
-                let versions = answer["VersionIdsToStages"].as_object().unwrap();
+                let (index, response) = call_aws(client, "DescribeSecret", &json!({"SecretId": SECRET})).await.unwrap();
+                let versions = response["VersionIdsToStages"].as_object().unwrap();
                 (index, versions.iter().map(|(id, labels)| (id.clone(), texts(labels))).collect())
             }
         }
@@ -153,21 +156,21 @@ fn texts(list: &Value) -> BTreeSet<String> {
     list.as_array().into_iter().flatten().map(|text| text.as_str().unwrap().to_owned()).collect()
 }
 
-fn grpc_result<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, (String, String)> {
-    answer.map(tonic::Response::into_inner).map_err(|status| {
-        let refused = as_rejection(&status).unwrap_or_else(|| panic!("no answer of ours: {status:?}"));
-        (refused.code, with_aws_field_names(&refused.message))
+fn grpc_result<T>(response: Result<tonic::Response<T>, tonic::Status>) -> Result<T, (String, String)> {
+    response.map(tonic::Response::into_inner).map_err(|status| {
+        let rejected = as_rejection(&status).unwrap_or_else(|| panic!("no answer of ours: {status:?}"));
+        (rejected.code, with_aws_field_names(&rejected.message))
     })
 }
 
 async fn call_aws(client: &SignedClient, operation: &str, body: &Value) -> Result<(u64, Value), (String, String)> {
-    let answer = client.call(operation, body).await.unwrap();
-    let json = answer.json().unwrap();
-    if !answer.status.is_success() {
+    let response = client.call(operation, body).await.unwrap();
+    let json = response.json().unwrap();
+    if !response.status.is_success() {
         let message = json["Message"].as_str().or(json["message"].as_str()).unwrap_or_default().to_owned();
-        return Err((answer.error_code(), message));
+        return Err((response.error_code(), message));
     }
-    let index = answer.headers["x-conclave-applied-index"].to_str().unwrap().parse().unwrap();
+    let index = response.headers["x-conclave-applied-index"].to_str().unwrap().parse().unwrap();
     Ok((index, json))
 }
 
@@ -256,7 +259,7 @@ async fn write_until(end: Instant, number: usize, mut client: Client) -> Vec<Ack
             Ok(acknowledged) => written.push(acknowledged),
             // Another client won the race, or the version quota is reached.
             Err((code, _)) if ["InvalidParameterException", "LimitExceededException"].contains(&code.as_str()) => {}
-            Err(refused) => panic!("{refused:?}"),
+            Err(rejected) => panic!("{rejected:?}"),
         }
     }
     written
@@ -342,8 +345,8 @@ async fn racing_on_one_token_creates_one_version() {
     })
     .await;
     let current = BTreeSet::from(["AWSCURRENT".to_owned()]);
-    for answer in put {
-        assert_eq!(answer.unwrap().1, current);
+    for response in put {
+        assert_eq!(response.unwrap().1, current);
     }
     assert_eq!(versions(first.clone()).await, [root.clone(), shared.clone()]);
 
@@ -355,8 +358,8 @@ async fn racing_on_one_token_creates_one_version() {
     })
     .await;
     let mut winners = Vec::new();
-    for (number, answer) in put {
-        match answer {
+    for (number, response) in put {
+        match response {
             Ok((_, labels)) => {
                 assert_eq!(labels, current);
                 winners.push(number);

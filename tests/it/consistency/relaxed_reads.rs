@@ -30,9 +30,9 @@ async fn relaxed_reads_are_opt_in() {
 
     for consistency in RELAXED {
         let status = over_grpc(&cluster, ids[0], consistency).await.unwrap_err();
-        let refused = as_rejection(&status).unwrap();
-        assert_eq!(refused.code, "InvalidRequestException");
-        assert!(refused.message.contains("switched off"), "{}", refused.message);
+        let rejected = as_rejection(&status).unwrap();
+        assert_eq!(rejected.code, "InvalidRequestException");
+        assert!(rejected.message.contains("switched off"), "{}", rejected.message);
         let answer = over_aws(&cluster.signed(ids[0]).unwrap(), consistency).await;
         assert_eq!((answer.status, answer.error_code().as_str()), (StatusCode::BAD_REQUEST, "InvalidRequestException"));
         assert!(answer.body.contains("switched off"), "{}", answer.body);
@@ -67,9 +67,9 @@ async fn invalid_consistency_is_rejected(cluster: &Cluster, id: u64) {
         let status = over_grpc(cluster, id, consistency).await.unwrap_err();
         assert_eq!(status.code(), tonic::Code::InvalidArgument);
         assert_eq!(as_rejection(&status).unwrap().code, "ValidationException");
-        let answer = over_aws(&cluster.signed(id).unwrap(), consistency).await;
-        assert_eq!(answer.error_code(), "ValidationException");
-        assert!(answer.body.contains(CONSISTENCY_HEADER), "{}", answer.body);
+        let response = over_aws(&cluster.signed(id).unwrap(), consistency).await;
+        assert_eq!(response.error_code(), "ValidationException");
+        assert!(response.body.contains(CONSISTENCY_HEADER), "{}", response.body);
     }
 
     // Simulate a proxy that requests weaker consistency than the client did.
@@ -77,9 +77,9 @@ async fn invalid_consistency_is_rejected(cluster: &Cluster, id: u64) {
     let request = client.request("GetSecretValue", &json!({ "SecretId": SECRET }).to_string());
     let mut request = client.sign(request, SystemTime::now()).unwrap();
     request.headers_mut().insert(CONSISTENCY_HEADER, "stale".parse().unwrap());
-    let answer = client.send(request).await.unwrap();
-    assert_eq!(answer.error_code(), "InvalidSignatureException");
-    assert!(answer.body.contains(CONSISTENCY_HEADER), "{}", answer.body);
+    let response = client.send(request).await.unwrap();
+    assert_eq!(response.error_code(), "InvalidSignatureException");
+    assert!(response.body.contains(CONSISTENCY_HEADER), "{}", response.body);
 }
 
 fn on_the_command_line(cluster: &Cluster) {

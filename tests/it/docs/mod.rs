@@ -76,12 +76,12 @@ fn programs_fail_over_to_another_node() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", "db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let languages = Languages::generate(&cluster).unwrap();
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let blocks = read_blocks("deploy/docs/guides/grpc.md");
     let mut programs = Vec::new();
     for block in blocks.iter().filter(|block| block.heading == "Example clients") {
         let Some((_, end)) = LANGUAGES.iter().find(|(language, _)| *language == block.language) else { continue };
-        let source = folder.path().join(format!("get_secret.{end}"));
+        let source = dir.path().join(format!("get_secret.{end}"));
         fs::write(&source, &block.text).unwrap();
         programs.push(languages.program(&cluster, &source).unwrap().args(["db"]));
     }
@@ -170,11 +170,13 @@ impl Page {
 
     /// Describes any difference between a command's result and the page.
     fn mismatch(&self, command: &Command, ended: &CommandResult) -> Option<String> {
-        let refusal = self.refused.iter().find(|(refused, _)| *refused == command.plain).map(|(_, answer)| *answer);
+        let rejection =
+            self.refused.iter().find(|(refused, _)| *refused == command.plain).map(|(_, response)| *response);
         // The same command may succeed later on the page, where no error is shown.
-        let refusal = refusal.filter(|answer| command.text.contains(answer) || command.output.contains(answer));
-        let has_ended_so = match refusal {
-            Some(answer) => ended.status != Some(0) && ended.output.contains(answer),
+        let rejection =
+            rejection.filter(|response| command.text.contains(response) || command.output.contains(response));
+        let has_ended_so = match rejection {
+            Some(response) => ended.status != Some(0) && ended.output.contains(response),
             None => ended.status == Some(0),
         };
         if has_ended_so && output_matches(&command.output, &ended.output) {
@@ -187,10 +189,10 @@ impl Page {
 
 /// Handles a code block that shows a file: writes out Python, compares Rust with the repository's copy, and parses
 /// JSON.
-fn write_example_file(block: &Block, folder: &Path) {
+fn write_example_file(block: &Block, dir: &Path) {
     let text = &block.text;
     match block.language.as_str() {
-        "python" => fs::write(folder.join(block.file().expect("the name of the program")), text).unwrap(),
+        "python" => fs::write(dir.join(block.file().expect("the name of the program")), text).unwrap(),
         "rust" => {
             let file = block.file().expect("the path of the example");
             assert_eq!(fs::read_to_string(source_root().join(file)).unwrap(), *text, "{file} is another one");
@@ -204,8 +206,8 @@ fn write_example_file(block: &Block, folder: &Path) {
 /// Returns a shell with its own home directory and the tools that the pages require.
 fn bash(home: &Path) -> Program {
     let provision = Provision::from_environment().unwrap();
-    let folders = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap().display());
-    let [conclave, python] = folders;
+    let dirs = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap().display());
+    let [conclave, python] = dirs;
     Program::new("/bin/bash", home).in_directory(home).envs([("PATH", format!("{conclave}:{python}:/usr/bin:/bin"))])
 }
 

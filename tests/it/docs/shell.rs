@@ -15,9 +15,9 @@ pub(super) struct CommandResult {
     pub(super) output: String,
 }
 
-/// Runs the commands in one shell, which stops everything that it started when it exits. Scratch files go to `folder`.
-pub(super) fn run(bash: Program, folder: &Path, commands: &[String]) -> Result<Vec<CommandResult>> {
-    let file = |number: usize, kind: &str| folder.join(format!("{number}.{kind}"));
+/// Runs the commands in one shell, which stops everything that it started when it exits. Scratch files go to `dir`.
+pub(super) fn run(bash: Program, dir: &Path, commands: &[String]) -> Result<Vec<CommandResult>> {
+    let file = |number: usize, kind: &str| dir.join(format!("{number}.{kind}"));
     let mut script = "trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT\n".to_owned();
     for (number, command) in commands.iter().enumerate() {
         let (output, status) = (file(number, "output"), file(number, "status"));

@@ -30,12 +30,12 @@ impl SoftHsm {
         let configuration = format!("directories.tokendir = {}\nlog.level = ERROR\n", hsm.tokens().display());
         fs::write(hsm.configuration(), configuration).unwrap();
         hsm.write_pin(PIN);
-        let made = Command::new("softhsm2-util")
+        let created = Command::new("softhsm2-util")
             .args(["--init-token", "--free", "--label", TOKEN, "--so-pin", "abcdef654321", "--pin", PIN])
             .env("SOFTHSM2_CONF", hsm.configuration())
             .output()
             .unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
         hsm
     }
 
@@ -132,14 +132,14 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     let pin = cluster.node_dir(3).join("token.pin");
     cluster.kill(3);
     fs::set_permissions(&pin, fs::Permissions::from_mode(0o640)).unwrap();
-    let refused = cluster.server(3, &[]).run().unwrap();
-    assert!(refused.code == Some(1) && refused.stderr.contains("has mode 0640"), "{refused:?}");
+    let rejected = cluster.server(3, &[]).run().unwrap();
+    assert!(rejected.code == Some(1) && rejected.stderr.contains("has mode 0640"), "{rejected:?}");
 
     write_pin(&pin, "000000");
     cluster.restart(&[3]);
     cluster.until_sealed(&[3]);
-    let why = cluster.seal_statuses()[&3]["why"].as_str().unwrap().to_owned();
-    assert!(why.contains(&provider_id()) && why.contains("holds a PIN that the token refused"), "{why}");
+    let reason = cluster.seal_statuses()[&3]["why"].as_str().unwrap().to_owned();
+    assert!(reason.contains(&provider_id()) && reason.contains("holds a PIN that the token refused"), "{reason}");
     // The marker is rewritten on each rejection, so an unchanged inode shows that the PIN was not retried.
     let note = cluster.node_dir(3).join("data/refused-pin");
     let inode = || fs::metadata(&note).unwrap().ino();

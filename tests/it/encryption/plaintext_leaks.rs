@@ -43,8 +43,8 @@ async fn no_plaintext_on_disk_or_in_logs() {
 }
 
 /// Writes, reads and triggers errors with a canary in every field, and returns the canaries.
-async fn write_canaries(front: &mut Frontend, number: usize) -> Vec<(String, Vec<u8>)> {
-    let label = |kind: &str| format!("{kind} over {} at node {number}", front.name());
+async fn write_canaries(frontend: &mut Frontend, number: usize) -> Vec<(String, Vec<u8>)> {
+    let label = |kind: &str| format!("{kind} over {} at node {number}", frontend.name());
     let [name, description, key, value, text, second, stage, missing] =
         ["name", "description", "tag-key", "tag-value", "string", "second-string", "stage", "missing"].map(canary);
     let token = Uuid::new_v4().to_string();
@@ -70,29 +70,29 @@ async fn write_canaries(front: &mut Frontend, number: usize) -> Vec<(String, Vec
         "Name": name, "ClientRequestToken": token, "Description": description, "SecretString": text,
         "Tags": [{"Key": key, "Value": value}],
     });
-    front.call("CreateSecret", created.clone()).await.unwrap();
+    frontend.call("CreateSecret", created.clone()).await.unwrap();
     let put = json!({
         "SecretId": name, "ClientRequestToken": second_token, "SecretString": second,
         "VersionStages": ["AWSCURRENT", stage],
     });
-    front.call("PutSecretValue", put).await.unwrap();
+    frontend.call("PutSecretValue", put).await.unwrap();
     let binary = json!({
         "SecretId": name, "ClientRequestToken": Uuid::new_v4().to_string(), "SecretBinary": STANDARD.encode(&bytes),
     });
-    front.call("PutSecretValue", binary).await.unwrap();
-    front.call("GetSecretValue", json!({"SecretId": name, "VersionStage": stage})).await.unwrap();
-    front.call("DescribeSecret", json!({"SecretId": name})).await.unwrap();
-    front.call("ListSecrets", json!({"Filters": [{"Key": "name", "Values": [name]}]})).await.unwrap();
+    frontend.call("PutSecretValue", binary).await.unwrap();
+    frontend.call("GetSecretValue", json!({"SecretId": name, "VersionStage": stage})).await.unwrap();
+    frontend.call("DescribeSecret", json!({"SecretId": name})).await.unwrap();
+    frontend.call("ListSecrets", json!({"Filters": [{"Key": "name", "Values": [name]}]})).await.unwrap();
 
     // Error responses may echo their input, but the log must not.
     let mut conflict = created;
     conflict["SecretString"] = json!(second);
-    front.call("CreateSecret", conflict).await.unwrap_err();
-    front.call("GetSecretValue", json!({"SecretId": missing})).await.unwrap_err();
-    front.call("GetSecretValue", json!({"SecretId": name, "VersionStage": missing})).await.unwrap_err();
+    frontend.call("CreateSecret", conflict).await.unwrap_err();
+    frontend.call("GetSecretValue", json!({"SecretId": missing})).await.unwrap_err();
+    frontend.call("GetSecretValue", json!({"SecretId": name, "VersionStage": missing})).await.unwrap_err();
     let misuse = json!({"SecretId": name, "ClientRequestToken": token, "SecretString": second});
-    front.call("PutSecretValue", misuse).await.unwrap_err();
-    front.call("CreateSecret", json!({"Name": format!("{missing} {text}")})).await.unwrap_err();
+    frontend.call("PutSecretValue", misuse).await.unwrap_err();
+    frontend.call("CreateSecret", json!({"Name": format!("{missing} {text}")})).await.unwrap_err();
     needles
 }
 
@@ -127,9 +127,9 @@ async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Ve
 }
 
 async fn call_ok(node: &SignedClient, operation: &str, body: Value) -> Value {
-    let answer = node.call(operation, &body).await.unwrap();
-    assert!(answer.status.is_success(), "{operation}: {}", answer.body);
-    answer.json().unwrap()
+    let response = node.call(operation, &body).await.unwrap();
+    assert!(response.status.is_success(), "{operation}: {}", response.body);
+    response.json().unwrap()
 }
 
 pub(crate) fn expect_clean(cluster: &Cluster, scanner: &Canary, when: &str) {

@@ -42,8 +42,8 @@ async fn for_each(
         let (client, key) = (clients[writer % clients.len()].clone(), key.to_owned());
         calls.spawn(async move {
             for number in (writer..count).step_by(WRITERS) {
-                let answer = client.call(operation, &body(number, &key)).await?;
-                ensure!(answer.status.is_success(), "{operation} {number}: {}", answer.body);
+                let response = client.call(operation, &body(number, &key)).await?;
+                ensure!(response.status.is_success(), "{operation} {number}: {}", response.body);
             }
             anyhow::Ok(())
         });
@@ -69,15 +69,15 @@ async fn read(client: SignedClient, count: usize, stop: Arc<AtomicBool>, reads: 
     while !stop.load(Ordering::Relaxed) {
         // The prime stride is coprime to most counts, so the reader visits every secret.
         number = (number + 7_919) % count;
-        let Ok(answer) = client.call("GetSecretValue", &get(number, "")).await else {
+        let Ok(response) = client.call("GetSecretValue", &get(number, "")).await else {
             tokio::task::yield_now().await;
             continue;
         };
-        if answer.status.is_success() {
-            ensure!(answer.json()?["SecretString"] == name(number), "{}", answer.body);
+        if response.status.is_success() {
+            ensure!(response.json()?["SecretString"] == name(number), "{}", response.body);
             reads.fetch_add(1, Ordering::Relaxed);
-        } else if !answer.status.is_server_error() {
-            bail!("secret {number} cannot be read: {} {}", answer.status, answer.body);
+        } else if !response.status.is_server_error() {
+            bail!("secret {number} cannot be read: {} {}", response.status, response.body);
         }
     }
     Ok(())

@@ -57,7 +57,7 @@ struct CaughtUp {
 
 /// Restarts a node after it has missed `count` writes, and waits for it to catch up under load.
 async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
-    let (missed, patience) = missed(count);
+    let (missed, timeout) = missed(count);
     let cluster = Cluster::start_with(3, settings).unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();
@@ -69,7 +69,7 @@ async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
     cluster.kill_9(&[away]).unwrap();
     let missed_from = bulk::last_segment(&cluster, leader).unwrap();
     let began = Instant::now();
-    load.progress_within(missed, patience).await.unwrap();
+    load.progress_within(missed, timeout).await.unwrap();
     let missed_in = began.elapsed();
     if settings != bulk::SHORT_LOG {
         bulk::checkpoint(&cluster, leader).await.unwrap();
@@ -80,7 +80,7 @@ async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
     let target = committed(&cluster, leader).await;
     cluster.restart(away).unwrap();
     let began = Instant::now();
-    until_async("the node to have all that it missed", patience, async || {
+    until_async("the node to have all that it missed", timeout, async || {
         let nodes = cluster.status(Some(away)).await?.unwrap_or_default();
         let facts = nodes.iter().find(|node| node.id == away).and_then(|node| node.facts.as_ref());
         Ok(facts.is_some_and(|facts| facts.applied >= target).then_some(()))

@@ -105,11 +105,11 @@ async fn snapshot_is_retried_until_space_is_freed() {
     disk.fill(2 << 20).unwrap();
     cluster.restart(victim).unwrap();
     let node = cluster.node(victim).unwrap();
-    let refused = || {
+    let rejected = || {
         let text = fs::read_to_string(&node.log)?;
         Ok(text.lines().find(|line| line.contains("snapshot refused")).map(str::to_owned))
     };
-    let line = until("a snapshot to find no space", WAIT_TIMEOUT, refused).unwrap();
+    let line = until("a snapshot to find no space", WAIT_TIMEOUT, rejected).unwrap();
     let names_it = line.contains(NO_SPACE) && line.contains(&node.data_dir.display().to_string());
     assert!(names_it, "{line}");
     // The node keeps running, and so do the others.
@@ -129,12 +129,12 @@ fn check_backup_on_full_disk(cluster: &Cluster) -> Result<()> {
     fs::create_dir(&place)?;
     let disk = SmallDisk::mount_over(&place, DISK_BYTES)?;
     let create = || cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([&place]).run();
-    let made = create()?.json()?;
-    let older = place.join(made["name"].as_str().context("no name")?);
+    let created = create()?.json()?;
+    let older = place.join(created["name"].as_str().context("no name")?);
     let content = fs::read(&older)?;
-    disk.fill(made["bytes"].as_u64().context("no size")? / 2)?;
-    let refused = create()?;
-    ensure!(refused.code == Some(1) && refused.stderr.contains(NO_SPACE), "{refused:?}");
+    disk.fill(created["bytes"].as_u64().context("no size")? / 2)?;
+    let rejected = create()?;
+    ensure!(rejected.code == Some(1) && rejected.stderr.contains(NO_SPACE), "{rejected:?}");
     disk.free()?;
     let left = fs::read_dir(&place)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     ensure!(left == [older.clone()] && fs::read(older)? == content, "{left:?}");

@@ -44,9 +44,9 @@ async fn write_is_synced_on_quorum_before_ack() {
     }
     let [of_leader, of_follower] = watched.map(|strace| strace.finish().unwrap());
 
-    let answers = response_times(&of_leader, &quorum[0], PUTS);
+    let responses = response_times(&of_leader, &quorum[0], PUTS);
     for (node, calls) in quorum.iter().zip([&of_leader, &of_follower]) {
-        let synced = assert_synced_before(&answers, calls, &node.data_dir.join("log"));
+        let synced = assert_synced_before(&responses, calls, &node.data_dir.join("log"));
         println!("node {}: {synced} writes of the log were synced before {PUTS} acknowledgements", node.id);
     }
     cluster.restart(followers[1]).unwrap();
@@ -60,8 +60,8 @@ async fn write_is_synced_on_quorum_before_ack() {
 pub(crate) fn response_times(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
     let ours = format!("TCP:[{}->", node.client_addr);
     let to_clients = |call: &&Call| call.descriptor().is_some_and(|connection| connection.starts_with(&ours));
-    let answers = calls.iter().filter(to_clients).filter(|call| call.result >= Some(MIN_RESPONSE_BYTES));
-    let mut times: Vec<u64> = answers.map(|call| call.began).collect();
+    let responses = calls.iter().filter(to_clients).filter(|call| call.result >= Some(MIN_RESPONSE_BYTES));
+    let mut times: Vec<u64> = responses.map(|call| call.began).collect();
     assert!((count..=count + 1).contains(&times.len()), "{} answers to {} requests", times.len(), count + 1);
     times.truncate(count);
     times
@@ -69,10 +69,10 @@ pub(crate) fn response_times(calls: &[Call], node: &Node, count: usize) -> Vec<u
 
 /// Asserts that a log write and its sync occurred between each response and the previous one. Returns the number of
 /// synced writes.
-pub(crate) fn assert_synced_before(answers: &[u64], calls: &[Call], log: &Path) -> usize {
+pub(crate) fn assert_synced_before(responses: &[u64], calls: &[Call], log: &Path) -> usize {
     let synced = synced_writes(calls, log);
     let mut from = 0;
-    for (number, answered) in answers.iter().enumerate() {
+    for (number, answered) in responses.iter().enumerate() {
         let is_before = |(began, synced): &(u64, u64)| *began > from && *synced <= *answered;
         assert!(synced.iter().any(is_before), "answer {number} was written before {} was synced", log.display());
         from = *answered;

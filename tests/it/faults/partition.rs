@@ -179,8 +179,8 @@ impl TrackedSecret {
         let node = cluster.secrets(id)?;
         until_async(&format!("node {id} to acknowledge a write"), WAIT_TIMEOUT, async || {
             let request = requests::put_secret_value(&self.name, &token, &next.to_string());
-            let answer = tokio::time::timeout(RESPONSE_TIMEOUT, node.clone().put_secret_value(request)).await;
-            Ok(answer.is_ok_and(|answer| answer.is_ok()).then_some(()))
+            let response = tokio::time::timeout(RESPONSE_TIMEOUT, node.clone().put_secret_value(request)).await;
+            Ok(response.is_ok_and(|response| response.is_ok()).then_some(()))
         })
         .await?;
         self.count = next;
@@ -209,8 +209,8 @@ impl TrackedSecret {
 
     /// Asserts that every probe got an error from the server itself, and none got a value or an acknowledgement.
     async fn assert_none_served(&mut self, probes: Probes) {
-        for answer in probes.results().await {
-            match answer {
+        for response in probes.results().await {
+            match response {
                 ProbeResult::Read(Ok(value)) => panic!("a read was answered with {value}"),
                 ProbeResult::Written(probe, Ok(())) => panic!("{} was acknowledged", probe.secret),
                 ProbeResult::Read(Err(status)) => {
@@ -227,8 +227,8 @@ impl TrackedSecret {
 
     /// Asserts that no probe read a stale value. Acknowledged writes are checked against the final state.
     async fn assert_none_stale(&mut self, probes: Probes) {
-        for answer in probes.results().await {
-            match answer {
+        for response in probes.results().await {
+            match response {
                 ProbeResult::Read(Ok(value)) => assert_eq!(value, self.count.to_string(), "a stale read"),
                 ProbeResult::Read(Err(_)) => {}
                 ProbeResult::Written(probe, outcome) => self.settle(&probe, outcome),
@@ -292,8 +292,8 @@ impl Probes {
         for _ in 0..PROBES {
             let (mut node, request) = (node.clone(), requests::secret_value(&followed.name, None));
             probes.spawn(async move {
-                let answer = with_timeout(node.get_secret_value(request)).await;
-                ProbeResult::Read(answer.map(|answer| answer.get_ref().secret_string.clone().unwrap_or_default()))
+                let response = with_timeout(node.get_secret_value(request)).await;
+                ProbeResult::Read(response.map(|response| response.get_ref().secret_string.clone().unwrap_or_default()))
             });
         }
         for _ in 0..PROBES {
@@ -303,8 +303,8 @@ impl Probes {
             followed.oracle.sent(&probe.secret, &probe.version, &value, followed.ticks.next());
             let (mut node, request) = (node.clone(), requests::create_secret(&probe.secret, &probe.version, &value));
             probes.spawn(async move {
-                let answer = with_timeout(node.create_secret(request)).await;
-                ProbeResult::Written(probe, answer.map(drop))
+                let response = with_timeout(node.create_secret(request)).await;
+                ProbeResult::Written(probe, response.map(drop))
             });
         }
         Self(probes)
@@ -324,8 +324,8 @@ async fn with_timeout<T>(
 
 /// Returns a node's self-reported status.
 async fn node_status(cluster: &Cluster, id: u64) -> Result<NodeFacts> {
-    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, cluster.admin(id)?.status(StatusRequest {})).await;
-    let nodes = answer.context("no answer in time")??.into_inner().nodes;
+    let response = tokio::time::timeout(RESPONSE_TIMEOUT, cluster.admin(id)?.status(StatusRequest {})).await;
+    let nodes = response.context("no answer in time")??.into_inner().nodes;
     let own = nodes.into_iter().find(|node| node.id == id).and_then(|node| node.facts);
     own.context("a node says nothing of itself")
 }

@@ -53,12 +53,12 @@ async fn minority_reports_no_quorum_until_healed() {
         })
         .await
         .unwrap();
-        let refused = cluster.secrets(id).unwrap().get_secret_value(requests::secret_value("none", None)).await;
-        assert!(as_rejection(&refused.unwrap_err()).is_some());
+        let rejected = cluster.secrets(id).unwrap().get_secret_value(requests::secret_value("none", None)).await;
+        assert!(as_rejection(&rejected.unwrap_err()).is_some());
         // An unknown certificate gets an authentication error rather than "no quorum".
         let nobody = cluster.channel_as(id, "spiffe://corp/nobody").unwrap();
-        let refused = ClusterClient::new(nobody).status(StatusRequest {}).await.unwrap_err();
-        assert_eq!(refused.code(), Code::Unauthenticated, "{refused:?}");
+        let rejected = ClusterClient::new(nobody).status(StatusRequest {}).await.unwrap_err();
+        assert_eq!(rejected.code(), Code::Unauthenticated, "{rejected:?}");
     }
     for id in majority {
         until_ready(&cluster, *id, READY).await;

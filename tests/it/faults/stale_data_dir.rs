@@ -44,9 +44,9 @@ async fn only_rolled_back_node_must_rejoin() {
     restore_copy(saved.path(), &node.data_dir);
     let leader = cluster.leader(Some(node.id)).await.unwrap();
     for _ in 0..2 {
-        let refused = server(&cluster, node.id, &[]).run().unwrap();
-        assert_eq!(refused.code, Some(1), "{refused:?}");
-        assert!(refused.stderr.contains(OLDER_COPY) && refused.stderr.contains("--rejoin"), "{refused:?}");
+        let rejected = server(&cluster, node.id, &[]).run().unwrap();
+        assert_eq!(rejected.code, Some(1), "{rejected:?}");
+        assert!(rejected.stderr.contains(OLDER_COPY) && rejected.stderr.contains("--rejoin"), "{rejected:?}");
     }
     assert_eq!(cluster.leader(Some(node.id)).await.unwrap(), leader);
     write(&cluster, "without-it");
@@ -101,9 +101,9 @@ async fn leader_rejects_copy_missing_acked_entries() {
     restore_copy(saved.path(), &node.data_dir);
 
     let pid = cluster.node(leader).unwrap().pid;
-    let refused = server(&cluster, id, &[]).run().unwrap();
-    assert_eq!(refused.code, Some(1), "{refused:?}");
-    assert!(refused.stderr.contains(OLDER_COPY), "{refused:?}");
+    let rejected = server(&cluster, id, &[]).run().unwrap();
+    assert_eq!(rejected.code, Some(1), "{rejected:?}");
+    assert!(rejected.stderr.contains(OLDER_COPY), "{rejected:?}");
     assert!(is_alive(pid), "the leader died of it");
     assert_eq!(cluster.leader(Some(id)).await.unwrap(), leader);
     write(&cluster, "after-all");

@@ -27,8 +27,8 @@ async fn quotas_apply_everywhere_and_survive_restarts() {
         (&["cluster", "set-quota", "versions-per-secret", "many"], 2),
         (&["cluster", "set-quota", "versions-per-secret"], 2),
     ] {
-        let refused = conclave(arguments);
-        assert_eq!((refused.code, refused.stdout.as_str()), (Some(code), ""), "{refused:?}");
+        let rejected = conclave(arguments);
+        assert_eq!((rejected.code, rejected.stdout.as_str()), (Some(code), ""), "{rejected:?}");
     }
     assert_eq!(versions()["value"], 100);
 
@@ -63,8 +63,8 @@ async fn quotas_apply_everywhere_and_survive_restarts() {
     let client = cluster.signed(ids[1]).unwrap();
     let put = client.call("PutSecretValue", &body(json!({"SecretString": "v"}))).await.unwrap();
     assert!(put.status.is_success(), "{}", put.body);
-    let refused = cluster.client().unwrap().set_quota("versions-per-secret", 1_001).await.unwrap_err();
-    assert_eq!(refused.code(), Some(ErrorCode::InvalidParameter));
+    let rejected = cluster.client().unwrap().set_quota("versions-per-secret", 1_001).await.unwrap_err();
+    assert_eq!(rejected.code(), Some(ErrorCode::InvalidParameter));
     cluster.settled().await.unwrap();
     cluster.common_digest().await.unwrap();
 }
@@ -74,13 +74,13 @@ async fn assert_quotas_enforced(cluster: &Cluster, ids: &[u64]) {
     for id in ids {
         let node = cluster.signed(*id).unwrap();
         let put = json!({"SecretId": "s", "ClientRequestToken": Uuid::new_v4().to_string(), "SecretString": "v"});
-        let refused = node.call("PutSecretValue", &put).await.unwrap();
-        assert_eq!(refused.error_code(), "LimitExceededException", "{}", refused.body);
-        assert!(refused.body.contains("can have 10 versions"), "{}", refused.body);
+        let rejected = node.call("PutSecretValue", &put).await.unwrap();
+        assert_eq!(rejected.error_code(), "LimitExceededException", "{}", rejected.body);
+        assert!(rejected.body.contains("can have 10 versions"), "{}", rejected.body);
         let tag = json!({"SecretId": "s", "Tags": [{"Key": "other", "Value": "v"}]});
-        let refused = node.call("TagResource", &tag).await.unwrap();
-        assert_eq!(refused.error_code(), "InvalidRequestException", "{}", refused.body);
-        assert!(refused.body.contains("too many tags"), "{}", refused.body);
+        let rejected = node.call("TagResource", &tag).await.unwrap();
+        assert_eq!(rejected.error_code(), "InvalidRequestException", "{}", rejected.body);
+        assert!(rejected.body.contains("too many tags"), "{}", rejected.body);
     }
 }
 

@@ -117,9 +117,9 @@ async fn the_most_expensive_listings_cause_no_election() {
         let client = client.clone();
         async move { client.call(operation, &json!({"Filters": expensive_requests::filters()})).await.unwrap() }
     });
-    for answer in listings.collect::<JoinSet<_>>().join_all().await {
+    for response in listings.collect::<JoinSet<_>>().join_all().await {
         // Some requests time out on a slow machine.
-        assert!(matches!(answer.status.as_u16(), 200 | 503), "{} {}", answer.status, answer.body);
+        assert!(matches!(response.status.as_u16(), 200 | 503), "{} {}", response.status, response.body);
     }
     assert_eq!(leadership(&cluster, leader).await, before);
 }
@@ -155,8 +155,8 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
         let (client, signed) = (client.clone(), signed.clone());
         strangers.spawn(async move { client.send(signed).await.unwrap().status.as_u16() });
     }
-    for answer in strangers.join_all().await {
-        assert_eq!(answer, 503);
+    for response in strangers.join_all().await {
+        assert_eq!(response, 503);
     }
     let channel = cluster.channel_as(NODE, "spiffe://nobody/at-all").unwrap();
     let mut strangers = JoinSet::new();
@@ -192,11 +192,11 @@ impl BackgroundReader {
         let task = tokio::spawn(async move {
             let (mut reads, mut slowest) = (0, Duration::ZERO);
             while !stopped.load(Ordering::Relaxed) {
-                let begun = Instant::now();
+                let started = Instant::now();
                 let read = node.get_secret_value(requests::secret_value(SECRET, None));
-                let answer = tokio::time::timeout(WAIT_TIMEOUT, read).await.expect("an answer").unwrap();
-                assert_eq!(answer.get_ref().secret_string.as_deref(), Some("value"));
-                slowest = slowest.max(begun.elapsed());
+                let response = tokio::time::timeout(WAIT_TIMEOUT, read).await.expect("an answer").unwrap();
+                assert_eq!(response.get_ref().secret_string.as_deref(), Some("value"));
+                slowest = slowest.max(started.elapsed());
                 reads += 1;
                 tokio::time::sleep(READ_INTERVAL).await;
             }
@@ -263,13 +263,13 @@ async fn over_aws(client: &SignedClient) {
     ];
     for (operation, body, status, code) in cases {
         let request = client.sign(client.request(operation, &body), SystemTime::now()).unwrap();
-        let answer = client.send(request).await.unwrap();
-        let shown = format!("{operation} {:.60}: {}", body, answer.body);
-        assert_eq!((answer.status.as_u16(), answer.error_code().as_str()), (status, code), "{shown}");
-        assert_eq!(answer.headers["x-amzn-errortype"], code, "{shown}");
-        let json = answer.json().unwrap();
+        let response = client.send(request).await.unwrap();
+        let shown = format!("{operation} {:.60}: {}", body, response.body);
+        assert_eq!((response.status.as_u16(), response.error_code().as_str()), (status, code), "{shown}");
+        assert_eq!(response.headers["x-amzn-errortype"], code, "{shown}");
+        let json = response.json().unwrap();
         assert!([&json["Message"], &json["message"]].iter().any(|text| text.is_string()), "no message: {shown}");
-        assert!(answer.body.len() < 2_000, "{}", answer.body.len());
+        assert!(response.body.len() < 2_000, "{}", response.body.len());
     }
     let mut elsewhere = client.request(get, "{}");
     *elsewhere.uri_mut() = "/v1/secrets".parse().unwrap();
@@ -374,21 +374,21 @@ async fn http1_garbage_gets_an_error(cluster: &Cluster) {
         let mut connection = tls(cluster, "http/1.1").await;
         // The node may close the connection before the write completes.
         let _heard_enough = connection.write_all(sent.as_bytes()).await;
-        let answer = read_to_end(&mut connection).await;
-        let answer = String::from_utf8_lossy(&answer);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{sent:.60?}: {answer}");
+        let response = read_to_end(&mut connection).await;
+        let response = String::from_utf8_lossy(&response);
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{sent:.60?}: {response}");
     }
     // The node closes the connection without reading everything, so its response may be lost.
     let mut connection = tls(cluster, "http/1.1").await;
     let endless = format!("POST / HTTP/1.1\r\nhost: x\r\nauthorization: {}\r\n\r\n", "A".repeat(1 << 20));
     let _heard_enough = connection.write_all(endless.as_bytes()).await;
-    let answer = read_to_end(&mut connection).await;
-    assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 431 "), "{}", String::from_utf8_lossy(&answer));
+    let response = read_to_end(&mut connection).await;
+    assert!(response.is_empty() || response.starts_with(b"HTTP/1.1 431 "), "{}", String::from_utf8_lossy(&response));
     // A plaintext connection.
     let mut plain = TcpStream::connect(cluster.node(NODE).unwrap().client_addr).await.unwrap();
     plain.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-    let answer = String::from_utf8(read_to_end(&mut plain).await).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 400 ") && answer.ends_with("use https://\n"), "{answer}");
+    let response = String::from_utf8(read_to_end(&mut plain).await).unwrap();
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.ends_with("use https://\n"), "{response}");
 }
 
 async fn http2_garbage_closes_the_connection(cluster: &Cluster) {
@@ -415,8 +415,8 @@ async fn http2_garbage_closes_the_connection(cluster: &Cluster) {
         let settings = h2_frame(4, 0, 0, &[]);
         let all = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", &settings[..], &sent].concat();
         let _heard_enough = connection.write_all(&all).await;
-        let answer = read_to_end(&mut connection).await;
-        assert!(has_goaway(&answer), "{name}: {answer:?}");
+        let response = read_to_end(&mut connection).await;
+        assert!(has_goaway(&response), "{name}: {response:?}");
     }
     // An invalid connection preface, and an incomplete one.
     let mut connection = tls(cluster, "h2").await;
@@ -452,8 +452,8 @@ async fn guesses_are_throttled(good: &SignedClient) {
     assert!(codes[..looked_at].iter().all(|code| code == "UnrecognizedClientException"), "{codes:?}");
     print_line(&format!("throttled after {looked_at} wrong signatures"));
     // A client at the same address with a valid signature is still served.
-    let answer = good.call("GetSecretValue", &body).await.unwrap();
-    assert_eq!(answer.json().unwrap()["SecretString"], Value::from("value"));
+    let response = good.call("GetSecretValue", &body).await.unwrap();
+    assert_eq!(response.json().unwrap()["SecretString"], Value::from("value"));
 }
 
 /// Opens connections that make one request and then stay idle.
@@ -520,9 +520,9 @@ impl HalfSent {
         for _ in 0..HALF_SENT / 2 / HALF_SENT_PER_CONNECTION {
             let channel = cluster.channel(NODE).unwrap();
             for _ in 0..HALF_SENT_PER_CONNECTION {
-                let begun = [&[0, 0, 0x0f, 0, 0], &[b'x'; 4_000][..]].concat();
-                let begun = Ok::<_, Status>(Frame::data(Bytes::from(begun)));
-                let body = StreamBody::new(tokio_stream::once(begun).chain(tokio_stream::pending()));
+                let started = [&[0, 0, 0x0f, 0, 0], &[b'x'; 4_000][..]].concat();
+                let started = Ok::<_, Status>(Frame::data(Bytes::from(started)));
+                let body = StreamBody::new(tokio_stream::once(started).chain(tokio_stream::pending()));
                 let call = call(channel.clone(), GET, Body::new(body));
                 messages.spawn(async move { status_of(call.await.unwrap()).await });
             }
@@ -534,13 +534,16 @@ impl HalfSent {
     async fn wait_for_timeouts(self) {
         for mut connection in self.heads {
             // The request head is incomplete, so there may be no response.
-            let answer = read_to_end(&mut connection).await;
-            assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 408 "), "{answer:?}");
+            let response = read_to_end(&mut connection).await;
+            assert!(response.is_empty() || response.starts_with(b"HTTP/1.1 408 "), "{response:?}");
         }
         for mut connection in self.bodies {
-            let answer = read_to_end(&mut connection).await;
-            let answer = String::from_utf8_lossy(&answer);
-            assert!(answer.starts_with("HTTP/1.1 408 ") && answer.contains("RequestTimeoutException"), "{answer}");
+            let response = read_to_end(&mut connection).await;
+            let response = String::from_utf8_lossy(&response);
+            assert!(
+                response.starts_with("HTTP/1.1 408 ") && response.contains("RequestTimeoutException"),
+                "{response}"
+            );
         }
         for status in self.messages.join_all().await {
             let ours = as_rejection(&status).unwrap_or_else(|| panic!("not the node's own answer: {status:?}"));

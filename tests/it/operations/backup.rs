@@ -144,13 +144,13 @@ async fn backups_are_complete_despite_crashes() {
         let acknowledged = writers.acknowledged(last).unwrap();
         last = acknowledged.len();
         let began = Instant::now();
-        let made = create(&cluster, place.path()).run().unwrap().json().unwrap();
+        let created = create(&cluster, place.path()).run().unwrap().json().unwrap();
         took = took.max(began.elapsed());
-        let backup = place.path().join(made["name"].as_str().unwrap());
+        let backup = place.path().join(created["name"].as_str().unwrap());
         let state = state_in(&backup, &keyfile(&cluster)).unwrap();
         let missing = acknowledged.iter().filter(|arn| state.secret_by_arn(arn).is_none()).count();
-        assert_eq!(missing, 0, "of {last}, in {made}");
-        assert_eq!(made["secrets"], state.secret_count());
+        assert_eq!(missing, 0, "of {last}, in {created}");
+        assert_eq!(created["secrets"], state.secret_count());
         // No partial files remain from earlier interrupted backups.
         assert!(files(place.path(), "part").unwrap().is_empty());
 
@@ -227,10 +227,10 @@ async fn stores_receive_manual_and_scheduled_backups() {
         let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);
         command.envs([("AWS_CONFIG_FILE", store.aws_config())]).run().unwrap().json().unwrap()
     };
-    let made = with_store(&["backup", "create", "--to", &place]);
-    let (name, keyfile) = (made["name"].as_str().unwrap(), keyfile(&cluster).display().to_string());
+    let created = with_store(&["backup", "create", "--to", &place]);
+    let (name, keyfile) = (created["name"].as_str().unwrap(), keyfile(&cluster).display().to_string());
     let checked = with_store(&["backup", "check", &format!("{place}/{name}"), "--keyfile", &keyfile]);
-    assert_eq!((&checked["bytes"], &checked["secrets"]), (&made["bytes"], &json!(LARGE_FOR_PARTS)));
+    assert_eq!((&checked["bytes"], &checked["secrets"]), (&created["bytes"], &json!(LARGE_FOR_PARTS)));
     assert_eq!(with_store(&["backup", "list", &place])["backups"][0]["name"], name);
 
     let (endpoint, ca) = (store.endpoint(), store.ca_file().display().to_string());
@@ -250,7 +250,7 @@ async fn stores_receive_manual_and_scheduled_backups() {
     assert_eq!(told["failure"], Value::Null, "{told}");
     let listed = cluster.conclave(["backup", "list", "--output", "json"]).run().unwrap().json().unwrap();
     let names = listed["backups"].as_array().unwrap().iter().map(|backup| &backup["name"]);
-    assert_eq!(names.collect::<Vec<_>>(), [&made["name"], &told["last"]["name"]]);
+    assert_eq!(names.collect::<Vec<_>>(), [&created["name"], &told["last"]["name"]]);
 }
 
 /// Starts an HTTP proxy whose tunnels all lead to the store. Returns its URL and the number of tunnels so far.

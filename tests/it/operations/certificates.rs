@@ -139,9 +139,11 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
     let (before, ids) = (pids(), cluster.ids().unwrap());
 
     let readers = Readers::start(&cluster, &ids);
-    let (begun, wanted) = (renewals(&cluster), scaled(RENEWALS));
-    let patience = WAIT_TIMEOUT + 30 * Duration::from_secs(wanted.try_into().unwrap());
-    until_async("renewals", patience, async || Ok((renewals(&cluster) >= begun + wanted).then_some(()))).await.unwrap();
+    let (started, wanted) = (renewals(&cluster), scaled(RENEWALS));
+    let timeout = WAIT_TIMEOUT + 30 * Duration::from_secs(wanted.try_into().unwrap());
+    until_async("renewals", timeout, async || Ok((renewals(&cluster) >= started + wanted).then_some(())))
+        .await
+        .unwrap();
     readers.stop().await;
     assert_eq!(pids(), before, "no node was restarted");
 
@@ -158,8 +160,8 @@ async fn renewal_and_ca_rotation_fail_no_requests() {
         })
         .await
         .unwrap();
-        let refused = run(&cluster, &["authority", "rotate", role, "--drop"]);
-        assert!(refused.code == Some(1) && refused.stderr.contains(&format!("Node {away} has no certificate")));
+        let rejected = run(&cluster, &["authority", "rotate", role, "--drop"]);
+        assert!(rejected.code == Some(1) && rejected.stderr.contains(&format!("Node {away} has no certificate")));
     }
     cluster.restart(away).unwrap();
     wait_for_no_pending_nodes(&cluster).await;

@@ -193,8 +193,8 @@ fn status_ignores_a_removed_endpoint() {
 fn unseal_shares_are_never_echoed() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let add = ["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2", "--output", "json"];
-    let made = cluster.conclave(add).run().unwrap().json().unwrap();
-    let shares: Vec<&str> = made["shares"].as_array().unwrap().iter().map(|share| share.as_str().unwrap()).collect();
+    let created = cluster.conclave(add).run().unwrap().json().unwrap();
+    let shares: Vec<&str> = created["shares"].as_array().unwrap().iter().map(|share| share.as_str().unwrap()).collect();
 
     // An interrupted rekey reports which shares are valid.
     let mut given_up = Terminal::start(&cluster.conclave(["operator", "rekey", "--shares", "3", "--threshold", "2"]));
@@ -298,9 +298,9 @@ fn check_and_start_reject_readable_keys() {
     for key in ["root.keyfile", "tls/node.key", "tls/server.key"] {
         let path = config.with_file_name(key);
         fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
-        for refused in [server(&["--check"]), server(&[])] {
-            assert_eq!(refused.code, REFUSED, "{refused:?}");
-            assert!(refused.stderr.contains(&format!("chmod 600 {}", path.display())), "{}", refused.stderr);
+        for rejected in [server(&["--check"]), server(&[])] {
+            assert_eq!(rejected.code, REFUSED, "{rejected:?}");
+            assert!(rejected.stderr.contains(&format!("chmod 600 {}", path.display())), "{}", rejected.stderr);
         }
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     }
@@ -326,11 +326,11 @@ fn corrupt_store_error_explains_recovery() {
         let damaged: Vec<u8> =
             whole.iter().enumerate().map(|(at, byte)| if at < 4_096 { !byte } else { *byte }).collect();
         fs::write(&file, damaged).unwrap();
-        let refused = cluster.conclave(["server", "--config"]).args([&config]).run().unwrap();
-        assert_eq!(refused.code, REFUSED, "{refused:?}");
+        let rejected = cluster.conclave(["server", "--config"]).args([&config]).run().unwrap();
+        assert_eq!(rejected.code, REFUSED, "{rejected:?}");
         let path = node.data_dir.join(store).display().to_string();
         for part in [path.as_str(), "is damaged", "conclave server --rejoin", "Replace a node"] {
-            assert!(refused.stderr.contains(part), "{part}: {}", refused.stderr);
+            assert!(rejected.stderr.contains(part), "{part}: {}", rejected.stderr);
         }
         fs::write(&file, whole).unwrap();
     }
@@ -479,9 +479,9 @@ fn add(cluster: &Cluster, id: u64, peer_addr: &str, client_port: u16) -> Process
     cluster.conclave(line).run().unwrap()
 }
 
-fn assert_rejected_without_change(cluster: &Cluster, answer: &ProcessOutput, why: &str) {
-    assert_eq!(answer.code, REFUSED, "{answer:?}");
-    assert!(answer.stderr.contains(why) && answer.stderr.contains("Nothing was changed"), "{}", answer.stderr);
+fn assert_rejected_without_change(cluster: &Cluster, response: &ProcessOutput, reason: &str) {
+    assert_eq!(response.code, REFUSED, "{response:?}");
+    assert!(response.stderr.contains(reason) && response.stderr.contains("Nothing was changed"), "{}", response.stderr);
     assert_eq!(members(cluster), 1);
 }
 

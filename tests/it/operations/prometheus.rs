@@ -24,10 +24,10 @@ fn file(name: &str) -> String {
     fs::read_to_string(observability_dir().join(name)).unwrap()
 }
 
-/// Returns a command that runs a Prometheus binary in `folder`.
-fn program(name: &str, folder: &Path) -> Program {
+/// Returns a command that runs a Prometheus binary in `dir`.
+fn program(name: &str, dir: &Path) -> Program {
     let programs = tool("prometheus").unwrap();
-    Program::new(programs.join(name), folder).in_directory(folder)
+    Program::new(programs.join(name), dir).in_directory(dir)
 }
 
 /// Returns the first capture group of each match.

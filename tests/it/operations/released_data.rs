@@ -107,8 +107,8 @@ fn unpack(archive: &Path, directory: &Path) -> Result<()> {
     substitute_directory(directory, &directory.display().to_string())
 }
 
-fn substitute_directory(folder: &Path, name: &str) -> Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn substitute_directory(dir: &Path, name: &str) -> Result<()> {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
             substitute_directory(&path, name)?;

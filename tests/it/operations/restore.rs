@@ -51,8 +51,8 @@ impl Credentials {
     }
 
     async fn begin_session(&self, at: &SignedClient) -> Self {
-        let answer = self.client(at).sts("GetSessionToken", &[]).await.unwrap();
-        let member = |name| answer.element(name).unwrap().to_owned();
+        let response = self.client(at).sts("GetSessionToken", &[]).await.unwrap();
+        let member = |name| response.element(name).unwrap().to_owned();
         Self { id: member("AccessKeyId"), secret: member("SecretAccessKey"), token: Some(member("SessionToken")) }
     }
 }
@@ -63,8 +63,8 @@ fn user(number: usize) -> String {
 
 async fn make_user(at: &SignedClient, number: usize) -> Credentials {
     let name = user(number);
-    let made = at.iam("CreateUser", &[("UserName", name.as_str())]).await.unwrap();
-    assert!(made.status.is_success(), "{made:?}");
+    let created = at.iam("CreateUser", &[("UserName", name.as_str())]).await.unwrap();
+    assert!(created.status.is_success(), "{created:?}");
     let key = at.iam("CreateAccessKey", &[("UserName", name.as_str())]).await.unwrap();
     let member = |name| key.element(name).unwrap().to_owned();
     Credentials { id: member("AccessKeyId"), secret: member("SecretAccessKey"), token: None }
@@ -161,8 +161,8 @@ fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, place: &Path) 
     let right = place.join("right.keyfile");
     fs::copy(node.keyfile(), &right).unwrap();
     for (file, keyfile, why) in [(backup, &wrong, "does not open this backup"), (&*cut, &right, "cut short")] {
-        let refused = node.restore(file, keyfile).run().unwrap();
-        assert!(refused.code == Some(1) && refused.stderr.contains(why), "{refused:?}");
+        let rejected = node.restore(file, keyfile).run().unwrap();
+        assert!(rejected.code == Some(1) && rejected.stderr.contains(why), "{rejected:?}");
         assert!(node.directories().iter().all(|directory| !directory.exists()));
     }
 }
@@ -244,9 +244,9 @@ async fn an_increment_restores_later_writes() {
     let aside = place.path().join("aside/full");
     fs::create_dir(place.path().join("aside")).unwrap();
     fs::rename(&full, &aside).unwrap();
-    for refused in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
+    for rejected in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
         let needs = format!("needs {} beside it", full.file_name().unwrap().display());
-        assert!(refused.code == Some(1) && refused.stderr.contains(&needs), "{refused:?}");
+        assert!(rejected.code == Some(1) && rejected.stderr.contains(&needs), "{rejected:?}");
     }
     fs::rename(&aside, place.path().join("renamed")).unwrap();
     node.restore(place.path(), &node.keyfile()).run().unwrap().success().unwrap();
@@ -297,8 +297,8 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     let own = cluster.conclave(["cluster", "status", "--output", "json"]).run().unwrap().json().unwrap();
     assert_ne!(status(&clone)["cluster_id"], own["cluster_id"]);
     assert_eq!((&status(&clone)["backups"], own["backups"].is_object()), (&Value::Null, true));
-    let refused = clone.signed().sts("GetCallerIdentity", &[]).await.unwrap();
-    assert!(!refused.status.is_success(), "an access key works in the clone");
+    let rejected = clone.signed().sts("GetCallerIdentity", &[]).await.unwrap();
+    assert!(!rejected.status.is_success(), "an access key works in the clone");
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

@@ -37,8 +37,8 @@ struct Service {
 }
 
 impl Service {
-    fn start(name: &'static str, program: &Program, folder: &Path) -> Self {
-        let (status, log) = (folder.join(name), folder.join(format!("{name}.log")));
+    fn start(name: &'static str, program: &Program, dir: &Path) -> Self {
+        let (status, log) = (dir.join(name), dir.join(format!("{name}.log")));
         let file = File::create(&log).unwrap();
         let mut command = program.clone().args([Path::new(APP), &status]).command();
         command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
@@ -105,22 +105,22 @@ impl Fixture {
 }
 
 /// Writes a service certificate that expires at `end`, as a certificate renewal tool would.
-fn issue(cluster: &Cluster, folder: &Path, end: SystemTime) {
+fn issue(cluster: &Cluster, dir: &Path, end: SystemTime) {
     let of_operator = |name: &str| fs::read_to_string(cluster.dir().join("operator").join(name)).unwrap();
     let key = PrivateKeyPem::new(of_operator("client-ca.key"));
     let authority = CertificateAuthority::from_pem(&of_operator("client-ca.pem"), key).unwrap();
     let issued = authority.issue_client(URI, APP, end - LEAF_VALIDITY).unwrap();
-    fs::write(folder.join("client.pem"), issued.certificate).unwrap();
-    fs::write(folder.join("client.key"), issued.key.expose_secret()).unwrap();
+    fs::write(dir.join("client.pem"), issued.certificate).unwrap();
+    fs::write(dir.join("client.key"), issued.key.expose_secret()).unwrap();
 }
 
-async fn start_fixture(cluster: &Cluster, folder: &Path) -> Fixture {
+async fn start_fixture(cluster: &Cluster, dir: &Path) -> Fixture {
     let server = DatabaseServer::start(DatabaseKind::Postgres).await.unwrap();
     server.create_user(APP, "the first").await.unwrap();
     let client = cluster.client().unwrap();
     let value = SecretValue::string(server.secret(APP, "the first").to_string());
     client.create_secret(CreateSecret::new(APP).value(value)).await.unwrap();
-    let ca = folder.join("database-ca.pem");
+    let ca = dir.join("database-ca.pem");
     fs::write(&ca, server.ca()).unwrap();
     let run = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap().success().unwrap();
     let create = ["rotator", "create", "db", "--builtin", "postgres", "--rotator-ca", &ca.display().to_string()];
@@ -135,8 +135,8 @@ async fn start_fixture(cluster: &Cluster, folder: &Path) -> Fixture {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_survive_rotation_failover_and_renewal() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
-    let folder = TempDir::new().unwrap();
-    let mut stage = start_fixture(&cluster, folder.path()).await;
+    let dir = TempDir::new().unwrap();
+    let mut stage = start_fixture(&cluster, dir.path()).await;
     let languages = Languages::generate(&cluster).unwrap();
     let clients = source_root().join("proto/clients");
     let mut programs =
@@ -150,15 +150,15 @@ async fn services_survive_rotation_failover_and_renewal() {
     }
 
     let end = SystemTime::now() + FIRST_CERTIFICATE;
-    issue(&cluster, folder.path(), end);
+    issue(&cluster, dir.path(), end);
     let identity = [("CONCLAVE_CERT", "client.pem"), ("CONCLAVE_KEY", "client.key")];
     for (name, program) in programs {
-        let program = program.envs(identity.map(|(name, file)| (name, folder.path().join(file))));
-        stage.services.push(Service::start(name, &program, folder.path()));
+        let program = program.envs(identity.map(|(name, file)| (name, dir.path().join(file))));
+        stage.services.push(Service::start(name, &program, dir.path()));
     }
     stage.services.iter().for_each(Service::wait_for_progress);
     // An open connection keeps using the first certificate until it expires.
-    issue(&cluster, folder.path(), SystemTime::now() + LEAF_VALIDITY);
+    issue(&cluster, dir.path(), SystemTime::now() + LEAF_VALIDITY);
     stage.rotate().await;
     let gone = end + limits::DRAIN_TIMEOUT + Duration::from_secs(1);
     tokio::time::sleep(gone.duration_since(SystemTime::now()).unwrap_or_default()).await;

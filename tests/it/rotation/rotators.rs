@@ -39,8 +39,8 @@ pub(crate) async fn wait_for_rotation(client: &Client, secret: &str, version: &s
 }
 
 pub(crate) async fn rotate(client: &Client, secret: &str, arn: &str) -> String {
-    let begun = client.rotate_secret(RotateSecret::new(secret).rotation_lambda_arn(arn)).await.unwrap();
-    begun.version_id.unwrap()
+    let started = client.rotate_secret(RotateSecret::new(secret).rotation_lambda_arn(arn)).await.unwrap();
+    started.version_id.unwrap()
 }
 
 async fn read(client: &Client, secret: &str) -> (String, Value) {
@@ -56,11 +56,11 @@ async fn application(
     secret: String,
     seen: watch::Sender<String>,
 ) -> usize {
-    let mut refused = 0;
+    let mut rejected = 0;
     while !seen.is_closed() {
         let (mut version, value) = read(&client, &secret).await;
         if !server.accepts_login(&value).await.unwrap() {
-            refused += 1;
+            rejected += 1;
             // The database password changes shortly before the staging label moves.
             let value = loop {
                 let (next, value) = read(&client, &secret).await;
@@ -75,7 +75,7 @@ async fn application(
         seen.send_replace(version);
         sleep(LOGIN_INTERVAL).await;
     }
-    refused
+    rejected
 }
 
 /// A secret that is rotated while an application uses it.
@@ -142,8 +142,8 @@ impl Rotated {
     /// Stops the application. With alternating users, asserts that no login failed.
     async fn finish(self, client: &Client) {
         drop(self.seen);
-        let refused = self.running.await.unwrap();
-        assert!(refused == 0 || !self.takes_turns, "{} was refused {refused} times", self.secret);
+        let rejected = self.running.await.unwrap();
+        assert!(rejected == 0 || !self.takes_turns, "{} was refused {rejected} times", self.secret);
         let versions = client.describe_secret(&self.secret).await.unwrap().version_ids_to_stages;
         assert!(versions.len() <= 2, "{}: {versions:?}", self.secret);
     }
@@ -160,7 +160,7 @@ async fn begin_and_kill_leader(
     for server in servers {
         blocked.push(server.block_changes().await.unwrap());
     }
-    let begun = begin(&cluster.client().unwrap(), all).await;
+    let started = begin(&cluster.client().unwrap(), all).await;
     for server in servers {
         let waiting = until_async("a statement that waits", WAIT_TIMEOUT, async || {
             Ok((server.waiting_changes().await? > 0).then_some(()))
@@ -173,15 +173,15 @@ async fn begin_and_kill_leader(
         changes.release().await.unwrap();
     }
     cluster.restart(leader).unwrap();
-    begun
+    started
 }
 
 async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
-    let mut begun = Vec::new();
+    let mut started = Vec::new();
     for rotated in all {
-        begun.push(rotated.begin(client).await);
+        started.push(rotated.begin(client).await);
     }
-    begun
+    started
 }
 
 /// One cluster covers all databases, because each new leader waits ten seconds before resuming its predecessor's work.
@@ -202,11 +202,11 @@ async fn databases_rotate_passwords_despite_leader_crashes() {
 
     let rotations = scaled(ROTATIONS);
     for number in 0..rotations {
-        let begun = match number % 2 {
+        let started = match number % 2 {
             0 => begin(&client, &all).await,
             _ => begin_and_kill_leader(&cluster, &servers, &all).await,
         };
-        for (rotated, (version, former)) in all.iter_mut().zip(&begun) {
+        for (rotated, (version, former)) in all.iter_mut().zip(&started) {
             rotated.wait_for_success(&client, version, former).await;
         }
     }

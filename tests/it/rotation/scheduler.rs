@@ -119,12 +119,12 @@ async fn result(client: &Client, secret: &str) -> Option<String> {
 }
 
 /// Waits for a rotation to finish and returns its result.
-async fn wait_for_result(client: &Client, secret: &str, patience: Instant) -> String {
+async fn wait_for_result(client: &Client, secret: &str, timeout: Instant) -> String {
     loop {
         if let Some(result) = result(client, secret).await {
             return result;
         }
-        assert!(Instant::now() < patience, "{secret}: {:?}", client.describe_rotation(secret).await);
+        assert!(Instant::now() < timeout, "{secret}: {:?}", client.describe_rotation(secret).await);
         sleep(Duration::from_millis(200)).await;
     }
 }
@@ -260,9 +260,9 @@ async fn p99_read_latency(clients: &[Client], goes_on: impl Fn() -> bool + Clone
         reading.spawn(async move {
             let mut times = Vec::new();
             while goes_on() {
-                let begun = Instant::now();
+                let started = Instant::now();
                 client.get_secret_value("read").await.unwrap();
-                times.push(((begun - origin).as_secs(), begun.elapsed()));
+                times.push(((started - origin).as_secs(), started.elapsed()));
             }
             times
         });
@@ -298,7 +298,7 @@ async fn mass_rotation_completes_under_read_load() {
     };
     let before = undisturbed().await;
 
-    let begun = Instant::now();
+    let started = Instant::now();
     for name in &names {
         client.rotate_secret(RotateSecret::new(name).rotation_lambda_arn(&arn)).await.unwrap();
     }
@@ -309,11 +309,11 @@ async fn mass_rotation_completes_under_read_load() {
     });
     for name in &names {
         assert_eq!(
-            wait_for_result(&client, name, begun + ROTATION_TIMEOUT + TIME_PER_ROTATION * count).await,
+            wait_for_result(&client, name, started + ROTATION_TIMEOUT + TIME_PER_ROTATION * count).await,
             "succeeded"
         );
     }
-    let took = begun.elapsed();
+    let took = started.elapsed();
     is_done.store(true, Ordering::Relaxed);
     let meanwhile = reading.await.unwrap();
     let after = undisturbed().await;

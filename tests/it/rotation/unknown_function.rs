@@ -9,11 +9,11 @@ const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:unknown";
 
 /// Expects an error. Returns its code, and its message prefixed with the JSON key that held it.
 async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
-    let answer = node.call(operation, &body).await.unwrap();
-    assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
-    let json = answer.json().unwrap();
+    let response = node.call(operation, &body).await.unwrap();
+    assert_eq!(response.status, 400, "{operation}: {}", response.body);
+    let json = response.json().unwrap();
     let member = if json.get("message").is_some() { "message" } else { "Message" };
-    (answer.error_code(), format!("{member}: {}", json[member].as_str().unwrap()))
+    (response.error_code(), format!("{member}: {}", json[member].as_str().unwrap()))
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -68,8 +68,8 @@ async fn unknown_function_is_rejected_without_side_effects() {
             "Message: Secrets Manager can't find the specified secret.",
         ),
     ] {
-        let refusal = expect_error(&cluster.signed(id).unwrap(), "RotateSecret", body).await;
-        assert_eq!((refusal.0.as_str(), refusal.1.as_str()), (code, text));
+        let rejection = expect_error(&cluster.signed(id).unwrap(), "RotateSecret", body).await;
+        assert_eq!((rejection.0.as_str(), rejection.1.as_str()), (code, text));
     }
     // Canceling succeeds even though there is nothing to cancel.
     assert!(node.call("CancelRotateSecret", &describe).await.unwrap().status.is_success());

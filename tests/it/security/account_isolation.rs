@@ -20,8 +20,8 @@ impl Tenants {
     fn start() -> Self {
         let cluster = Cluster::start(3).unwrap();
         let create = ["account", "create", "payments", "--account-id", TENANT, "--output", "json"];
-        let made = cluster.conclave(create).run().unwrap().json().unwrap();
-        let (id, secret) = (made["access_key_id"].as_str().unwrap(), made["secret_access_key"].as_str().unwrap());
+        let created = cluster.conclave(create).run().unwrap().json().unwrap();
+        let (id, secret) = (created["access_key_id"].as_str().unwrap(), created["secret_access_key"].as_str().unwrap());
         let first: Vec<_> = cluster.ids().unwrap().into_iter().map(|id| cluster.signed(id).unwrap()).collect();
         let tenant = first.iter().map(|client| client.with_key(id, secret)).collect();
         Self { cluster, first, tenant }
@@ -34,9 +34,9 @@ impl Tenants {
 }
 
 async fn call_ok(client: &SignedClient, operation: &str, body: Value) -> Value {
-    let answer = client.call(operation, &body).await.unwrap();
-    assert!(answer.status.is_success(), "{operation}: {}", answer.body);
-    answer.json().unwrap()
+    let response = client.call(operation, &body).await.unwrap();
+    assert!(response.status.is_success(), "{operation}: {}", response.body);
+    response.json().unwrap()
 }
 
 /// Creates a secret under its own key, with policies on both that grant access to the other account.
@@ -76,13 +76,13 @@ async fn accounts_are_isolated_except_by_policy() {
         for client in clients {
             assert_eq!(call_ok(client, "GetSecretValue", json!({"SecretId": arn})).await["SecretString"], account);
             let put = json!({"SecretId": arn, "SecretString": "x", "ClientRequestToken": Uuid::new_v4().to_string()});
-            let refused = client.call("PutSecretValue", &put).await.unwrap();
-            assert_eq!(refused.error_code(), "ResourceNotFoundException", "{}", refused.body);
+            let rejected = client.call("PutSecretValue", &put).await.unwrap();
+            assert_eq!(rejected.error_code(), "ResourceNotFoundException", "{}", rejected.body);
         }
         call_ok(owner, "DeleteResourcePolicy", json!({"SecretId": arn})).await;
         for client in clients {
-            let refused = client.call("GetSecretValue", &json!({"SecretId": arn})).await.unwrap();
-            assert_eq!(refused.error_code(), "ResourceNotFoundException", "{}", refused.body);
+            let rejected = client.call("GetSecretValue", &json!({"SecretId": arn})).await.unwrap();
+            assert_eq!(rejected.error_code(), "ResourceNotFoundException", "{}", rejected.body);
         }
     }
     foreign_resources_look_missing(&tenants, &arns[0]).await;
@@ -118,9 +118,9 @@ async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
             "RetiringPrincipal": format!("arn:aws:iam::{FIRST}:root"), "Description": "d",
         })
     };
-    let without_names = |answer: &str, names: &[String; 2]| {
+    let without_names = |response: &str, names: &[String; 2]| {
         let (_, id) = names[1].rsplit_once('/').unwrap();
-        answer.replace(&names[0], "SECRET").replace(&names[1], "KEY").replace(id, "KEY-ID")
+        response.replace(&names[0], "SECRET").replace(&names[1], "KEY").replace(id, "KEY-ID")
     };
     // Skip operations whose results are random or time-dependent.
     let is_own = |operation: &&&str| !["CreateKey", "GenerateRandom", "GetRandomPassword"].contains(*operation);
@@ -135,8 +135,8 @@ async fn foreign_resources_look_missing(tenants: &Tenants, secret: &str) {
             assert_eq!(one.status, other.status, "{operation}: {} {}", one.body, other.body);
             let said = (without_names(&one.body, &there), without_names(&other.body, &nowhere));
             assert_eq!(said.0, said.1, "{operation}");
-            let names = |answer: &testkit::signed_client::AwsResponse| {
-                answer.headers.keys().map(ToString::to_string).collect::<Vec<_>>()
+            let names = |response: &testkit::signed_client::AwsResponse| {
+                response.headers.keys().map(ToString::to_string).collect::<Vec<_>>()
             };
             assert_eq!(names(&one), names(&other), "{operation}");
         }
@@ -169,9 +169,9 @@ fn tenant_root_is_not_a_cluster_admin(tenants: &Tenants) {
         &["account", "close", TENANT],
         &["account", "reopen", TENANT],
     ] {
-        let refused = by_tenant(arguments);
-        assert_eq!(refused.code, Some(1), "{arguments:?}: {refused:?}");
-        assert!(refused.stderr.contains("is not authorized to perform: conclave:"), "{arguments:?}: {refused:?}");
+        let rejected = by_tenant(arguments);
+        assert_eq!(rejected.code, Some(1), "{arguments:?}: {rejected:?}");
+        assert!(rejected.stderr.contains("is not authorized to perform: conclave:"), "{arguments:?}: {rejected:?}");
     }
 }
 

@@ -29,8 +29,8 @@ async fn unbinding_a_certificate_revokes_its_sessions() {
 
     let ids = cluster.ids().unwrap();
     let channel = cluster.channel_as(ids[0], URI).unwrap();
-    let begun = SessionsClient::new(channel).get_session_token(GetSessionTokenRequest::default()).await.unwrap();
-    let session = begun.into_inner().credentials.clone().unwrap();
+    let started = SessionsClient::new(channel).get_session_token(GetSessionTokenRequest::default()).await.unwrap();
+    let session = started.into_inner().credentials.clone().unwrap();
     let by_certificate = async |id| {
         let mut request = Request::new(GetSecretValueRequest { secret_id: NAME.to_owned(), ..Default::default() });
         let token = session.session_token.parse().unwrap();

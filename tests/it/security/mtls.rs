@@ -60,10 +60,10 @@ async fn certificate_is_bound_to_port_and_identity() {
     // A node certificate for another cluster, signed by this cluster's CA.
     let node_ca = files.authority("node-ca");
     let other_cluster = ClusterId([7; 16]);
-    let stranger = node(&node_ca, other_cluster, first.id);
-    let dialled = files.peer(&stranger, other_cluster, second);
+    let outsider = node(&node_ca, other_cluster, first.id);
+    let dialled = files.peer(&outsider, other_cluster, second);
     assert!(local_status(dialled).await.is_err(), "a node of another cluster is refused, or refuses to go on");
-    let anyone = files.unpinned(&stranger, second);
+    let anyone = files.unpinned(&outsider, second);
     assert!(local_status(anyone).await.is_err(), "a node of another cluster that does not look whom it dialled");
 
     // A node that is not a member, and a member that impersonates another.

@@ -45,16 +45,16 @@ enum Kind {
 
 impl Caller {
     async fn by_aws(&self, kind: Kind, name: &str) -> Resolution {
-        let (answer, arn) = match kind {
+        let (response, arn) = match kind {
             Kind::Secret => (self.aws.call("GetSecretValue", &json!({ "SecretId": name })).await, "/ARN"),
             Kind::Key => (self.aws.kms().call("DescribeKey", &json!({ "KeyId": name })).await, "/KeyMetadata/Arn"),
             Kind::User => return in_xml(&self.aws.iam("GetUser", &[("UserName", name)]).await.unwrap().body),
             Kind::Policy => return in_xml(&self.aws.iam("GetPolicy", &[("PolicyArn", name)]).await.unwrap().body),
         };
-        let answer = answer.unwrap();
-        match answer.status.is_success() {
-            true => Ok(text(&answer.json().unwrap(), arn)),
-            false => Err(answer.error_code()),
+        let response = response.unwrap();
+        match response.status.is_success() {
+            true => Ok(text(&response.json().unwrap(), arn)),
+            false => Err(response.error_code()),
         }
     }
 
@@ -63,28 +63,30 @@ impl Caller {
         match kind {
             Kind::Secret => {
                 let request = requests::secret_value(&name, None);
-                resolution(SecretsClient::new(channel).get_secret_value(request).await, |answer| answer.arn.clone())
+                resolution(SecretsClient::new(channel).get_secret_value(request).await, |response| response.arn.clone())
             }
             Kind::Key => {
                 let request = DescribeKeyRequest { key_id: name, ..Default::default() };
-                let answer = KeysClient::new(channel).describe_key(request).await;
-                resolution(answer, |answer| answer.key_metadata.unwrap().arn)
+                let response = KeysClient::new(channel).describe_key(request).await;
+                resolution(response, |response| response.key_metadata.unwrap().arn)
             }
             Kind::User => {
                 let request = identity::GetUserRequest { user_name: Some(name) };
-                resolution(IdentityClient::new(channel).get_user(request).await, |answer| answer.user.unwrap().arn)
+                resolution(IdentityClient::new(channel).get_user(request).await, |response| response.user.unwrap().arn)
             }
             Kind::Policy => {
                 let request = identity::GetPolicyRequest { policy_arn: name };
-                resolution(IdentityClient::new(channel).get_policy(request).await, |answer| answer.policy.unwrap().arn)
+                resolution(IdentityClient::new(channel).get_policy(request).await, |response| {
+                    response.policy.unwrap().arn
+                })
             }
         }
     }
 }
 
-fn resolution<M>(answer: Result<Response<M>, Status>, arn: impl FnOnce(M) -> String) -> Resolution {
-    match answer {
-        Ok(answer) => Ok(arn(answer.into_inner())),
+fn resolution<M>(response: Result<Response<M>, Status>, arn: impl FnOnce(M) -> String) -> Resolution {
+    match response {
+        Ok(response) => Ok(arn(response.into_inner())),
         Err(status) => Err(proto::from_wire_error(&status)
             .unwrap_or_else(|| panic!("not the node's own answer: {status:?}"))
             .reason),
@@ -105,22 +107,21 @@ fn in_xml(body: &str) -> Resolution {
 
 /// Returns spellings that some systems treat as equivalent to `name`.
 fn spellings(name: &str) -> Vec<String> {
-    let (folder, last) =
-        name.rsplit_once('/').map_or((String::new(), name), |(folder, last)| (format!("{folder}/"), last));
+    let (dir, last) = name.rsplit_once('/').map_or((String::new(), name), |(dir, last)| (format!("{dir}/"), last));
     let escaped: String = name.bytes().map(|byte| format!("%{byte:02x}")).collect();
     let first = &last[..1];
     vec![
         name.to_owned(),
         name.to_uppercase(),
         name.to_lowercase(),
-        format!("{folder}{}", last.to_uppercase()),
-        format!("{folder}{}", last.to_lowercase()),
-        format!("{folder}/{last}"),
+        format!("{dir}{}", last.to_uppercase()),
+        format!("{dir}{}", last.to_lowercase()),
+        format!("{dir}/{last}"),
         format!("/{name}"),
         format!("{name}/"),
-        format!("{folder}./{last}"),
-        format!("{folder}x/../{last}"),
-        format!("{folder}%2e/{last}"),
+        format!("{dir}./{last}"),
+        format!("{dir}x/../{last}"),
+        format!("{dir}%2e/{last}"),
         name.replace('/', "%2f"),
         name.replace('/', "\\"),
         escaped,
@@ -134,7 +135,7 @@ fn spellings(name: &str) -> Vec<String> {
         format!("{name}."),
         format!("{name}\u{301}"),
         // A full-width character.
-        format!("{folder}{}{}", char::from_u32(0xfee0 + u32::from(first.as_bytes()[0])).unwrap(), &last[1..]),
+        format!("{dir}{}{}", char::from_u32(0xfee0 + u32::from(first.as_bytes()[0])).unwrap(), &last[1..]),
         format!("{name}?"),
         format!("{name}*"),
         "*".to_owned(),
@@ -148,10 +149,10 @@ async fn name_variants_cannot_bypass_deny() {
     let node = cluster.ids().unwrap()[0];
     let root = Caller { aws: cluster.signed(node).unwrap(), grpc: cluster.channel(node).unwrap() };
     let mut secrets = SecretsClient::new(root.grpc.clone());
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for name in ["app/a"].iter().chain(&NEIGHBOURS) {
         let request = requests::create_secret(name, &Uuid::new_v4().to_string(), name);
-        made.push(secrets.create_secret(request).await.unwrap().into_inner().arn);
+        created.push(secrets.create_secret(request).await.unwrap().into_inner().arn);
     }
     let kms = root.aws.kms();
     let key = kms.call("CreateKey", &json!({})).await.unwrap().json().unwrap();
@@ -173,7 +174,7 @@ async fn name_variants_cannot_bypass_deny() {
     let user_name = "ann".to_owned();
     let attach = AttachUserPolicyRequest { user_name: user_name.clone(), policy_arn: guard.clone() };
     iam.attach_user_policy(attach).await.unwrap();
-    let denied = json!([&made[0], &key, &carl, &guard]);
+    let denied = json!([&created[0], &key, &carl, &guard]);
     let statement = json!({ "Effect": "Deny", "Action": "*", "Resource": denied });
     let policy_document = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
     let put = PutUserPolicyRequest { user_name: user_name.clone(), policy_name: "not".to_owned(), policy_document };
@@ -192,8 +193,8 @@ async fn name_variants_cannot_bypass_deny() {
 
     let alias_arn = key.replace(&format!("key/{key_id}"), "alias/team/app");
     let guarded: [(Kind, &str, &String); 8] = [
-        (Kind::Secret, "app/a", &made[0]),
-        (Kind::Secret, &made[0], &made[0]),
+        (Kind::Secret, "app/a", &created[0]),
+        (Kind::Secret, &created[0], &created[0]),
         (Kind::Key, &key_id, &key),
         (Kind::Key, &key, &key),
         (Kind::Key, "alias/team/app", &key),
@@ -201,7 +202,7 @@ async fn name_variants_cannot_bypass_deny() {
         (Kind::User, "carl", &carl),
         (Kind::Policy, &guard, &guard),
     ];
-    let (mut refused, mut elsewhere) = (0, 0);
+    let (mut rejected, mut elsewhere) = (0, 0);
     for (kind, name, arn) in guarded {
         let mut reached = 0;
         for spelled in spellings(name) {
@@ -223,8 +224,8 @@ async fn name_variants_cannot_bypass_deny() {
             }
         }
         assert!(reached >= 2, "{kind:?} {name} is not even found by its name");
-        refused += reached;
+        rejected += reached;
     }
-    println!("{refused} spellings led to what is denied, {elsewhere} to something else");
+    println!("{rejected} spellings led to what is denied, {elsewhere} to something else");
     assert!(elsewhere >= NEIGHBOURS.len(), "the neighbours were not found: {elsewhere}");
 }

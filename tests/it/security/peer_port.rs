@@ -88,9 +88,9 @@ impl<'a> Peers<'a> {
     async fn assert_rejected_without_term(&self, caller: u64, to: u64) {
         let made_up = Arc::new(Barrier::ephemeral(self.id()));
         for path in calls() {
-            let refused = call(self.channel(caller, to, SealedHandshake), &path).await.unwrap();
+            let rejected = call(self.channel(caller, to, SealedHandshake), &path).await.unwrap();
             let expected = if path == GIVE_TERMS { None } else { Some(Code::Unauthenticated) };
-            assert!(expected.is_none_or(|code| refused.code() == code), "node {caller}, {path}: {refused:?}");
+            assert!(expected.is_none_or(|code| rejected.code() == code), "node {caller}, {path}: {rejected:?}");
             let tls = self.dialer(caller).config_for(NodeId(to)).unwrap();
             let without_exchange = net::connect::client_channel(&self.address(to), tls).unwrap();
             for channel in [self.channel_with(&made_up, caller, to), without_exchange] {
@@ -109,17 +109,17 @@ async fn call(mut channel: Channel, path: &str) -> Result<Status, tonic::transpo
     let request = request.body(Body::new(message)).unwrap();
     std::future::poll_fn(|cx| GrpcService::<Body>::poll_ready(&mut channel, cx)).await?;
     let response = GrpcService::call(&mut channel, request).await?;
-    let refused = Status::from_header_map(response.headers());
+    let rejected = Status::from_header_map(response.headers());
     let body = response.into_body().collect().await.unwrap();
-    let refused = refused.or_else(|| Status::from_header_map(body.trailers()?)).unwrap();
-    assert_ne!(refused.code(), Code::Ok, "{path} was answered");
+    let rejected = rejected.or_else(|| Status::from_header_map(body.trailers()?)).unwrap();
+    assert_ne!(rejected.code(), Code::Ok, "{path} was answered");
     assert!(body.to_bytes().is_empty(), "{path} was answered");
-    Ok(refused)
+    Ok(rejected)
 }
 
 async fn is_served(channel: Channel) -> Result<bool, Code> {
     let status = RaftClient::new(channel).local_status(LocalStatusRequest {}).await;
-    status.map(|status| !status.into_inner().sealed).map_err(|refused| refused.code())
+    status.map(|status| !status.into_inner().sealed).map_err(|rejected| rejected.code())
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

@@ -55,9 +55,9 @@ impl Sender {
                 let (operation, body) = request(writes);
                 let began = Instant::now();
                 // Without a response the outcome is unknown, so record nothing.
-                let Ok(answer) = client.call(operation, &body).await else { continue };
-                let code = (!answer.status.is_success()).then(|| answer.error_code());
-                requests.push(Request { began, ended: Instant::now(), code, body: answer.body });
+                let Ok(response) = client.call(operation, &body).await else { continue };
+                let code = (!response.status.is_success()).then(|| response.error_code());
+                requests.push(Request { began, ended: Instant::now(), code, body: response.body });
                 counted.send_replace(requests.len());
             }
             requests
@@ -109,9 +109,10 @@ async fn revoke(identity: &Identity) {
 /// Creates a user with an access key, and returns a client for each node.
 async fn user(identity: &Identity, cluster: &Cluster) -> Vec<(u64, SignedClient)> {
     identity.create_user(CreateUserRequest { user_name: USER.to_owned(), ..Default::default() }).await.unwrap();
-    let made = identity.create_access_key(CreateAccessKeyRequest { user_name: Some(USER.to_owned()) }).await.unwrap();
-    let key = made.access_key.clone().unwrap().access_key_id;
-    let at = |id| (id, cluster.signed(id).unwrap().with_key(&key, &made.secret_access_key));
+    let created =
+        identity.create_access_key(CreateAccessKeyRequest { user_name: Some(USER.to_owned()) }).await.unwrap();
+    let key = created.access_key.clone().unwrap().access_key_id;
+    let at = |id| (id, cluster.signed(id).unwrap().with_key(&key, &created.secret_access_key));
     cluster.ids().unwrap().into_iter().map(at).collect()
 }
 
@@ -151,7 +152,7 @@ async fn revocation_takes_effect_immediately() {
         }
     }
 
-    let (mut refused, mut served) = (0, 0);
+    let (mut rejected, mut served) = (0, 0);
     for sender in senders {
         let (what, requests) = sender.finish().await;
         for request in &requests {
@@ -159,7 +160,7 @@ async fn revocation_takes_effect_immediately() {
             match &request.code {
                 None if inside => panic!("{what} succeeded after the permission was gone: {request:?}"),
                 None => served += 1,
-                Some(code) if code == "AccessDeniedException" => refused += usize::from(inside),
+                Some(code) if code == "AccessDeniedException" => rejected += usize::from(inside),
                 // Expected during a leader change.
                 Some(code) => {
                     assert!(
@@ -171,6 +172,6 @@ async fn revocation_takes_effect_immediately() {
             }
         }
     }
-    println!("{} revocations: {refused} requests refused in between, {served} served", without.len());
-    assert!(refused >= without.len() * 6 && served >= without.len() * 6, "{refused} {served}");
+    println!("{} revocations: {rejected} requests refused in between, {served} served", without.len());
+    assert!(rejected >= without.len() * 6 && served >= without.len() * 6, "{rejected} {served}");
 }

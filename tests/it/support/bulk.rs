@@ -63,8 +63,8 @@ fn is_transient(status: &Status) -> bool {
 
 /// Requests a checkpoint on all running nodes and returns the IDs of those that took one.
 pub(crate) async fn checkpoint(cluster: &Cluster, at: u64) -> Result<Vec<u64>> {
-    let answer = cluster.admin(at)?.checkpoint(CheckpointRequest {}).await?.into_inner();
-    let taken = answer.nodes.into_iter().filter(|node| matches!(node.result, Some(Checkpointed::Checkpoint(_))));
+    let response = cluster.admin(at)?.checkpoint(CheckpointRequest {}).await?.into_inner();
+    let taken = response.nodes.into_iter().filter(|node| matches!(node.result, Some(Checkpointed::Checkpoint(_))));
     Ok(taken.map(|node| node.id).collect())
 }
 

@@ -77,15 +77,19 @@ pub(crate) fn with_aws_field_names(message: &str) -> String {
 }
 
 async fn over_aws(client: &SignedClient, operation: &str, body: &Value) -> Result<Value, ErrorResponse> {
-    let answer = client.call(operation, body).await.unwrap();
-    let json = answer.json().unwrap();
-    assert!(answer.headers.contains_key("x-amzn-requestid"), "{operation}: no request id");
-    if answer.status.is_success() {
-        assert!(!answer.body.contains("null"), "{operation}: members without a value are left out: {}", answer.body);
+    let response = client.call(operation, body).await.unwrap();
+    let json = response.json().unwrap();
+    assert!(response.headers.contains_key("x-amzn-requestid"), "{operation}: no request id");
+    if response.status.is_success() {
+        assert!(
+            !response.body.contains("null"),
+            "{operation}: members without a value are left out: {}",
+            response.body
+        );
         return Ok(json);
     }
-    let code = answer.error_code();
-    assert_eq!(answer.headers["x-amzn-errortype"], code.as_str(), "{operation}");
+    let code = response.error_code();
+    assert_eq!(response.headers["x-amzn-errortype"], code.as_str(), "{operation}");
     // Modeled errors use the key `Message` and framework errors use `message`. Each error has exactly one of them.
     let messages = [&json["Message"], &json["message"]];
     let message = messages.iter().find_map(|message| message.as_str()).unwrap_or_default().to_owned();
@@ -100,8 +104,8 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
         "PutSecretValue" => put_response(client.put_secret_value(put(body)).await?.into_inner()),
         "DescribeSecret" => {
             let request = pb::DescribeSecretRequest { secret_id: text(body, "SecretId").unwrap_or_default() };
-            let answer = client.describe_secret(request).await?.into_inner();
-            entry(answer.secret.unwrap(), "VersionIdsToStages")
+            let response = client.describe_secret(request).await?.into_inner();
+            entry(response.secret.unwrap(), "VersionIdsToStages")
         }
         "ListSecrets" => listed(client.list_secrets(list(body)).await?.into_inner()),
         "DeleteSecret" => deleted(client.delete_secret(delete(body)).await?.into_inner()),
@@ -115,8 +119,8 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 secret_binary: blob(body),
                 expected_current_version_id: None,
             };
-            let answer = client.update_secret(request).await?.into_inner();
-            written(answer.arn, answer.name, answer.version_id)
+            let response = client.update_secret(request).await?.into_inner();
+            written(response.arn, response.name, response.version_id)
         }
         "UpdateSecretVersionStage" => {
             let request = pb::UpdateSecretVersionStageRequest {
@@ -125,13 +129,13 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 remove_from_version_id: text(body, "RemoveFromVersionId"),
                 move_to_version_id: text(body, "MoveToVersionId"),
             };
-            let answer = client.update_secret_version_stage(request).await?.into_inner();
-            written(answer.arn, answer.name, None)
+            let response = client.update_secret_version_stage(request).await?.into_inner();
+            written(response.arn, response.name, None)
         }
         "RestoreSecret" => {
             let request = pb::RestoreSecretRequest { secret_id: text(body, "SecretId").unwrap_or_default() };
-            let answer = client.restore_secret(request).await?.into_inner();
-            written(answer.arn, answer.name, None)
+            let response = client.restore_secret(request).await?.into_inner();
+            written(response.arn, response.name, None)
         }
         "TagResource" => {
             let request =
@@ -170,12 +174,12 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 secret_id: text(body, "SecretId").unwrap_or_default(),
                 policy_name: text(body, "PolicyName"),
             };
-            let answer = client.get_resource_policy(request).await?.into_inner();
+            let response = client.get_resource_policy(request).await?.into_inner();
             object([
-                ("ARN", Some(json!(answer.arn))),
-                ("Name", Some(json!(answer.name))),
-                ("PolicyName", Some(json!(answer.policy_name))),
-                ("ResourcePolicy", answer.resource_policy.map(Value::from)),
+                ("ARN", Some(json!(response.arn))),
+                ("Name", Some(json!(response.name))),
+                ("PolicyName", Some(json!(response.policy_name))),
+                ("ResourcePolicy", response.resource_policy.map(Value::from)),
             ])
         }
         "PutResourcePolicy" => {
@@ -185,26 +189,26 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
                 policy_name: text(body, "PolicyName"),
                 block_public_policy: body["BlockPublicPolicy"].as_bool().unwrap_or_default(),
             };
-            let answer = client.put_resource_policy(request).await?.into_inner();
-            policy_written(answer.arn, answer.name, answer.policy_name)
+            let response = client.put_resource_policy(request).await?.into_inner();
+            policy_written(response.arn, response.name, response.policy_name)
         }
         "DeleteResourcePolicy" => {
             let request = pb::DeleteResourcePolicyRequest {
                 secret_id: text(body, "SecretId").unwrap_or_default(),
                 policy_name: text(body, "PolicyName"),
             };
-            let answer = client.delete_resource_policy(request).await?.into_inner();
-            policy_written(answer.arn, answer.name, answer.policy_name)
+            let response = client.delete_resource_policy(request).await?.into_inner();
+            policy_written(response.arn, response.name, response.policy_name)
         }
         "ValidateResourcePolicy" => {
             let request = pb::ValidateResourcePolicyRequest {
                 secret_id: text(body, "SecretId"),
                 resource_policy: text(body, "ResourcePolicy").unwrap_or_default(),
             };
-            let answer = client.validate_resource_policy(request).await?.into_inner();
+            let response = client.validate_resource_policy(request).await?.into_inner();
             let error = |error: &pb::ValidationError| json!({"CheckName": error.check_name, "ErrorMessage": error.error_message});
-            let errors: Vec<Value> = answer.validation_errors.iter().map(error).collect();
-            json!({"PolicyValidationPassed": answer.policy_validation_passed, "ValidationErrors": errors})
+            let errors: Vec<Value> = response.validation_errors.iter().map(error).collect();
+            json!({"PolicyValidationPassed": response.policy_validation_passed, "ValidationErrors": errors})
         }
         other => panic!("no operation {other}"),
     })
@@ -219,7 +223,7 @@ fn policy_written(arn: String, name: String, policy_name: String) -> Value {
     json!({"ARN": arn, "Name": name, "PolicyName": policy_name})
 }
 
-fn versions(answer: pb::ListSecretVersionIdsResponse) -> Value {
+fn versions(response: pb::ListSecretVersionIdsResponse) -> Value {
     let version = |version: &pb::VersionEntry| {
         object([
             ("VersionId", Some(json!(version.version_id))),
@@ -229,23 +233,23 @@ fn versions(answer: pb::ListSecretVersionIdsResponse) -> Value {
             ("KmsKeyIds", Some(json!(version.kms_key_ids))),
         ])
     };
-    let versions: Vec<Value> = answer.versions.iter().map(version).collect();
+    let versions: Vec<Value> = response.versions.iter().map(version).collect();
     object([
-        ("ARN", Some(json!(answer.arn))),
-        ("Name", Some(json!(answer.name))),
+        ("ARN", Some(json!(response.arn))),
+        ("Name", Some(json!(response.name))),
         ("Versions", Some(json!(versions))),
-        ("NextToken", answer.next_token.map(Value::from)),
+        ("NextToken", response.next_token.map(Value::from)),
     ])
 }
 
-fn batch(answer: pb::BatchGetSecretValueResponse) -> Value {
+fn batch(response: pb::BatchGetSecretValueResponse) -> Value {
     let error = |error: &pb::BatchError| json!({"SecretId": error.secret_id, "ErrorCode": error.error_code, "Message": error.message});
-    let values: Vec<Value> = answer.secret_values.iter().map(get_response).collect();
-    let errors: Vec<Value> = answer.errors.iter().map(error).collect();
+    let values: Vec<Value> = response.secret_values.iter().map(get_response).collect();
+    let errors: Vec<Value> = response.errors.iter().map(error).collect();
     object([
         ("SecretValues", Some(json!(values))),
         ("Errors", Some(json!(errors))),
-        ("NextToken", answer.next_token.map(Value::from)),
+        ("NextToken", response.next_token.map(Value::from)),
     ])
 }
 
@@ -331,32 +335,32 @@ fn delete(body: &Value) -> pb::DeleteSecretRequest {
     }
 }
 
-fn created(answer: pb::CreateSecretResponse) -> Value {
+fn created(response: pb::CreateSecretResponse) -> Value {
     object([
-        ("ARN", Some(json!(answer.arn))),
-        ("Name", Some(json!(answer.name))),
-        ("VersionId", answer.version_id.map(Value::from)),
+        ("ARN", Some(json!(response.arn))),
+        ("Name", Some(json!(response.name))),
+        ("VersionId", response.version_id.map(Value::from)),
     ])
 }
 
-fn get_response(answer: &pb::GetSecretValueResponse) -> Value {
+fn get_response(response: &pb::GetSecretValueResponse) -> Value {
     object([
-        ("ARN", Some(json!(answer.arn))),
-        ("Name", Some(json!(answer.name))),
-        ("VersionId", Some(json!(answer.version_id))),
-        ("SecretString", answer.secret_string.clone().map(Value::from)),
-        ("SecretBinary", answer.secret_binary.as_ref().map(|bytes| json!(STANDARD.encode(bytes)))),
-        ("VersionStages", (!answer.version_stages.is_empty()).then(|| json!(answer.version_stages))),
-        ("CreatedDate", answer.created_date.as_ref().map(|at| date(from_wire_time(at)))),
+        ("ARN", Some(json!(response.arn))),
+        ("Name", Some(json!(response.name))),
+        ("VersionId", Some(json!(response.version_id))),
+        ("SecretString", response.secret_string.clone().map(Value::from)),
+        ("SecretBinary", response.secret_binary.as_ref().map(|bytes| json!(STANDARD.encode(bytes)))),
+        ("VersionStages", (!response.version_stages.is_empty()).then(|| json!(response.version_stages))),
+        ("CreatedDate", response.created_date.as_ref().map(|at| date(from_wire_time(at)))),
     ])
 }
 
-fn put_response(answer: pb::PutSecretValueResponse) -> Value {
+fn put_response(response: pb::PutSecretValueResponse) -> Value {
     object([
-        ("ARN", Some(json!(answer.arn))),
-        ("Name", Some(json!(answer.name))),
-        ("VersionId", Some(json!(answer.version_id))),
-        ("VersionStages", Some(json!(answer.version_stages))),
+        ("ARN", Some(json!(response.arn))),
+        ("Name", Some(json!(response.name))),
+        ("VersionId", Some(json!(response.version_id))),
+        ("VersionStages", Some(json!(response.version_stages))),
     ])
 }
 
@@ -378,17 +382,17 @@ fn entry(secret: pb::SecretEntry, stages: &'static str) -> Value {
     ])
 }
 
-fn listed(answer: pb::ListSecretsResponse) -> Value {
+fn listed(response: pb::ListSecretsResponse) -> Value {
     let entries: Vec<Value> =
-        answer.secret_list.into_iter().map(|secret| entry(secret, "SecretVersionsToStages")).collect();
-    object([("SecretList", Some(json!(entries))), ("NextToken", answer.next_token.map(Value::from))])
+        response.secret_list.into_iter().map(|secret| entry(secret, "SecretVersionsToStages")).collect();
+    object([("SecretList", Some(json!(entries))), ("NextToken", response.next_token.map(Value::from))])
 }
 
-fn deleted(answer: pb::DeleteSecretResponse) -> Value {
+fn deleted(response: pb::DeleteSecretResponse) -> Value {
     object([
-        ("ARN", Some(json!(answer.arn))),
-        ("Name", Some(json!(answer.name))),
-        ("DeletionDate", answer.deletion_date.map(|at| date(from_wire_time(&at)))),
+        ("ARN", Some(json!(response.arn))),
+        ("Name", Some(json!(response.name))),
+        ("DeletionDate", response.deletion_date.map(|at| date(from_wire_time(&at)))),
     ])
 }
 

@@ -47,11 +47,11 @@ impl Languages {
 
     fn build_go(&self, cluster: &Cluster, source: &Path) -> Result<PathBuf> {
         let package = source.file_stem().and_then(OsStr::to_str).context("the source has no name")?;
-        let folder = self.go.path().join("src").join(package);
-        fs::create_dir(&folder)?;
-        fs::copy(source, folder.join("main.go"))?;
-        fs::copy(source_root().join("tests/clients/go/codec.go"), folder.join("codec.go"))?;
-        let program = folder.join("program");
+        let dir = self.go.path().join("src").join(package);
+        fs::create_dir(&dir)?;
+        fs::copy(source, dir.join("main.go"))?;
+        fs::copy(source_root().join("tests/clients/go/codec.go"), dir.join("codec.go"))?;
+        let program = dir.join("program");
         let target = cluster.provision().binary().ancestors().nth(2).context("the binary is in no target folder")?;
         let build = cluster.program(cluster.provision().go()?).args(["build", "-o"]).args([&program]).args([package]);
         let workspaces = format!("{}:{GO_LIBRARIES}", self.go.path().display());

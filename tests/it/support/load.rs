@@ -77,9 +77,9 @@ impl Load {
     }
 
     /// Like [`Self::progress`], with a custom timeout for large counts.
-    pub(crate) async fn progress_within(&self, count: u64, patience: Duration) -> Result<()> {
+    pub(crate) async fn progress_within(&self, count: u64, timeout: Duration) -> Result<()> {
         let target = self.acknowledged.load(Ordering::Relaxed) + count;
-        until_async(&format!("{count} more acknowledged writes"), patience, async || {
+        until_async(&format!("{count} more acknowledged writes"), timeout, async || {
             Ok((self.acknowledged.load(Ordering::Relaxed) >= target).then_some(()))
         })
         .await
@@ -185,7 +185,7 @@ async fn attempt_at(
         }
     };
     match tokio::time::timeout(ATTEMPT_TIMEOUT, attempt).await {
-        Ok(answer) => answer.map_err(|status| classify_failure(&status)),
+        Ok(response) => response.map_err(|status| classify_failure(&status)),
         Err(_) => Err(WriteFailure::Unknown("no answer in time".to_owned())),
     }
 }
@@ -206,16 +206,16 @@ pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTree
             let mut found = Vec::new();
             for (number, (secret, version)) in share.into_iter().enumerate() {
                 let mut node = nodes[(reader + number) % nodes.len()].clone();
-                let answer = read(&mut node, &secret, version.as_deref()).await?;
-                found.push((secret, version, answer));
+                let response = read(&mut node, &secret, version.as_deref()).await?;
+                found.push((secret, version, response));
             }
             anyhow::Ok(found)
         });
     }
     let mut seen: BTreeMap<String, ObservedSecret> = BTreeMap::new();
     while let Some(found) = readers.join_next().await {
-        for (secret, version, answer) in found?? {
-            let Some((id, value)) = answer else { continue };
+        for (secret, version, response) in found?? {
+            let Some((id, value)) = response else { continue };
             let seen = seen.entry(secret).or_default();
             match version {
                 Some(_) => _ = seen.versions.insert(id, value),
@@ -233,11 +233,11 @@ pub(crate) async fn read(
     version: Option<&str>,
 ) -> Result<Option<(String, String)>> {
     let request = requests::secret_value(secret, version);
-    let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, node.get_secret_value(request)).await;
-    match answer.context("no answer in time")? {
-        Ok(answer) => {
-            let answer = answer.get_ref();
-            Ok(Some((answer.version_id.clone(), answer.secret_string.clone().context("not a string")?)))
+    let response = tokio::time::timeout(ATTEMPT_TIMEOUT, node.get_secret_value(request)).await;
+    match response.context("no answer in time")? {
+        Ok(response) => {
+            let response = response.get_ref();
+            Ok(Some((response.version_id.clone(), response.secret_string.clone().context("not a string")?)))
         }
         Err(status) if is_not_found(&status) => Ok(None),
         Err(status) => bail!("reading {secret}: {status:?}"),
@@ -245,5 +245,5 @@ pub(crate) async fn read(
 }
 
 fn is_not_found(status: &Status) -> bool {
-    as_rejection(status).is_some_and(|refusal| refusal.code == "ResourceNotFoundException")
+    as_rejection(status).is_some_and(|rejection| rejection.code == "ResourceNotFoundException")
 }

@@ -43,8 +43,8 @@ impl ManualCluster {
         };
         let init = cluster.program().args(["operator", "init", "--account-id", "123456789012", "--output", "json"]);
         let init = init.args(["--dir"]).args([cluster.operator()]).args(arguments).stdin(lines);
-        let made = init.run().unwrap().json().unwrap();
-        (cluster, made)
+        let created = init.run().unwrap().json().unwrap();
+        (cluster, created)
     }
 
     /// Issues the directories for three nodes. The first node bootstraps the cluster.

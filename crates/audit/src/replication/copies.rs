@@ -85,16 +85,17 @@ impl RecentParcels {
     /// Returns the run of the cached parcel that contains the record after `sequence`. A packed parcel is a tenth of
     /// the size of the same records in the log, so it decrypts faster.
     pub(crate) fn run_after(&self, cluster: &Barrier, node: NodeId, sequence: u64) -> Option<Run> {
-        let has_next =
-            |made: &&CachedParcel| made.parcel.node == node && (made.parcel.first - 1..made.last).contains(&sequence);
+        let has_next = |created: &&CachedParcel| {
+            created.parcel.node == node && (created.parcel.first - 1..created.last).contains(&sequence)
+        };
         let Parcel { first, sealed, .. } = self.lock().iter().find(has_next)?.parcel.clone();
         Run::open(cluster, node, first, &sealed).ok()
     }
 
-    fn insert(&self, made: Option<&CachedParcel>) {
+    fn insert(&self, created: Option<&CachedParcel>) {
         let mut recent = self.lock();
-        recent.extend(made.cloned());
-        let mut bytes: usize = recent.iter().map(|made| made.parcel.sealed.len()).sum();
+        recent.extend(created.cloned());
+        let mut bytes: usize = recent.iter().map(|created| created.parcel.sealed.len()).sum();
         while bytes > RECENT_BYTES
             && let Some(oldest) = recent.pop_front()
         {
@@ -155,14 +156,14 @@ impl ParcelSource<'_> {
         for (node, head) in self.catalog.heads() {
             let mut sequence = known.get(&node).copied().unwrap_or(0);
             while sequence < head.sequence && bytes < RESPONSE_BYTES {
-                let made = self.made.after(node, sequence, self.cluster.active_term(), packed);
-                let made = match made.filter(|made| !is_expired(made.latest)) {
-                    Some(made) => Ok(Some(made)),
+                let created = self.made.after(node, sequence, self.cluster.active_term(), packed);
+                let created = match created.filter(|created| !is_expired(created.latest)) {
+                    Some(created) => Ok(Some(created)),
                     None => self
                         .build_parcel(&mut reader, node, sequence, packed, &is_expired)
-                        .inspect(|made| self.made.insert(made.as_ref())),
+                        .inspect(|created| self.made.insert(created.as_ref())),
                 };
-                match made {
+                match created {
                     Ok(Some(CachedParcel { parcel, last, .. })) => {
                         (sequence, bytes) = (last, bytes + parcel.sealed.len());
                         parcels.push(parcel);
@@ -349,8 +350,8 @@ pub struct ParcelError {
     why: Option<Damaged>,
 }
 
-fn fault(why: &Option<Damaged>) -> &'static str {
-    if why.is_some() { "cannot be read" } else { "do not continue the records copied earlier" }
+fn fault(reason: &Option<Damaged>) -> &'static str {
+    if reason.is_some() { "cannot be read" } else { "do not continue the records copied earlier" }
 }
 
 impl ParcelError {

@@ -167,7 +167,7 @@ impl Archive {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(ArchiveError::Io(path, error)),
         };
-        let run = open_block(barrier, facts, &sealed).map_err(|why| ArchiveError::Damaged(path, why))?;
+        let run = open_block(barrier, facts, &sealed).map_err(|reason| ArchiveError::Damaged(path, reason))?;
         Ok(Some(run))
     }
 
@@ -222,7 +222,7 @@ fn open_block(barrier: &Barrier, facts: &RunSummary, sealed: &[u8]) -> Result<Ru
 impl ArchiveFile {
     fn open(path: &Path, number: u32, barrier: &Barrier) -> Result<Self, ArchiveError> {
         let failed = |error| ArchiveError::Io(path.to_owned(), error);
-        let damaged = |why| ArchiveError::Damaged(path.to_owned(), why);
+        let damaged = |reason| ArchiveError::Damaged(path.to_owned(), reason);
         let file = File::open(path).map_err(failed)?;
         let bytes = file.metadata().map_err(failed)?.len();
         let trailer = bytes.checked_sub(TRAILER_BYTES).ok_or_else(|| damaged(Damaged::Malformed))?;
@@ -237,8 +237,9 @@ impl ArchiveFile {
             return Err(damaged(Damaged::Malformed));
         }
         let sealed = read_at(&file, offset, length).map_err(failed)?;
-        let table =
-            barrier.open(SealedKind::AuditTable, &number.to_le_bytes(), &sealed).map_err(|why| damaged(why.into()))?;
+        let table = barrier
+            .open(SealedKind::AuditTable, &number.to_le_bytes(), &sealed)
+            .map_err(|reason| damaged(reason.into()))?;
         let table = pb::Table::decode(table.as_slice()).map_err(|_| damaged(Damaged::Malformed))?;
         Self::from_table(table, bytes).ok_or_else(|| damaged(Damaged::Malformed))
     }

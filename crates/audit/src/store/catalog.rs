@@ -143,9 +143,9 @@ impl Catalog {
     pub(crate) fn count_after(&self, node: NodeId, sequence: u64) -> u64 {
         let content = self.lock();
         let facts = |(_, slot): (&(NodeId, u64), &Slot)| content.runs.get(slot).copied();
-        let begun = content.by_place.range((node, 0)..=(node, sequence)).next_back().and_then(facts);
+        let started = content.by_place.range((node, 0)..=(node, sequence)).next_back().and_then(facts);
         let later = content.by_place.range((Excluded((node, sequence)), Included((node, u64::MAX))));
-        begun.map_or(0, |facts| facts.last().saturating_sub(sequence))
+        started.map_or(0, |facts| facts.last().saturating_sub(sequence))
             + later.filter_map(facts).map(|facts| facts.count).sum::<u64>()
     }
 
@@ -154,8 +154,8 @@ impl Catalog {
         let content = self.lock();
         let with_facts = |slot: &Slot| Some((*slot, *content.runs.get(slot)?));
         let before = content.by_place.range((node, 0)..=(node, sequence)).next_back();
-        let begun = before.and_then(|(_, slot)| with_facts(slot)).filter(|(_, facts)| facts.last() > sequence);
-        begun.or_else(|| {
+        let started = before.and_then(|(_, slot)| with_facts(slot)).filter(|(_, facts)| facts.last() > sequence);
+        started.or_else(|| {
             let next = content.by_place.range((node, sequence.checked_add(1)?)..=(node, u64::MAX)).next()?;
             with_facts(next.1)
         })

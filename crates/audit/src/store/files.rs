@@ -228,7 +228,7 @@ impl Store {
             next = last.id.index + 1;
             for entry in &entries {
                 let index = entry.id.index;
-                let damaged = |why| OpenError::Damaged(index, why);
+                let damaged = |reason| OpenError::Damaged(index, reason);
                 if intents::is_intent_entry(&entry.id) {
                     unfinished.read_entry(&self.terms.barrier, entry).map_err(damaged)?;
                     continue;

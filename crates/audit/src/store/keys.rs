@@ -58,12 +58,12 @@ impl TrailKeys {
         let (barrier, sealed) = match read(&path).map_err(failed)? {
             Some((found, _)) if found != node => return Err(TrailKeysError::Foreign(path)),
             Some((_, sealed)) => {
-                let barrier = cluster.open_local(&name(node), &sealed).map_err(|why| match why {
+                let barrier = cluster.open_local(&name(node), &sealed).map_err(|reason| match reason {
                     // An older keyring was restored, and the cluster has not yet sent this node the later terms.
                     OpenError::UnknownTerm(term) if term > cluster.active_term() => {
                         TrailKeysError::MissingTerm(path.clone(), term)
                     }
-                    why => TrailKeysError::Open(path.clone(), why),
+                    reason => TrailKeysError::Open(path.clone(), reason),
                 })?;
                 (barrier, sealed)
             }

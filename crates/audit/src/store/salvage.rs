@@ -82,8 +82,8 @@ fn failed(path: &Path) -> impl FnOnce(io::Error) -> OpenError + use<> {
     move |error| OpenError::Io(path, error)
 }
 
-fn remove(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder) {
+fn remove(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }

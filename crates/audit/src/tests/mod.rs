@@ -136,17 +136,17 @@ async fn concurrent_records_share_syncs() {
     const READS: u64 = 100;
     let home = TrailFixture::new();
     let trail = Arc::new(home.open());
-    let under_way = Arc::new(AtomicUsize::new(0));
-    trail.set_load_gauge(Arc::clone(&under_way));
+    let in_flight = Arc::new(AtomicUsize::new(0));
+    trail.set_load_gauge(Arc::clone(&in_flight));
     let clients = (0..CLIENTS).map(|client| {
-        let (trail, under_way) = (Arc::clone(&trail), Arc::clone(&under_way));
+        let (trail, in_flight) = (Arc::clone(&trail), Arc::clone(&in_flight));
         tokio::spawn(async move {
             for number in 0..READS {
-                under_way.fetch_add(1, Ordering::Relaxed);
+                in_flight.fetch_add(1, Ordering::Relaxed);
                 // Let other requests start, as they would while this one is served.
                 tokio::task::yield_now().await;
                 let ticket = trail.add(read(number * CLIENTS + client));
-                under_way.fetch_sub(1, Ordering::Relaxed);
+                in_flight.fetch_sub(1, Ordering::Relaxed);
                 ticket.durable().await.unwrap();
             }
         })
@@ -198,9 +198,9 @@ async fn metrics_count_only_own_records() {
     let last = trail.head().unwrap().sequence;
     assert_eq!([60, 59, 25, 1, 0].map(|count| trail.own_count_after(last - count)), [60, 59, 25, 1, 0]);
     assert_eq!(trail.own_count_after(0), 60);
-    let figures = until("records wait", async || Some(trail.metrics()).filter(|figures| figures.waiting == 0)).await;
-    assert_eq!(figures.written, 60);
-    assert!(figures.disk_bytes >= SEGMENT_BYTES, "{figures:?}");
+    let metrics = until("records wait", async || Some(trail.metrics()).filter(|metrics| metrics.waiting == 0)).await;
+    assert_eq!(metrics.written, 60);
+    assert!(metrics.disk_bytes >= SEGMENT_BYTES, "{metrics:?}");
 }
 
 #[tokio::test]
@@ -294,8 +294,8 @@ async fn trail_waits_for_missing_barrier_term() {
 
     home.cluster = Arc::clone(&older);
     let trail = home.open();
-    let why = "its audit trail waits for barrier term 2, which its keyring does not have";
-    assert_eq!(trail.ready(), Err(Unavailable(why.to_owned())));
+    let reason = "its audit trail waits for barrier term 2, which its keyring does not have";
+    assert_eq!(trail.ready(), Err(Unavailable(reason.to_owned())));
     assert!(!home.audit().join("damaged-1").exists(), "the files are good");
     older.adopt(&newer);
     let page = until("the trail does not open with the term", async || trail.find(&all()).await.ok()).await;
@@ -310,10 +310,11 @@ async fn trail_recovers_after_disk_loss() {
     // Make creation of the next segment fail.
     fs::remove_dir_all(home.audit()).unwrap();
     fs::write(home.audit(), "").unwrap();
-    let why = until("the log goes on without its directory", async || trail.add(read(2)).durable().await.err()).await;
-    assert_eq!(why, Unavailable("its audit trail cannot be written".to_owned()));
-    assert_eq!(trail.ready(), Err(why.clone()));
-    assert_eq!(trail.add(read(3)).durable().await, Err(why));
+    let reason =
+        until("the log goes on without its directory", async || trail.add(read(2)).durable().await.err()).await;
+    assert_eq!(reason, Unavailable("its audit trail cannot be written".to_owned()));
+    assert_eq!(trail.ready(), Err(reason.clone()));
+    assert_eq!(trail.add(read(3)).durable().await, Err(reason));
 
     fs::remove_file(home.audit()).unwrap();
     until("the trail does not come back", async || trail.add(read(4)).durable().await.ok()).await;
@@ -712,8 +713,8 @@ async fn tampering_contradicts_anchors_and_copies() {
     let early = early.open();
     add(&early, (1..21).map(read)).await;
     let parcels = early.parcels_after(&other.last_sequences(), false).unwrap();
-    let refused = other.import_parcels(&parcels).unwrap_err();
-    assert_eq!((refused.node, refused.first, refused.is_tampering()), (NodeId(3), first + 10, true));
+    let rejected = other.import_parcels(&parcels).unwrap_err();
+    assert_eq!((rejected.node, rejected.first, rejected.is_tampering()), (NodeId(3), first + 10, true));
 }
 
 #[tokio::test]

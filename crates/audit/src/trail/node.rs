@@ -138,8 +138,8 @@ impl NodeTrail {
     }
 
     /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
-    pub fn set_load_gauge(&self, under_way: Arc<AtomicUsize>) {
-        self.inner.committer.set_load_gauge(under_way);
+    pub fn set_load_gauge(&self, in_flight: Arc<AtomicUsize>) {
+        self.inner.committer.set_load_gauge(in_flight);
     }
 
     /// Lets responses wait for their intent instead of their final record, whenever `may_begin` returns true. Binaries
@@ -501,9 +501,9 @@ impl TrailCore {
     }
 
     fn require_store(&self) -> Result<Arc<Store>, Unavailable> {
-        let why =
+        let reason =
             || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node is shutting down".to_owned()));
-        self.store().ok_or_else(why)
+        self.store().ok_or_else(reason)
     }
 
     /// Runs maintenance passes until the trail is closed.
@@ -529,9 +529,9 @@ impl TrailCore {
             self.try_open();
             return;
         }
-        let refused = self.committer.take_rejected();
-        if refused > 0 {
-            self.record_gap(refused);
+        let rejected = self.committer.take_rejected();
+        if rejected > 0 {
+            self.record_gap(rejected);
         }
         let Some(store) = self.store() else { return };
         if let Err(error) = store.terms.renew() {
@@ -658,7 +658,7 @@ impl TrailCore {
             Ok(_) => {}
             Err(error) => {
                 let (line, term) = (error_line(&error), error.missing_term());
-                let why = match term {
+                let reason = match term {
                     Some(term) => Unavailable(format!(
                         "its audit trail is waiting for barrier term {term}, which is missing from its keyring"
                     )),
@@ -666,10 +666,10 @@ impl TrailCore {
                 };
                 // Files that only lack a barrier term are intact and need no extra space.
                 self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
-                if self.committer.unavailable().as_ref() != Some(&why) {
+                if self.committer.unavailable().as_ref() != Some(&reason) {
                     tracing::error!(error = line, "cannot open the audit trail");
                 }
-                self.committer.set_unavailable_reason(why);
+                self.committer.set_unavailable_reason(reason);
             }
         }
     }
@@ -708,9 +708,9 @@ impl TrailCore {
         // have.
         let head = self.catalog.head(self.node).filter(|_| !has_lost_log).unwrap_or_else(|| self.new_chain());
         let (appender, terms) = (store.log.appender(), Arc::clone(&store.terms));
-        let refused = self.committer.resume(appender, terms, head, next, unfinished);
+        let rejected = self.committer.resume(appender, terms, head, next, unfinished);
         *self.store.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(store));
-        Ok((refused, has_lost_log))
+        Ok((rejected, has_lost_log))
     }
 
     /// Returns the head of a new chain whose sequence numbers exceed all earlier ones.

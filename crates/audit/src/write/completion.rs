@@ -60,8 +60,8 @@ impl Completer {
         Arc::clone(&self.0)
     }
 
-    pub(crate) fn completes(&self, fate: &Arc<Completion>) -> bool {
-        Arc::ptr_eq(&self.0, fate)
+    pub(crate) fn completes(&self, outcome: &Arc<Completion>) -> bool {
+        Arc::ptr_eq(&self.0, outcome)
     }
 
     /// Sets the result and wakes all waiters.
@@ -89,9 +89,9 @@ mod tests {
     #[test]
     fn all_waiters_wake_if_first_is_dropped() {
         let promise = Completer::default();
-        let fate = promise.completion();
+        let outcome = promise.completion();
         let mut context = Context::from_waker(Waker::noop());
-        let mut waiting: Vec<_> = (0..4).map(|_| Box::pin(fate.wait())).collect();
+        let mut waiting: Vec<_> = (0..4).map(|_| Box::pin(outcome.wait())).collect();
         assert!(waiting.iter_mut().all(|request| request.as_mut().poll(&mut context).is_pending()));
         promise.complete(Ok(()));
         drop(waiting.remove(0));

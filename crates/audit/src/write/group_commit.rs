@@ -120,7 +120,7 @@ impl State {
     /// Returns the reason why records are currently rejected, if any.
     fn rejection(&self) -> Option<Unavailable> {
         match &self.log {
-            Err(why) => Some(why.clone()),
+            Err(reason) => Some(reason.clone()),
             Ok(_) if self.open.frames.len() + self.open.beginnings.len() >= MAX_PENDING_BYTES => {
                 Some(Unavailable("its disk is too slow".to_owned()))
             }
@@ -158,11 +158,11 @@ struct InFlightBatch {
 }
 
 impl Committer {
-    pub(crate) fn new(node: NodeId, catalog: Arc<Catalog>, why: Unavailable) -> Self {
+    pub(crate) fn new(node: NodeId, catalog: Arc<Catalog>, reason: Unavailable) -> Self {
         let state = State {
             open: Batch::default(),
             mark: BatchMark::new(),
-            log: Err(why),
+            log: Err(reason),
             on_way: None,
             on_way_count: 0,
             gathers_for: None,
@@ -180,9 +180,9 @@ impl Committer {
     }
 
     /// Sets the gauge of in-flight requests that drives batching.
-    pub(crate) fn set_load_gauge(&self, under_way: Arc<AtomicUsize>) {
+    pub(crate) fn set_load_gauge(&self, in_flight: Arc<AtomicUsize>) {
         // A node has only one service, so this is set once.
-        let _first = self.under_way.set(under_way);
+        let _first = self.under_way.set(in_flight);
     }
 
     /// Enables intents whenever `may_begin` returns true.
@@ -269,10 +269,10 @@ impl Committer {
     }
 
     /// Records why the log could not be reopened.
-    pub(crate) fn set_unavailable_reason(&self, why: Unavailable) {
+    pub(crate) fn set_unavailable_reason(&self, reason: Unavailable) {
         let mut state = self.lock();
         if state.log.is_err() {
-            state.log = Err(why);
+            state.log = Err(reason);
         }
     }
 
@@ -296,8 +296,8 @@ impl Committer {
             return None;
         }
         state.begun += 1;
-        if let Some(why) = state.rejection() {
-            return Some(Ticket::completed(Err(why)));
+        if let Some(reason) = state.rejection() {
+            return Some(Ticket::completed(Err(reason)));
         }
         push_record(&mut state.open.beginnings, beginning);
         state.open.awaited += 1;
@@ -393,9 +393,9 @@ impl Committer {
 
     /// Like [`Self::flush_soon`], for a batch that has just gained a waiter. Does nothing if the batch was already
     /// submitted.
-    pub(crate) fn flush_soon_for(self: &Arc<Self>, fate: &Arc<Completion>) {
+    pub(crate) fn flush_soon_for(self: &Arc<Self>, outcome: &Arc<Completion>) {
         let mut state = self.lock();
-        if state.open.promise.completes(fate) {
+        if state.open.promise.completes(outcome) {
             state.open.awaited += 1;
             self.expedite(state);
         }
@@ -423,9 +423,9 @@ impl Committer {
         records: u64,
         change: impl FnOnce(&mut Batch),
     ) -> Ticket {
-        if let Some(why) = state.rejection() {
+        if let Some(reason) = state.rejection() {
             state.refused += records;
-            return Ticket::completed(Err(why));
+            return Ticket::completed(Err(reason));
         }
         change(&mut state.open);
         let ticket = self.ticket(&state.open.promise);
@@ -437,11 +437,11 @@ impl Committer {
 
     /// Returns whether the open batch should be submitted without waiting for more records.
     fn is_batch_ready(&self, state: &State) -> bool {
-        let under_way = self.under_way.get().map_or(0, |count| count.load(Ordering::Relaxed));
-        let (begun, awaited) = (state.begun, state.open.awaited);
+        let in_flight = self.under_way.get().map_or(0, |count| count.load(Ordering::Relaxed));
+        let (started, awaited) = (state.begun, state.open.awaited);
         // Requests without an intent join a batch only when they complete.
-        let to_come = under_way.saturating_sub(begun);
-        to_come <= awaited && (begun < HIGH_LOAD_REQUESTS || 2 * awaited >= begun)
+        let to_come = in_flight.saturating_sub(started);
+        to_come <= awaited && (started < HIGH_LOAD_REQUESTS || 2 * awaited >= started)
     }
 
     /// Submits the open batch to the log.
@@ -531,18 +531,18 @@ impl Committer {
     /// Fails all waiters and rejects records until the log is reopened.
     fn fail(&self, error: &io::Error, promise: Completer) {
         tracing::error!(error = error as &dyn std::error::Error, "cannot write the audit trail");
-        let why = unavailable_reason(error);
+        let reason = unavailable_reason(error);
         let mut state = self.lock();
         let open = std::mem::take(&mut state.open);
-        state.log = Err(why.clone());
+        state.log = Err(reason.clone());
         state.mark = BatchMark::new();
         state.failed = Some(Instant::now());
         state.on_way = None;
         state.is_urgent = false;
         state.refused += std::mem::take(&mut state.on_way_count) + open.count as u64;
         drop(state);
-        promise.complete(Err(why.clone()));
-        open.promise.complete(Err(why));
+        promise.complete(Err(reason.clone()));
+        open.promise.complete(Err(reason));
     }
 }
 
@@ -555,11 +555,11 @@ impl Tail {
 
 /// Converts an I/O error to a reason that is safe to show clients: it contains no local paths.
 pub(crate) fn unavailable_reason(error: &io::Error) -> Unavailable {
-    let why = match error.kind() {
+    let reason = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "its audit trail disk is full",
         _ => "its audit trail cannot be written",
     };
-    Unavailable(why.to_owned())
+    Unavailable(reason.to_owned())
 }
 
 impl std::fmt::Debug for Committer {

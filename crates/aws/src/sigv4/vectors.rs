@@ -98,8 +98,8 @@ fn signed_headers(vector: &Vector) -> Vec<&str> {
 fn canonical_requests_match_suite() {
     for vector in vectors() {
         let parsed = Parsed::new(&vector);
-        let made = canonical_request(&parsed.received(), &signed_headers(&vector), &hex_sha256(&parsed.body));
-        assert_eq!(String::from_utf8(made).unwrap(), vector.canonical_request, "{}", vector.name);
+        let created = canonical_request(&parsed.received(), &signed_headers(&vector), &hex_sha256(&parsed.body));
+        assert_eq!(String::from_utf8(created).unwrap(), vector.canonical_request, "{}", vector.name);
     }
 }
 
@@ -107,17 +107,17 @@ fn canonical_requests_match_suite() {
 fn strings_to_sign_match_suite() {
     for vector in vectors() {
         let canonical = vector.canonical_request.as_bytes();
-        let made = string_to_sign(b"20150830T123600Z", b"20150830", "us-east-1", "service", canonical);
-        assert_eq!(String::from_utf8(made).unwrap(), vector.string_to_sign, "{}", vector.name);
+        let created = string_to_sign(b"20150830T123600Z", b"20150830", "us-east-1", "service", canonical);
+        assert_eq!(String::from_utf8(created).unwrap(), vector.string_to_sign, "{}", vector.name);
     }
 }
 
 #[test]
 fn suite_signatures_verify_as_expected() {
     for vector in vectors() {
-        let refused = REJECTED.iter().find(|(name, _)| *name == vector.name).map(|(_, code)| *code);
+        let rejected = REJECTED.iter().find(|(name, _)| *name == vector.name).map(|(_, code)| *code);
         let result = Parsed::new(&vector).verify(Some((SECRET, 1)));
-        assert_eq!(result.err().map(|error| error.code), refused, "{}", vector.name);
+        assert_eq!(result.err().map(|error| error.code), rejected, "{}", vector.name);
     }
 }
 

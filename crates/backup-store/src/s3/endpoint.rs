@@ -119,7 +119,7 @@ fn parse_endpoint(endpoint: &str) -> Result<Uri, DestinationError> {
     if endpoint.contains('@') {
         return Err(DestinationError::Settings("the S3 endpoint must not contain a user name or password".to_owned()));
     }
-    let invalid = |why: &str| DestinationError::Settings(format!("the S3 endpoint {endpoint:?} {why}"));
+    let invalid = |reason: &str| DestinationError::Settings(format!("the S3 endpoint {endpoint:?} {reason}"));
     if !endpoint.contains("://") {
         return Err(invalid("has no scheme: put https:// in front of it"));
     }

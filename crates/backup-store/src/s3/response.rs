@@ -70,8 +70,8 @@ pub(super) fn region(response: &[u8]) -> Option<String> {
 }
 
 /// Converts an error response to a [`DestinationError`].
-pub(super) fn parse_error_response(status: StatusCode, answer: &[u8]) -> DestinationError {
-    let error = str::from_utf8(answer).ok().and_then(parse_elements).and_then(|mut all| all.pop());
+pub(super) fn parse_error_response(status: StatusCode, response: &[u8]) -> DestinationError {
+    let error = str::from_utf8(response).ok().and_then(parse_elements).and_then(|mut all| all.pop());
     let member = |name| error.as_ref().and_then(|error| error.child_text(name)).filter(|told| !told.is_empty());
     let told = ["Code", "Message"].into_iter().filter_map(member).map(|told| format!(": {told}")).collect::<String>();
     let why = told.chars().filter(|character| !character.is_control()).take(MAX_MESSAGE_CHARS).collect();
@@ -135,10 +135,10 @@ mod tests {
 
     #[test]
     fn error_includes_store_code_and_message() {
-        let answer = b"<Error><Code>AccessDenied</Code><Message>Access \ndenied.</Message></Error>";
-        let refused = parse_error_response(StatusCode::FORBIDDEN, answer);
-        assert!(refused.is_locked());
-        assert_eq!(refused.to_string(), "the store answers 403 Forbidden: AccessDenied: Access denied.");
+        let response = b"<Error><Code>AccessDenied</Code><Message>Access \ndenied.</Message></Error>";
+        let rejected = parse_error_response(StatusCode::FORBIDDEN, response);
+        assert!(rejected.is_locked());
+        assert_eq!(rejected.to_string(), "the store answers 403 Forbidden: AccessDenied: Access denied.");
         let silent = parse_error_response(StatusCode::BAD_GATEWAY, b"\xff");
         assert_eq!(silent.to_string(), "the store answers 502 Bad Gateway");
     }

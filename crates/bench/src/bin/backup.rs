@@ -94,8 +94,8 @@ async fn run(args: &Args) -> Result<()> {
 
     let place = tempfile::tempdir()?;
     for _ in 0..args.backups {
-        let (made, writes) = writers.during(backup(&cluster, place.path())).await?;
-        let BackupStats { secrets, bytes, seconds, grown } = made;
+        let (created, writes) = writers.during(backup(&cluster, place.path())).await?;
+        let BackupStats { secrets, bytes, seconds, grown } = created;
         print_line(format_args!("{secrets} secrets: {seconds:.1} s{}", verdict(seconds <= secrets * SECONDS_TARGET)))?;
         let is_small = args.value_bytes != 256 || bytes <= secrets * BYTES_TARGET;
         print_line(format_args!(
@@ -169,17 +169,17 @@ async fn backup(cluster: &Cluster, place: &Path) -> Result<BackupStats> {
     let before = pids.iter().map(|pid| resident(*pid)).collect::<Result<Vec<_>>>()?;
     let command = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place]);
     let began = Instant::now();
-    let made = tokio::task::spawn_blocking(move || command.run()?.json());
+    let created = tokio::task::spawn_blocking(move || command.run()?.json());
     let mut grown = 0;
-    while !made.is_finished() {
+    while !created.is_finished() {
         for (pid, before) in pids.iter().zip(&before) {
             grown = grown.max(resident(*pid)?.saturating_sub(*before));
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
     let seconds = began.elapsed().as_secs_f64();
-    let made = made.await??;
-    let number = |name: &str| made[name].as_f64().with_context(|| format!("{made} has no {name}"));
+    let created = created.await??;
+    let number = |name: &str| created[name].as_f64().with_context(|| format!("{created} has no {name}"));
     Ok(BackupStats { secrets: number("secrets")?, bytes: number("bytes")?, seconds, grown: grown as f64 })
 }
 

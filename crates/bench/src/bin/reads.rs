@@ -173,8 +173,8 @@ async fn create_reader(identity: &Identity) -> Result<()> {
             policy_document: document,
             ..Default::default()
         };
-        let made = identity.create_policy(request).await?.policy.context("CreatePolicy returned no policy")?;
-        let attach = AttachUserPolicyRequest { user_name: user_name.clone(), policy_arn: made.arn };
+        let created = identity.create_policy(request).await?.policy.context("CreatePolicy returned no policy")?;
+        let attach = AttachUserPolicyRequest { user_name: user_name.clone(), policy_arn: created.arn };
         identity.attach_user_policy(attach).await?;
     }
     let certificate_uri = CERTIFICATE.to_owned();
@@ -234,7 +234,7 @@ async fn read_throughput(way: &Scenario, args: &Args) -> Result<f64> {
     Ok(f64::from(u32::try_from(reads.load(Ordering::Relaxed))?) / began.elapsed().as_secs_f64())
 }
 
-fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_unstable_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or_default()
+fn median(mut metrics: Vec<f64>) -> f64 {
+    metrics.sort_unstable_by(f64::total_cmp);
+    metrics.get(metrics.len() / 2).copied().unwrap_or_default()
 }

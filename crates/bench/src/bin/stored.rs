@@ -201,10 +201,10 @@ async fn disk(args: &Args) -> Result<()> {
 
 /// Returns the disk usage of a directory, in bytes. Scans until two results agree, in case the directory is replaced
 /// during a scan.
-fn size(folder: &Path) -> Result<usize> {
-    let mut seen = size_now(folder)?;
+fn size(dir: &Path) -> Result<usize> {
+    let mut seen = size_now(dir)?;
     loop {
-        let again = size_now(folder)?;
+        let again = size_now(dir)?;
         if std::mem::replace(&mut seen, again) == again {
             return Ok(again);
         }
@@ -212,9 +212,9 @@ fn size(folder: &Path) -> Result<usize> {
 }
 
 /// Scans a directory once. Files that disappear during the scan are skipped.
-fn size_now(folder: &Path) -> Result<usize> {
+fn size_now(dir: &Path) -> Result<usize> {
     use std::os::unix::fs::MetadataExt;
-    let Some(entries) = ignore_not_found(fs::read_dir(folder))? else { return Ok(0) };
+    let Some(entries) = ignore_not_found(fs::read_dir(dir))? else { return Ok(0) };
     let mut total = 0;
     for entry in entries {
         let entry = entry?;

@@ -17,20 +17,22 @@ pub(crate) fn run(
     wants_fingerprint: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    let made =
+    let created =
         block_on(async { Ok(connect(connection)?.console().create_console_link(CreateConsoleLinkRequest {}).await?) })?;
     if wants_fingerprint {
-        let fingerprint =
-            made.fingerprint.as_deref().with_context(|| format!("the console at {} does not use TLS", made.url))?;
+        let fingerprint = created
+            .fingerprint
+            .as_deref()
+            .with_context(|| format!("the console at {} does not use TLS", created.url))?;
         return output
-            .print(&json!({ "Url": made.url, "Fingerprint": fingerprint }), |out| writeln!(out, "{fingerprint}"));
+            .print(&json!({ "Url": created.url, "Fingerprint": fingerprint }), |out| writeln!(out, "{fingerprint}"));
     }
-    let link = format!("{}/sign-in?token={}", made.url, made.token);
-    output.print(&json!({ "Link": link, "Fingerprint": made.fingerprint }), |out| writeln!(out, "{link}"))?;
+    let link = format!("{}/sign-in?token={}", created.url, created.token);
+    output.print(&json!({ "Link": link, "Fingerprint": created.fingerprint }), |out| writeln!(out, "{link}"))?;
     if only_prints || output == Output::Json {
         return Ok(());
     }
-    if let Some(fingerprint) = &made.fingerprint {
+    if let Some(fingerprint) = &created.fingerprint {
         note(&format!(
             "if the browser shows a warning, check that the certificate's SHA-256 fingerprint is {fingerprint}"
         ));

@@ -118,11 +118,11 @@ fn warn_certificate_validity(connection: &Connection) {
     let Some(path) = &connection.cert else { return };
     let pem = read_text(path);
     let valid = pem.ok().and_then(|pem| net::pki::validities(&pem).ok()?.into_iter().next());
-    if let Some(why) = valid.and_then(|valid| invalidity_message(SystemTime::now(), path, &valid)) {
+    if let Some(reason) = valid.and_then(|valid| invalidity_message(SystemTime::now(), path, &valid)) {
         // Continue anyway: validity is decided by the node's clock.
         WARNED.call_once(|| {
             warn(&format!(
-                "{why}: issue a new one with `conclave operator issue-client`, or `issue-root` for a root user"
+                "{reason}: issue a new one with `conclave operator issue-client`, or `issue-root` for a root user"
             ));
         });
     }

@@ -408,8 +408,8 @@ pub(crate) mod tests {
         home.remember("prod", "prod:1");
         assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
         home.remember("test", "test:1");
-        let why = home.connection(none()).endpoints_and_ca().unwrap_err().to_string();
-        assert!(why.contains("one of prod, test by --cluster"), "{why}");
+        let reason = home.connection(none()).endpoints_and_ca().unwrap_err().to_string();
+        assert!(reason.contains("one of prod, test by --cluster"), "{reason}");
         assert_eq!(endpoints(&home, prod()).as_deref(), Some("prod:1"));
 
         let home = Home::new(&[&DEV[..], &[(CLUSTER, "prod")]].concat());
@@ -426,8 +426,8 @@ pub(crate) mod tests {
         home.remember("prod", "prod:1");
         assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
         let other = ConnectionOptions { cluster: Some("prdo".to_owned()), ..none() };
-        let why = home.connection(other).endpoints_and_ca().unwrap_err().to_string();
-        assert!(why.contains("prdo") && why.contains("prod"), "{why}");
+        let reason = home.connection(other).endpoints_and_ca().unwrap_err().to_string();
+        assert!(reason.contains("prdo") && reason.contains("prod"), "{reason}");
     }
 
     #[test]

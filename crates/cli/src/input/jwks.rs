@@ -89,8 +89,8 @@ mod tests {
             (KEY.replace("RSA", "rsa"), "key 1 has the kty \"rsa\""),
             (KEY.replace("AQAB-_", "AQ\\nAB"), "key 1 has an \"n\""),
         ] {
-            let refused = parse_jwks(text.clone()).unwrap_err().to_string();
-            assert!(refused.contains(why), "{text}\n{refused}");
+            let rejected = parse_jwks(text.clone()).unwrap_err().to_string();
+            assert!(rejected.contains(why), "{text}\n{rejected}");
         }
         let one_is_good = format!("{{\"keys\": [{KEY}, {}]}}", KEY.replace("RSA", "oct"));
         assert_eq!(parse_jwks(one_is_good.clone()).unwrap(), one_is_good);

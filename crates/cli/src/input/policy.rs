@@ -130,13 +130,13 @@ struct Role<'a> {
 
 /// Extracts the policy from command output, or returns `None` if `text` is not such output.
 fn unwrap_aws_output(text: &str) -> Option<String> {
-    let answer: AwsOutput<'_> = serde_json::from_str(text).ok()?;
-    if answer.statement.is_some() {
+    let response: AwsOutput<'_> = serde_json::from_str(text).ok()?;
+    if response.statement.is_some() {
         return None;
     }
-    let version = answer.policy_version.and_then(|version| version.document);
-    let role = answer.role.and_then(|role| role.assume_role_policy_document);
-    let found = answer.policy_document.or(version).or(role).or(answer.resource_policy).or(answer.policy)?;
+    let version = response.policy_version.and_then(|version| version.document);
+    let role = response.role.and_then(|role| role.assume_role_policy_document);
+    let found = response.policy_document.or(version).or(role).or(response.resource_policy).or(response.policy)?;
     Some(serde_json::from_str(found.get()).unwrap_or_else(|_| found.get().to_owned()))
 }
 
@@ -168,14 +168,14 @@ mod tests {
 
     #[test]
     fn extracts_policy_from_aws_output() {
-        for answer in [
+        for response in [
             format!("{{\"UserName\": \"a\", \"PolicyName\": \"p\", \"PolicyDocument\": {POLICY}}}"),
             format!("{{\"PolicyVersion\": {{\"VersionId\": \"v1\", \"Document\": {POLICY}}}}}"),
             format!("{{\"Role\": {{\"RoleName\": \"r\", \"AssumeRolePolicyDocument\": {POLICY}}}}}"),
             json!({ "ARN": "arn", "Name": "s", "ResourcePolicy": POLICY }).to_string(),
             json!({ "Policy": POLICY, "PolicyName": "default" }).to_string(),
         ] {
-            assert_eq!(extract_policy(&answer).unwrap().trim_end(), POLICY.trim_end(), "{answer}");
+            assert_eq!(extract_policy(&response).unwrap().trim_end(), POLICY.trim_end(), "{response}");
         }
         // Policy metadata contains no document. The server reports the error.
         let description = "{\"Policy\": {\"PolicyName\": \"p\"}}";
@@ -187,10 +187,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("policy.json");
         std::fs::write(&path, POLICY.replacen("\"Deny\"", "“Deny”", 1)).unwrap();
-        let refused = format!("{:#}", read_policy(Some(&path)).unwrap_err());
-        assert!(refused.contains("policy.json: line 2 has a typographic quotation mark"), "{refused}");
-        let refused = policy_from_argument("trust.jsn").unwrap_err().to_string();
-        assert!(refused.contains("trust.jsn") && refused.contains("nor a file"), "{refused}");
+        let rejected = format!("{:#}", read_policy(Some(&path)).unwrap_err());
+        assert!(rejected.contains("policy.json: line 2 has a typographic quotation mark"), "{rejected}");
+        let rejected = policy_from_argument("trust.jsn").unwrap_err().to_string();
+        assert!(rejected.contains("trust.jsn") && rejected.contains("nor a file"), "{rejected}");
     }
 
     #[test]

@@ -55,8 +55,8 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
 }
 
 /// Rejects a value that was passed as a command-line argument.
-pub(crate) fn refuse_on_command_line(refused: &InlineValueArgs) -> anyhow::Result<()> {
-    if refused.is_present() {
+pub(crate) fn refuse_on_command_line(rejected: &InlineValueArgs) -> anyhow::Result<()> {
+    if rejected.is_present() {
         return Err(Usage(VALUE_IN_ARGUMENTS_MESSAGE.to_owned()).into());
     }
     Ok(())

@@ -50,7 +50,7 @@ impl ShareReader {
             }
             match self.accept(&text) {
                 Ok(()) => return Ok(Some(text)),
-                Err(why) => terminal::write_prompt(&format!("{why}. Try again\n"))?,
+                Err(reason) => terminal::write_prompt(&format!("{reason}. Try again\n"))?,
             }
         }
     }

@@ -99,12 +99,12 @@ pub struct ScheduledDeletion {
 }
 
 impl ScheduledDeletion {
-    pub(super) fn from_proto(answer: pb::ScheduleKeyDeletionResponse) -> Result<Self, Error> {
+    pub(super) fn from_proto(response: pb::ScheduleKeyDeletionResponse) -> Result<Self, Error> {
         Ok(Self {
-            deletion_date: time("deletion_date", answer.deletion_date.as_ref())?,
-            key_id: answer.key_id,
-            pending_window_in_days: answer.pending_window_in_days,
-            applied_index: answer.applied_index,
+            deletion_date: time("deletion_date", response.deletion_date.as_ref())?,
+            key_id: response.key_id,
+            pending_window_in_days: response.pending_window_in_days,
+            applied_index: response.applied_index,
         })
     }
 }
@@ -154,13 +154,13 @@ pub struct RotationStatus {
 }
 
 impl RotationStatus {
-    pub(super) fn from_proto(answer: pb::GetKeyRotationStatusResponse) -> Self {
+    pub(super) fn from_proto(response: pb::GetKeyRotationStatusResponse) -> Self {
         Self {
-            next_rotation_date: optional_time(answer.next_rotation_date.as_ref()),
-            key_id: answer.key_id,
-            key_rotation_enabled: answer.key_rotation_enabled,
-            rotation_period_in_days: answer.rotation_period_in_days,
-            applied_index: answer.applied_index,
+            next_rotation_date: optional_time(response.next_rotation_date.as_ref()),
+            key_id: response.key_id,
+            key_rotation_enabled: response.key_rotation_enabled,
+            rotation_period_in_days: response.rotation_period_in_days,
+            applied_index: response.applied_index,
         }
     }
 }
@@ -217,12 +217,12 @@ pub struct Decrypted {
 }
 
 impl Decrypted {
-    pub(super) fn from_proto(mut answer: pb::DecryptResponse) -> Self {
+    pub(super) fn from_proto(mut response: pb::DecryptResponse) -> Self {
         Self {
-            plaintext: SecretValue::binary(std::mem::take(&mut answer.plaintext)),
-            key_id: std::mem::take(&mut answer.key_id),
-            key_material_id: std::mem::take(&mut answer.key_material_id),
-            applied_index: answer.applied_index,
+            plaintext: SecretValue::binary(std::mem::take(&mut response.plaintext)),
+            key_id: std::mem::take(&mut response.key_id),
+            key_material_id: std::mem::take(&mut response.key_material_id),
+            applied_index: response.applied_index,
         }
     }
 }
@@ -246,14 +246,14 @@ pub struct ReEncrypted {
 }
 
 impl ReEncrypted {
-    pub(super) fn from_proto(answer: pb::ReEncryptResponse) -> Self {
+    pub(super) fn from_proto(response: pb::ReEncryptResponse) -> Self {
         Self {
-            ciphertext_blob: answer.ciphertext_blob,
-            source_key_id: answer.source_key_id,
-            key_id: answer.key_id,
-            source_key_material_id: answer.source_key_material_id,
-            destination_key_material_id: answer.destination_key_material_id,
-            applied_index: answer.applied_index,
+            ciphertext_blob: response.ciphertext_blob,
+            source_key_id: response.source_key_id,
+            key_id: response.key_id,
+            source_key_material_id: response.source_key_material_id,
+            destination_key_material_id: response.destination_key_material_id,
+            applied_index: response.applied_index,
         }
     }
 }
@@ -275,13 +275,13 @@ pub struct DataKey {
 }
 
 impl DataKey {
-    pub(super) fn from_proto(mut answer: pb::GenerateDataKeyResponse) -> Self {
+    pub(super) fn from_proto(mut response: pb::GenerateDataKeyResponse) -> Self {
         Self {
-            plaintext: SecretValue::binary(std::mem::take(&mut answer.plaintext)),
-            ciphertext_blob: std::mem::take(&mut answer.ciphertext_blob),
-            key_id: std::mem::take(&mut answer.key_id),
-            key_material_id: std::mem::take(&mut answer.key_material_id),
-            applied_index: answer.applied_index,
+            plaintext: SecretValue::binary(std::mem::take(&mut response.plaintext)),
+            ciphertext_blob: std::mem::take(&mut response.ciphertext_blob),
+            key_id: std::mem::take(&mut response.key_id),
+            key_material_id: std::mem::take(&mut response.key_material_id),
+            applied_index: response.applied_index,
         }
     }
 }

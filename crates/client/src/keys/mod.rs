@@ -65,8 +65,8 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_key(&self, request: CreateKey) -> Result<KeyMetadata, Error> {
-        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
-        KeyMetadata::from_proto(answer.key_metadata)
+        let response = self.cluster.call(RetryPolicy::Never, request.0).await?;
+        KeyMetadata::from_proto(response.key_metadata)
     }
 
     /// Returns a key's metadata.
@@ -75,8 +75,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn describe_key(&self, key_id: impl Into<String>) -> Result<KeyMetadata, Error> {
         let message = pb::DescribeKeyRequest { key_id: key_id.into(), ..Default::default() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        KeyMetadata::from_proto(answer.key_metadata)
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
+        KeyMetadata::from_proto(response.key_metadata)
     }
 
     /// Returns one page of keys, starting at `marker`.
@@ -84,12 +84,12 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn list_keys(&self, marker: Option<String>) -> Result<Page<KeyEntry>, Error> {
-        let answer = self.cluster.call(RetryPolicy::Read, pb::ListKeysRequest { limit: None, marker }).await?;
+        let response = self.cluster.call(RetryPolicy::Read, pb::ListKeysRequest { limit: None, marker }).await?;
         let entry = |pb::KeyListEntry { key_id, key_arn }| KeyEntry { key_id, key_arn };
         Ok(Page {
-            entries: answer.keys.into_iter().map(entry).collect(),
-            next_marker: answer.next_marker,
-            applied_index: answer.applied_index,
+            entries: response.keys.into_iter().map(entry).collect(),
+            next_marker: response.next_marker,
+            applied_index: response.applied_index,
         })
     }
 
@@ -103,8 +103,8 @@ impl Keys {
         description: impl Into<String>,
     ) -> Result<u64, Error> {
         let message = pb::UpdateKeyDescriptionRequest { key_id: key_id.into(), description: Some(description.into()) };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Enables a disabled key. Returns the log index of the write.
@@ -113,8 +113,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn enable_key(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::EnableKeyRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Disables a key. Every request that starts after this call returns sees the key as disabled, on every node.
@@ -124,8 +124,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn disable_key(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DisableKeyRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Schedules a key for deletion after a waiting period of 7 to 30 days (default 30). Data encrypted under the key
@@ -148,8 +148,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn cancel_key_deletion(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::CancelKeyDeletionRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.key_id)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.key_id)
     }
 
     /// Adds tags to a key, overwriting the values of existing ones. Returns the log index of the write.
@@ -163,8 +163,8 @@ impl Keys {
     ) -> Result<u64, Error> {
         let tags = tags.into_iter().map(|(key, value)| pb::Tag { tag_key: key.into(), tag_value: value.into() });
         let message = pb::TagResourceRequest { key_id: key_id.into(), tags: tags.collect() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Removes tags from a key. Returns the log index of the write.
@@ -178,8 +178,8 @@ impl Keys {
     ) -> Result<u64, Error> {
         let tag_keys = tag_keys.into_iter().map(Into::into).collect();
         let message = pb::UntagResourceRequest { key_id: key_id.into(), tag_keys };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Returns one page of a key's tags, starting at `marker`.
@@ -192,11 +192,11 @@ impl Keys {
         marker: Option<String>,
     ) -> Result<Page<(String, String)>, Error> {
         let message = pb::ListResourceTagsRequest { key_id: key_id.into(), limit: None, marker };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.tags.into_iter().map(|tag| (tag.tag_key, tag.tag_value)).collect(),
-            next_marker: answer.next_marker,
-            applied_index: answer.applied_index,
+            entries: response.tags.into_iter().map(|tag| (tag.tag_key, tag.tag_value)).collect(),
+            next_marker: response.next_marker,
+            applied_index: response.applied_index,
         })
     }
 }
@@ -213,8 +213,8 @@ impl Keys {
         target_key_id: impl Into<String>,
     ) -> Result<u64, Error> {
         let message = pb::CreateAliasRequest { alias_name: alias_name.into(), target_key_id: target_key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Points an alias at another key. Returns the log index of the write.
@@ -227,8 +227,8 @@ impl Keys {
         target_key_id: impl Into<String>,
     ) -> Result<u64, Error> {
         let message = pb::UpdateAliasRequest { alias_name: alias_name.into(), target_key_id: target_key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Deletes an alias without affecting its key. Returns the log index of the write.
@@ -237,8 +237,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn delete_alias(&self, alias_name: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DeleteAliasRequest { alias_name: alias_name.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Returns one page of aliases, for one key or for all keys, starting at `marker`.
@@ -247,11 +247,11 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn list_aliases(&self, key_id: Option<String>, marker: Option<String>) -> Result<Page<Alias>, Error> {
         let message = pb::ListAliasesRequest { key_id, limit: None, marker };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.aliases.into_iter().map(Alias::from_proto).collect(),
-            next_marker: answer.next_marker,
-            applied_index: answer.applied_index,
+            entries: response.aliases.into_iter().map(Alias::from_proto).collect(),
+            next_marker: response.next_marker,
+            applied_index: response.applied_index,
         })
     }
 }
@@ -269,8 +269,8 @@ impl Keys {
         rotation_period_in_days: Option<i64>,
     ) -> Result<u64, Error> {
         let message = pb::EnableKeyRotationRequest { key_id: key_id.into(), rotation_period_in_days };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Disables automatic key rotation. Returns the log index of the write.
@@ -279,8 +279,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn disable_key_rotation(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DisableKeyRotationRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Returns whether automatic rotation is enabled for a key, and when the next one is due.
@@ -299,8 +299,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn rotate_key_on_demand(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RotateKeyOnDemandRequest { key_id: key_id.into() };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.key_id)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.key_id)
     }
 
     /// Returns one page of a key's material versions, including the initial one, starting at `marker`.
@@ -314,11 +314,11 @@ impl Keys {
     ) -> Result<Page<KeyRotation>, Error> {
         let include_key_material = Some("ALL_KEY_MATERIAL".to_owned());
         let message = pb::ListKeyRotationsRequest { key_id: key_id.into(), include_key_material, limit: None, marker };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.rotations.into_iter().map(KeyRotation::from_proto).collect(),
-            next_marker: answer.next_marker,
-            applied_index: answer.applied_index,
+            entries: response.rotations.into_iter().map(KeyRotation::from_proto).collect(),
+            next_marker: response.next_marker,
+            applied_index: response.applied_index,
         })
     }
 }
@@ -330,8 +330,8 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn encrypt(&self, request: Encrypt) -> Result<Encrypted, Error> {
-        let answer = self.cluster.call(RetryPolicy::Read, request.into_message()).await?;
-        let pb::EncryptResponse { ciphertext_blob, key_id, applied_index, .. } = answer;
+        let response = self.cluster.call(RetryPolicy::Read, request.into_message()).await?;
+        let pb::EncryptResponse { ciphertext_blob, key_id, applied_index, .. } = response;
         Ok(Encrypted { ciphertext_blob, key_id, applied_index })
     }
 
@@ -366,9 +366,9 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn generate_data_key_without_plaintext(&self, request: GenerateDataKey) -> Result<SealedDataKey, Error> {
         let message = request.without_plaintext();
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         let pb::GenerateDataKeyWithoutPlaintextResponse { ciphertext_blob, key_id, key_material_id, applied_index } =
-            answer;
+            response;
         Ok(SealedDataKey { ciphertext_blob, key_id, key_material_id, applied_index })
     }
 
@@ -378,8 +378,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn generate_random(&self, number_of_bytes: i64) -> Result<SecretValue, Error> {
         let message = pb::GenerateRandomRequest { number_of_bytes: Some(number_of_bytes) };
-        let mut answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        Ok(SecretValue::binary(std::mem::take(&mut answer.plaintext)))
+        let mut response = self.cluster.call(RetryPolicy::Read, message).await?;
+        Ok(SecretValue::binary(std::mem::take(&mut response.plaintext)))
     }
 }
 
@@ -401,8 +401,8 @@ impl Keys {
             policy: policy.into(),
             bypass_policy_lockout_safety_check: bypass_lockout_check,
         };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Returns a key's policy.
@@ -411,8 +411,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn get_key_policy(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::GetKeyPolicyRequest { key_id: key_id.into(), policy_name: None };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        Ok(answer.policy)
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
+        Ok(response.policy)
     }
 
     /// Lists a key's policy names. There is always exactly one.
@@ -421,8 +421,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn list_key_policies(&self, key_id: impl Into<String>) -> Result<Vec<String>, Error> {
         let message = pb::ListKeyPoliciesRequest { key_id: key_id.into(), ..Default::default() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
-        Ok(answer.policy_names)
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
+        Ok(response.policy_names)
     }
 
     /// Creates a grant, which allows a principal to use a key.
@@ -430,8 +430,8 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn create_grant(&self, request: CreateGrant) -> Result<CreatedGrant, Error> {
-        let answer = self.cluster.call(RetryPolicy::Never, request.0).await?;
-        let pb::CreateGrantResponse { grant_token, grant_id, applied_index } = answer;
+        let response = self.cluster.call(RetryPolicy::Never, request.0).await?;
+        let pb::CreateGrantResponse { grant_token, grant_id, applied_index } = response;
         Ok(CreatedGrant { grant_token, grant_id, applied_index })
     }
 
@@ -440,11 +440,11 @@ impl Keys {
     /// # Errors
     /// Returns an [`Error`] if the request fails.
     pub async fn list_grants(&self, request: impl Into<ListGrants>) -> Result<Page<Grant>, Error> {
-        let answer = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
+        let response = self.cluster.call(RetryPolicy::Read, request.into().0).await?;
         Ok(Page {
-            entries: answer.grants.into_iter().map(Grant::from_proto).collect(),
-            next_marker: answer.next_marker,
-            applied_index: answer.applied_index,
+            entries: response.grants.into_iter().map(Grant::from_proto).collect(),
+            next_marker: response.next_marker,
+            applied_index: response.applied_index,
         })
     }
 
@@ -459,11 +459,11 @@ impl Keys {
     ) -> Result<Page<Grant>, Error> {
         let message =
             pb::ListRetirableGrantsRequest { limit: None, marker, retiring_principal: retiring_principal.into() };
-        let answer = self.cluster.call(RetryPolicy::Read, message).await?;
+        let response = self.cluster.call(RetryPolicy::Read, message).await?;
         Ok(Page {
-            entries: answer.grants.into_iter().map(Grant::from_proto).collect(),
-            next_marker: answer.next_marker,
-            applied_index: answer.applied_index,
+            entries: response.grants.into_iter().map(Grant::from_proto).collect(),
+            next_marker: response.next_marker,
+            applied_index: response.applied_index,
         })
     }
 
@@ -473,8 +473,8 @@ impl Keys {
     /// Returns an [`Error`] if the request fails.
     pub async fn revoke_grant(&self, key_id: impl Into<String>, grant_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::RevokeGrantRequest { key_id: key_id.into(), grant_id: grant_id.into(), dry_run: false };
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 
     /// Retires a grant by its token. Returns the log index of the write.
@@ -495,7 +495,7 @@ impl Keys {
     }
 
     async fn retire(&self, message: pb::RetireGrantRequest) -> Result<u64, Error> {
-        let answer = self.cluster.call(RetryPolicy::Never, message).await?;
-        Ok(answer.applied_index)
+        let response = self.cluster.call(RetryPolicy::Never, message).await?;
+        Ok(response.applied_index)
     }
 }

@@ -9,26 +9,26 @@ use crate::pki::Pki;
 use crate::server::{Node, Reaction};
 
 /// Writes a certificate and its key, and returns a client with these files.
-fn client(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32, nodes: &[&Node]) -> Client {
-    write(pki, folder, uris, last_year);
+fn client(pki: &Pki, dir: &Path, uris: &[&str], last_year: i32, nodes: &[&Node]) -> Client {
+    write(pki, dir, uris, last_year);
     let endpoints: Vec<_> = nodes.iter().map(|node| node.address).collect();
-    let builder = pki.client(&endpoints).identity_files(folder.join("client.pem"), folder.join("client.key"));
+    let builder = pki.client(&endpoints).identity_files(dir.join("client.pem"), dir.join("client.key"));
     builder.unwrap().connect().unwrap()
 }
 
-fn write(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32) {
+fn write(pki: &Pki, dir: &Path, uris: &[&str], last_year: i32) {
     let (certificate, key) = pki.identity_with_uris(uris, last_year);
-    fs::write(folder.join("client.pem"), certificate).unwrap();
-    fs::write(folder.join("client.key"), key).unwrap();
+    fs::write(dir.join("client.pem"), certificate).unwrap();
+    fs::write(dir.join("client.key"), key).unwrap();
 }
 
 #[tokio::test]
 async fn new_connection_uses_renewed_certificate() {
-    let (pki, folder) = (Pki::new(), tempfile::tempdir().unwrap());
+    let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
-    let client = client(&pki, folder.path(), &["spiffe://corp/old"], 4096, &[&first, &second]);
+    let client = client(&pki, dir.path(), &["spiffe://corp/old"], 4096, &[&first, &second]);
     client.get_secret_value("prod/db").await.unwrap();
-    write(&pki, folder.path(), &["spiffe://corp/new"], 4096);
+    write(&pki, dir.path(), &["spiffe://corp/new"], 4096);
     first.push_reaction(Reaction::Crash);
     client.get_secret_value("prod/db").await.unwrap();
     assert_eq!(
@@ -39,14 +39,14 @@ async fn new_connection_uses_renewed_certificate() {
 
 #[tokio::test]
 async fn rejected_certificate_error_names_file() {
-    let (pki, folder) = (Pki::new(), tempfile::tempdir().unwrap());
+    let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
     let node = Node::start(&pki, []).await;
     for (uris, last_year, fault) in [
         (&["spiffe://corp/billing"][..], 2020, "client.pem ended on 2020-12-31T00:00:00Z"),
         (&[], 4096, "client.pem, which ends on 4096-12-31T00:00:00Z, has no URI "),
     ] {
         // Use one endpoint per attempt, because the first attempt at an endpoint has no backoff.
-        let client = client(&pki, folder.path(), uris, last_year, &[&node; 10]);
+        let client = client(&pki, dir.path(), uris, last_year, &[&node; 10]);
         let error = client.put_secret_value(PutSecretValue::new("prod/db", "hunter2".into())).await.unwrap_err();
         assert!(error.to_string().contains(fault), "{error}");
         let Error::Unavailable(last) = error else { panic!("{error:?}") };

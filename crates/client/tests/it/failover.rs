@@ -245,8 +245,8 @@ async fn errors_contain_no_secret_value() {
     let pki = Pki::new();
     let node = Node::start(&pki, [Reaction::Error(ErrorCode::AccessDenied)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
-    let refused = client.put_secret_value(put()).await.unwrap_err();
-    assert!(!format!("{refused:?} {refused} {:?}", put()).contains("hunter2"));
+    let rejected = client.put_secret_value(put()).await.unwrap_err();
+    assert!(!format!("{rejected:?} {rejected} {:?}", put()).contains("hunter2"));
 }
 
 #[test]

@@ -269,8 +269,9 @@ impl Secrets for Script {
         let status =
             |to: pb::ReplicaRegion| in_sync(to.region, format!("{secret_id} {force_overwrite_replica_secret}"));
         let replication_status = add_replica_regions.into_iter().map(status).collect();
-        let answer = pb::ReplicateSecretToRegionsResponse { arn: ARN.to_owned(), replication_status, applied_index: 7 };
-        Ok(Response::new(answer))
+        let response =
+            pb::ReplicateSecretToRegionsResponse { arn: ARN.to_owned(), replication_status, applied_index: 7 };
+        Ok(Response::new(response))
     }
 
     async fn remove_regions_from_replication(
@@ -280,9 +281,9 @@ impl Secrets for Script {
         self.next(&request, Call::default()).await?;
         let left = |region| in_sync(format!("not {region}"), String::new());
         let replication_status = request.into_inner().remove_replica_regions.into_iter().map(left).collect();
-        let answer =
+        let response =
             pb::RemoveRegionsFromReplicationResponse { arn: ARN.to_owned(), replication_status, applied_index: 7 };
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn stop_replication_to_replica(
@@ -290,8 +291,8 @@ impl Secrets for Script {
         request: Request<pb::StopReplicationToReplicaRequest>,
     ) -> Result<Response<pb::StopReplicationToReplicaResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let answer = pb::StopReplicationToReplicaResponse { arn: request.into_inner().secret_id, applied_index: 7 };
-        Ok(Response::new(answer))
+        let response = pb::StopReplicationToReplicaResponse { arn: request.into_inner().secret_id, applied_index: 7 };
+        Ok(Response::new(response))
     }
 
     async fn associate_cross_account_replica(
@@ -299,9 +300,9 @@ impl Secrets for Script {
         request: Request<pb::AssociateCrossAccountReplicaRequest>,
     ) -> Result<Response<pb::AssociateCrossAccountReplicaResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let answer =
+        let response =
             pb::AssociateCrossAccountReplicaResponse { arn: ARN.to_owned(), applied_index: 7, ..Default::default() };
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn disassociate_cross_account_replica(
@@ -309,9 +310,9 @@ impl Secrets for Script {
         request: Request<pb::DisassociateCrossAccountReplicaRequest>,
     ) -> Result<Response<pb::DisassociateCrossAccountReplicaResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let answer =
+        let response =
             pb::DisassociateCrossAccountReplicaResponse { arn: ARN.to_owned(), applied_index: 7, ..Default::default() };
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn put_resource_policy(
@@ -374,20 +375,20 @@ impl Secrets for Script {
         request: Request<pb::BatchGetSecretValueRequest>,
     ) -> Result<Response<pb::BatchGetSecretValueResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let mut answer = pb::BatchGetSecretValueResponse { applied_index: 7, ..Default::default() };
+        let mut response = pb::BatchGetSecretValueResponse { applied_index: 7, ..Default::default() };
         for secret_id in &request.get_ref().secret_id_list {
             if secret_id == "nothing" {
                 let (error_code, message) = ("ResourceNotFoundException".to_owned(), "It is not there.".to_owned());
-                answer.errors.push(pb::BatchError { secret_id: secret_id.clone(), error_code, message });
+                response.errors.push(pb::BatchError { secret_id: secret_id.clone(), error_code, message });
                 continue;
             }
             let mut value = pb::GetSecretValueResponse::default();
             value.name.clone_from(secret_id);
             value.secret_string = Some("hunter2".to_owned());
             value.created_date = Some(CREATED);
-            answer.secret_values.push(value);
+            response.secret_values.push(value);
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn create_secret(
@@ -415,15 +416,15 @@ impl Secrets for Script {
         request: Request<pb::GetSecretValueRequest>,
     ) -> Result<Response<pb::GetSecretValueResponse>, Status> {
         self.next(&request, Call::default()).await?;
-        let mut answer = pb::GetSecretValueResponse::default();
-        answer.arn = ARN.to_owned();
-        answer.name = request.get_ref().secret_id.clone();
-        answer.version_id = request.get_ref().version_id.clone().unwrap_or_default();
-        answer.version_stages = vec![request.get_ref().version_stage.clone().unwrap_or("AWSCURRENT".to_owned())];
-        answer.secret_string = Some("hunter2".to_owned());
-        answer.created_date = Some(CREATED);
-        answer.applied_index = 7;
-        Ok(Response::new(answer))
+        let mut response = pb::GetSecretValueResponse::default();
+        response.arn = ARN.to_owned();
+        response.name = request.get_ref().secret_id.clone();
+        response.version_id = request.get_ref().version_id.clone().unwrap_or_default();
+        response.version_stages = vec![request.get_ref().version_stage.clone().unwrap_or("AWSCURRENT".to_owned())];
+        response.secret_string = Some("hunter2".to_owned());
+        response.created_date = Some(CREATED);
+        response.applied_index = 7;
+        Ok(Response::new(response))
     }
 
     async fn put_secret_value(

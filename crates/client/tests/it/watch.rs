@@ -77,8 +77,8 @@ async fn watch_ends_on_rejection_but_survives_outage() {
     let pki = Pki::new();
     let node = Node::start(&pki, [Reaction::Error(ErrorCode::AccessDenied)]).await;
     let mut watch = client(&pki, &[&node]).watch(WatchSecrets::default().prefix("prod/"));
-    let refused = watch.next().await.unwrap().unwrap_err();
-    assert_eq!(refused.code(), Some(ErrorCode::AccessDenied));
+    let rejected = watch.next().await.unwrap().unwrap_err();
+    assert_eq!(rejected.code(), Some(ErrorCode::AccessDenied));
     assert!(watch.next().await.is_none());
 
     let mut watch = pki.client(&[dead_address()]).connect().unwrap().watch("prod/db");
@@ -101,6 +101,6 @@ async fn nodes_without_watch_support_are_skipped() {
 
     let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, [old()]).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
-    let refused = watch.next().await.unwrap().unwrap_err();
-    assert!(matches!(&refused, Error::Refused(refusal) if refusal.code == Some(ErrorCode::UnknownOperation)));
+    let rejected = watch.next().await.unwrap().unwrap_err();
+    assert!(matches!(&rejected, Error::Refused(refusal) if refusal.code == Some(ErrorCode::UnknownOperation)));
 }

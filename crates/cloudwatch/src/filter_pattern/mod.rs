@@ -375,7 +375,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_input_parses_or_reports_error(text in r#"\{?(\$|\.a|\[0\]|\['|&&|IS|NULL|[()"=<*1 é\\])*\}?"#) {
-            assert!(Pattern::parse(&text).map_or_else(|why| !why.is_empty(), |pattern| {
+            assert!(Pattern::parse(&text).map_or_else(|reason| !reason.is_empty(), |pattern| {
                 pattern.matches(&Text::new(EVENT), &Steps::default()).is_ok()
             }));
         }

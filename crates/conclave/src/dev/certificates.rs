@@ -23,16 +23,16 @@ pub(super) fn renew(
 ) -> anyhow::Result<()> {
     let operator = layout.operator();
     if expires_soon(&operator.root_certificate(), now)? {
-        let made = layout.staging_dir();
-        let issue = || operator::issue_root(&operator, account, &made);
-        replace(issue, &made, &made, &operator.0, &["root"]).context("cannot renew the root certificate")?;
+        let created = layout.staging_dir();
+        let issue = || operator::issue_root(&operator, account, &created);
+        replace(issue, &created, &created, &operator.0, &["root"]).context("cannot renew the root certificate")?;
     }
     for id in nodes {
         let tls = layout.node(id).join("tls");
         if expires_soon(&tls.join("node.pem"), now)? || expires_soon(&tls.join("server.pem"), now)? {
-            let made = layout.staging_dir();
-            let issue = || operator::reissue_node(&operator, &made, id, Vec::new()).map(drop);
-            let renewed = replace(issue, &made, &made.join("tls"), &tls, &["node", "server"]);
+            let created = layout.staging_dir();
+            let issue = || operator::reissue_node(&operator, &created, id, Vec::new()).map(drop);
+            let renewed = replace(issue, &created, &created.join("tls"), &tls, &["node", "server"]);
             renewed.with_context(|| format!("cannot renew the certificates of node {id}"))?;
         }
     }
@@ -44,17 +44,17 @@ fn expires_soon(certificate: &Path, now: SystemTime) -> anyhow::Result<bool> {
     Ok(validities.first().is_none_or(|valid| *valid.end() < now + RENEWAL_WINDOW))
 }
 
-/// Issues certificates in the directory `made` and moves them from `from` to `to`. Keys move first, so that after a
+/// Issues certificates in the directory `created` and moves them from `from` to `to`. Keys move first, so that after a
 /// crash the old certificate is still in place and triggers renewal on the next start.
 fn replace(
     issue: impl FnOnce() -> anyhow::Result<()>,
-    made: &PathBuf,
+    created: &PathBuf,
     from: &Path,
     to: &Path,
     names: &[&str],
 ) -> anyhow::Result<()> {
-    if made.exists() {
-        std::fs::remove_dir_all(made)?;
+    if created.exists() {
+        std::fs::remove_dir_all(created)?;
     }
     issue()?;
     for extension in ["key", "pem"] {
@@ -63,7 +63,7 @@ fn replace(
             std::fs::rename(from.join(&file), to.join(&file))?;
         }
     }
-    Ok(std::fs::remove_dir_all(made)?)
+    Ok(std::fs::remove_dir_all(created)?)
 }
 
 #[cfg(test)]

@@ -247,17 +247,17 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
         anyhow::ensure!(node::wait_for_exit(layout, &entry, STOP_TIMEOUT).await, "node {} did not exit", entry.id);
         node::wait_for_thread_exit(entry.pid).await?;
     }
-    for made in [layout.staging_dir(), layout.nodes(), layout.operator().0] {
-        if made.exists() {
-            std::fs::remove_dir_all(&made).with_context(|| format!("cannot remove {}", made.display()))?;
+    for created in [layout.staging_dir(), layout.nodes(), layout.operator().0] {
+        if created.exists() {
+            std::fs::remove_dir_all(&created).with_context(|| format!("cannot remove {}", created.display()))?;
         }
     }
     // Remove the options file last, because it marks the other files as safe to delete.
-    for made in
+    for created in
         [layout.env_file(), layout.roots_file(), layout.nodes_file(), layout.credentials_file(), layout.options_file()]
     {
-        if made.exists() {
-            files::remove(&made)?;
+        if created.exists() {
+            files::remove(&created)?;
         }
     }
     Ok(())
@@ -285,7 +285,7 @@ fn create_cluster(
         credentials: new.credentials,
         provider: InitProvider::Keyfile,
     };
-    let made = operator::init(&made_operator, init)?;
+    let created = operator::init(&made_operator, init)?;
     let made_nodes = unfinished.join("nodes");
     files::private_dir(&made_nodes)?;
     for (id, ports) in remembered.nodes() {
@@ -294,11 +294,11 @@ fn create_cluster(
     }
     // Written before the files move into place, to mark them as belonging to an unfinished dev cluster.
     remembered.write(layout)?;
-    env::save_credentials(layout, &made.credentials)?;
+    env::save_credentials(layout, &created.credentials)?;
     std::fs::rename(&made_nodes, &nodes)?;
     std::fs::rename(&made_operator.0, &operator.0)?;
     std::fs::remove_dir(&unfinished)?;
-    Ok((remembered, made.credentials))
+    Ok((remembered, created.credentials))
 }
 
 fn node_options(layout: &Layout, id: NodeId, ports: Ports) -> NodeOptions {

@@ -181,8 +181,8 @@ mod tests {
             std::fs::write(dir.path().join("notes.txt"), "").unwrap();
             layout.ensure_no_conflicts().unwrap();
             std::fs::create_dir(dir.path().join(taken)).unwrap();
-            let refused = layout.ensure_no_conflicts().unwrap_err();
-            assert!(refused.is::<Usage>() && refused.to_string().contains(taken), "{refused}");
+            let rejected = layout.ensure_no_conflicts().unwrap_err();
+            assert!(rejected.is::<Usage>() && rejected.to_string().contains(taken), "{rejected}");
             std::fs::write(layout.options_file(), "").unwrap();
             layout.ensure_no_conflicts().unwrap();
         }

@@ -143,17 +143,17 @@ impl RestoredCluster {
         let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
         let owners = [owner(&dir), owner(&data_dir)];
         let half_made = IncompleteDirs::begin(&data_dir, &[&dir], is_example)?;
-        let made = self.write_into(&dir, &data_dir, args);
-        let made = made.and_then(|made| {
+        let created = self.write_into(&dir, &data_dir, args);
+        let created = created.and_then(|created| {
             for (path, owner) in [&dir, &data_dir].into_iter().zip(owners) {
                 chown_recursively(path, owner)?;
             }
-            Ok(made)
+            Ok(created)
         });
-        match made {
-            Ok(made) => {
+        match created {
+            Ok(created) => {
                 half_made.finish()?;
-                Ok(made)
+                Ok(created)
             }
             Err(error) => {
                 // Report the original error. Anything left behind is still marked as incomplete.

@@ -26,9 +26,9 @@ pub(super) async fn ensure_stopped(
     for (_, member) in remains.members() {
         questions.push(probe_readiness(&member.client_address, &trusted));
     }
-    let answers = join_all(questions).await;
+    let responses = join_all(questions).await;
     let mut silent = Vec::new();
-    for ((_, member), answer) in remains.members().zip(answers) {
+    for ((_, member), answer) in remains.members().zip(responses) {
         let at = &member.client_address;
         match answer {
             Some(true) => anyhow::bail!(
@@ -45,7 +45,7 @@ pub(super) async fn ensure_stopped(
 /// Returns whether a node is ready to serve requests, or `None` if it does not respond.
 pub(super) async fn probe_readiness(address: &str, trusted: &str) -> Option<bool> {
     let request = Request::get(format!("https://{address}/readyz")).body(Bytes::new()).ok()?;
-    let answer =
+    let response =
         tokio::time::timeout(PROBE_TIMEOUT, send_request(request, Trust::Authorities(trusted), |_, _| true)).await;
-    Some(answer.ok()?.ok()?.status().is_success())
+    Some(response.ok()?.ok()?.status().is_success())
 }

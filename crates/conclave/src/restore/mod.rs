@@ -74,9 +74,9 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         return output.print(&summary.json(), |out| summary.write(out));
     }
     progress.phase("writing the node");
-    let (beginning, made, silent) = Box::pin(restore_node(args, &sources, &states, state)).await?;
+    let (beginning, created, silent) = Box::pin(restore_node(args, &sources, &states, state)).await?;
     drop(progress);
-    print_result(args, &summary, &beginning, &made, &silent, output)
+    print_result(args, &summary, &beginning, &created, &silent, output)
 }
 
 /// Writes the node. Also returns the addresses of the old members that did not respond.
@@ -87,8 +87,8 @@ async fn restore_node(
     state: State,
 ) -> anyhow::Result<(RestoredCluster, RestoredNode, Vec<String>)> {
     let Prepared { beginning, silent, .. } = Box::pin(prepare(args, sources, states, state)).await?;
-    let made = beginning.write(args)?;
-    Ok((beginning, made, silent))
+    let created = beginning.write(args)?;
+    Ok((beginning, created, silent))
 }
 
 /// A restore that is ready to be written.
@@ -143,7 +143,7 @@ fn print_result(
     args: &RestoreArgs,
     summary: &Summary,
     beginning: &RestoredCluster,
-    made: &RestoredNode,
+    created: &RestoredNode,
     silent: &[String],
     output: Output,
 ) -> anyhow::Result<()> {
@@ -152,9 +152,9 @@ fn print_result(
     json["restored"] = json!({
         "cluster_id": beginning.cluster.to_string(),
         "epoch": beginning.state.epoch(),
-        "node": made.node.0,
-        "config": made.config,
-        "data_dir": made.data_dir,
+        "node": created.node.0,
+        "config": created.config,
+        "data_dir": created.data_dir,
         "new_ca": new_ca,
         "not_checked": silent,
     });
@@ -169,10 +169,10 @@ fn print_result(
         if beginning.keyfile.is_none() && beginning.token.is_none() {
             writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;
         }
-        writeln!(out, "wrote node {} to {} and {}", made.node, args.dir.display(), made.data_dir.display())?;
-        if made.config == Path::new(SYSTEM_CONFIG) {
+        writeln!(out, "wrote node {} to {} and {}", created.node, args.dir.display(), created.data_dir.display())?;
+        if created.config == Path::new(SYSTEM_CONFIG) {
             return writeln!(out, "next: systemctl start conclave && conclave cluster resume");
         }
-        writeln!(out, "next: conclave server --config {}, then conclave cluster resume", made.config.display())
+        writeln!(out, "next: conclave server --config {}, then conclave cluster resume", created.config.display())
     })
 }

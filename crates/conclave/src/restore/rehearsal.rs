@@ -53,7 +53,7 @@ pub(super) async fn run(
 }
 
 async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, output: Output) -> anyhow::Result<()> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let directory = tempfile::Builder::new().prefix("conclave-rehearsal-").tempdir()?;
     let keyfile = Keyfile::create(directory.path().join("root.keyfile"))?;
     let authority = CertificateAuthority::create("conclave rehearsal", SystemTime::now())?;
@@ -61,16 +61,16 @@ async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, out
     let own_keyfile = Some(keyfile.path().to_owned());
     let beginning = RestoredCluster::as_new_cluster(states, state, &[&keyfile], clients, own_keyfile, None)?;
     let own = loopback_args(args, directory.path())?;
-    let made = beginning.write(&own)?;
-    let restored = begun.elapsed();
+    let created = beginning.write(&own)?;
+    let restored = started.elapsed();
 
     let log = directory.path().join("log");
-    let mut node = start(&made, &log)?;
+    let mut node = start(&created, &log)?;
     let read = read_one(&beginning.state, &authority, &own, &mut node).await;
     // The node is disposable, so it needs no graceful shutdown.
     let _ended = node.kill().await;
     let name = read.with_context(|| failure_with_log_tail(&log))?;
-    let all = begun.elapsed();
+    let all = started.elapsed();
     drop(directory);
 
     let (secrets, seconds) = (beginning.state.secret_count(), all.as_secs_f64());
@@ -101,11 +101,11 @@ fn loopback_args(args: &RestoreArgs, directory: &Path) -> anyhow::Result<Restore
     Ok(own)
 }
 
-fn start(made: &RestoredNode, log: &Path) -> anyhow::Result<Child> {
+fn start(created: &RestoredNode, log: &Path) -> anyhow::Result<Child> {
     let log = std::fs::File::create(log)?;
     let mut server = Command::new(CURRENT_EXE);
     // Clear the environment, which could override the configuration.
-    server.args(["server", "--config"]).arg(&made.config).env_clear().kill_on_drop(true);
+    server.args(["server", "--config"]).arg(&created.config).env_clear().kill_on_drop(true);
     server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     server.spawn().context("cannot start the node")
 }
@@ -135,11 +135,11 @@ async fn read_one(
         .identity_pem(&issued.certificate, issued.key.expose_secret())
         .region(secret.namespace.region.as_str())
         .connect()?;
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         match client.get_secret_value(GetSecretValue::new(secret.arn.as_str())).await {
             Ok(_) => return Ok(Some(secret.name.as_str().to_owned())),
-            Err(error) if begun.elapsed() > START_TIMEOUT => return Err(error.into()),
+            Err(error) if started.elapsed() > START_TIMEOUT => return Err(error.into()),
             Err(_) => {}
         }
         let ended: Option<ExitStatus> = node.try_wait()?;
@@ -149,10 +149,10 @@ async fn read_one(
 }
 
 async fn wait_until_ready(address: &str, trusted: &str, node: &mut Child) -> anyhow::Result<()> {
-    let begun = Instant::now();
+    let started = Instant::now();
     while probe_readiness(address, trusted).await != Some(true) {
         anyhow::ensure!(node.try_wait()?.is_none(), "the node has exited");
-        anyhow::ensure!(begun.elapsed() <= START_TIMEOUT, "the node did not become ready");
+        anyhow::ensure!(started.elapsed() <= START_TIMEOUT, "the node did not become ready");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())

@@ -138,8 +138,8 @@ impl Summary {
                 "not known     credentials revoked after {known} will work again. To revoke all: --revoke-credentials"
             )?,
         }
-        for why in &self.passed_over {
-            writeln!(out, "skipped       {why}")?;
+        for reason in &self.passed_over {
+            writeln!(out, "skipped       {reason}")?;
         }
         self.audit.iter().try_for_each(|audit| audit.describe(out))?;
         let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));

@@ -104,8 +104,8 @@ impl LostCluster {
         let sources = selection::choose(&args).await?;
         let states = Box::pin(decrypt::open(&sources, &args, &Progress::start())).await?;
         let state = merged_state(&states)?;
-        let (beginning, made, _) = Box::pin(restore_node(&args, &sources, &states, state)).await?;
-        Ok((beginning, made))
+        let (beginning, created, _) = Box::pin(restore_node(&args, &sources, &states, state)).await?;
+        Ok((beginning, created))
     }
 }
 
@@ -135,14 +135,14 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 #[tokio::test]
 async fn restore_with_keyfile_creates_startable_node() {
     let lost = LostCluster::new();
-    let (beginning, made) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
-    assert_eq!((beginning.cluster, made.node, beginning.state.epoch()), (lost.cluster, NodeId(101), 2));
-    let config = Config::load(&made.config).unwrap();
+    let (beginning, created) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
+    assert_eq!((beginning.cluster, created.node, beginning.state.epoch()), (lost.cluster, NodeId(101), 2));
+    let config = Config::load(&created.config).unwrap();
     assert_eq!(
         (config.node.id, config.cluster.id, &config.node.data_dir),
-        (made.node, lost.cluster, &lost.path("data"))
+        (created.node, lost.cluster, &lost.path("data"))
     );
-    check_data_dir(&lost.path("data"), lost.cluster, made.node, Levels::SUPPORTED).unwrap();
+    check_data_dir(&lost.path("data"), lost.cluster, created.node, Levels::SUPPORTED).unwrap();
     // The operator directory has the client CA's key, so clients need no new CA file.
     let server = fs::read_to_string(lost.path("node/tls/server.pem")).unwrap();
     let clients = fs::read_to_string(lost.operator.client_ca()).unwrap();
@@ -150,8 +150,8 @@ async fn restore_with_keyfile_creates_startable_node() {
 
     // The directories now belong to a node.
     let before = files(lost.place.path());
-    let refused = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.err().unwrap().to_string();
-    assert!(refused.contains("is not empty") && files(lost.place.path()) == before, "{refused}");
+    let rejected = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.err().unwrap().to_string();
+    assert!(rejected.contains("is not empty") && files(lost.place.path()) == before, "{rejected}");
 }
 
 #[tokio::test]
@@ -168,8 +168,8 @@ async fn unreadable_backup_changes_nothing() {
         (&lost.backup, &other, "does not open this backup"),
         (&right, &right, "this is no backup"),
     ] {
-        let refused = format!("{:#}", lost.restore(backup, keyfile, &[]).await.err().unwrap());
-        assert!(refused.contains(why), "{refused}");
+        let rejected = format!("{:#}", lost.restore(backup, keyfile, &[]).await.err().unwrap());
+        assert!(rejected.contains(why), "{rejected}");
         assert!(files(lost.place.path()) == before && !lost.path("data").exists());
     }
 }
@@ -181,10 +181,10 @@ async fn interrupted_restore_can_be_rerun() {
     let _cut_off = IncompleteDirs::begin(&data, &[&node], |_| false).unwrap();
     fs::write(node.join("conclave.toml"), "half a file").unwrap();
     fs::write(data.join("keyring"), "half a file").unwrap();
-    let refused = Config::load(&node.join("conclave.toml")).err().unwrap().to_string();
-    assert!(refused.contains("give the command again"), "{refused}");
-    let (_, made) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
-    Config::load(&made.config).unwrap();
+    let rejected = Config::load(&node.join("conclave.toml")).err().unwrap().to_string();
+    assert!(rejected.contains("give the command again"), "{rejected}");
+    let (_, created) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
+    Config::load(&created.config).unwrap();
 }
 
 #[tokio::test]
@@ -231,8 +231,8 @@ async fn unusable_newer_backup_fails_unless_skipped() {
             None => std::os::unix::fs::symlink(lost.path("not-mounted"), &newest).unwrap(),
         }
         for (from, chosen) in [(lost.place.path(), 5), (&lost.backup, 1)] {
-            let refused = lost.used(from, &[]).await.unwrap_err();
-            assert!(refused.contains("newest.backup: ") && refused.contains("--skip-unreadable"), "{refused}");
+            let rejected = lost.used(from, &[]).await.unwrap_err();
+            assert!(rejected.contains("newest.backup: ") && rejected.contains("--skip-unreadable"), "{rejected}");
             let (used, newest, passed_over) = lost.used(from, &["--skip-unreadable"]).await.unwrap();
             assert!((used, newest) == (chosen, 5) && passed_over.starts_with("newest.backup: "), "{passed_over}");
         }

@@ -77,12 +77,12 @@ impl DataLevel {
 
     /// Resolves when the node must exit because of an unsupported level.
     pub(crate) async fn wait_unsupported(&self) -> UnknownLevel {
-        let mut refused = self.refused.subscribe();
+        let mut rejected = self.refused.subscribe();
         loop {
-            if let Some(unknown) = *refused.borrow_and_update() {
+            if let Some(unknown) = *rejected.borrow_and_update() {
                 return unknown;
             }
-            if refused.changed().await.is_err() {
+            if rejected.changed().await.is_err() {
                 return std::future::pending().await;
             }
         }
@@ -145,8 +145,8 @@ impl ReplicaCore {
     pub(crate) async fn level_rejection(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
         // The level may have been raised by an entry that this node has not applied yet.
         let current = self.read_barrier(deadline).await.ok()?;
-        let refusal = current.state.check_level(command).err()?;
-        Some(Receipt { index: current.applied_index, outcome: Err(refusal) })
+        let rejection = current.state.check_level(command).err()?;
+        Some(Receipt { index: current.applied_index, outcome: Err(rejection) })
     }
 
     /// Returns whether the level of the local state allows `command`.

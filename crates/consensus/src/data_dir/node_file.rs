@@ -236,8 +236,8 @@ impl Claim {
                 let (found, cluster) = (marker.node, marker.cluster);
                 return Err(DataDirError::Foreign { dir: dir.to_owned(), found, cluster });
             }
-            if let Some(why) = marker.condemned {
-                return Err(why.startup_error(dir, node));
+            if let Some(reason) = marker.condemned {
+                return Err(reason.startup_error(dir, node));
             }
             let lost = |part| DataDirError::Lost { dir: dir.to_owned(), node, part };
             if !has_file(&dir.join(LOG), |path| path.extension().is_some_and(|it| it == LOG_EXTENSION))? {
@@ -331,13 +331,13 @@ impl DataDir {
     }
 
     /// Records that the directory must never start again under its node ID.
-    pub(crate) fn write_tombstone(&mut self, why: Tombstone) -> Result<(), DataDirError> {
-        self.write(Marker { condemned: Some(why), ..self.marker.clone() })
+    pub(crate) fn write_tombstone(&mut self, reason: Tombstone) -> Result<(), DataDirError> {
+        self.write(Marker { condemned: Some(reason), ..self.marker.clone() })
     }
 
     /// Returns the error shown to an operator who tries to start this tombstoned directory.
-    pub(crate) fn startup_error(&self, why: Tombstone) -> DataDirError {
-        why.startup_error(&self.dir, self.marker.node)
+    pub(crate) fn startup_error(&self, reason: Tombstone) -> DataDirError {
+        reason.startup_error(&self.dir, self.marker.node)
     }
 
     fn write(&mut self, marker: Marker) -> Result<(), DataDirError> {
@@ -518,8 +518,8 @@ mod tests {
     fn older_copy_never_starts_again() {
         let dir = used();
         start(dir.path()).write_tombstone(Tombstone::OlderCopy).unwrap();
-        let refused = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
-        assert!(refused.contains("is an older copy") && refused.contains("server --rejoin"), "{refused}");
+        let rejected = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
+        assert!(rejected.contains("is an older copy") && rejected.contains("server --rejoin"), "{rejected}");
         assert!(matches!(set_aside(dir.path(), NodeId(3), "x"), Err(DataDirError::IdUsed { .. })));
         set_aside(dir.path(), NodeId(4), "x").unwrap().unwrap();
     }
@@ -530,19 +530,19 @@ mod tests {
         let life = NextEpoch { epoch: 2, at: types::Timestamp::from_millis(1_798_070_400_000) };
         start(dir.path()).write_tombstone(Tombstone::Superseded(life)).unwrap();
         for _ in 0..2 {
-            let refused = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
+            let rejected = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
             let told = "the cluster went on without this node (epoch 2, 2026-12-24). Its data stays in ";
-            assert!(refused.starts_with(told) && refused.contains("server --rejoin"), "{refused}");
+            assert!(rejected.starts_with(told) && rejected.contains("server --rejoin"), "{rejected}");
         }
     }
 
     #[test]
     fn incomplete_directory_does_not_start() {
         let dir = tempfile::tempdir().unwrap();
-        let made = crate::restore::incomplete_dir::IncompleteDirs::begin(dir.path(), &[], |_| false).unwrap();
+        let created = crate::restore::incomplete_dir::IncompleteDirs::begin(dir.path(), &[], |_| false).unwrap();
         let check = || check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED);
         assert!(text(check().unwrap_err()).ends_with("give the command again"));
-        made.finish().unwrap();
+        created.finish().unwrap();
         check().unwrap();
     }
 
@@ -561,9 +561,9 @@ mod tests {
         for (lost, part) in [("log/0000000001.log", "log"), ("state/db", "state")] {
             let dir = used();
             fs::remove_file(dir.path().join(lost)).unwrap();
-            let refused = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
-            assert!(refused.contains(&format!("its {part} is gone")), "{refused}");
-            assert!(refused.contains("server --rejoin"), "{refused}");
+            let rejected = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
+            assert!(rejected.contains(&format!("its {part} is gone")), "{rejected}");
+            assert!(rejected.contains("server --rejoin"), "{rejected}");
         }
     }
 
@@ -596,9 +596,9 @@ mod tests {
     fn unknown_level_is_reported_for_any_format() {
         let dir = used();
         fs::write(dir.path().join(MARKER), "conclave node 9\nlevel 7\nof a later form\n").unwrap();
-        let refused = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err();
-        assert!(matches!(refused, DataDirError::Level(_)), "{refused}");
-        assert!(text(refused).starts_with("this data has level 7: conclave "));
+        let rejected = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err();
+        assert!(matches!(rejected, DataDirError::Level(_)), "{rejected}");
+        assert!(text(rejected).starts_with("this data has level 7: conclave "));
     }
 
     #[test]
@@ -624,8 +624,8 @@ mod tests {
         let path = dir.path().join(MARKER);
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
-        let refused = Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap();
-        assert!(matches!(refused, DataDirError::Io { what: "read", .. }), "{refused}");
+        let rejected = Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap();
+        assert!(matches!(rejected, DataDirError::Io { what: "read", .. }), "{rejected}");
     }
 
     #[test]
@@ -668,8 +668,8 @@ mod tests {
     fn rejoin_with_same_id_is_rejected() {
         let dir = used();
         fs::remove_file(dir.path().join("log/0000000001.log")).unwrap();
-        let refused = text(set_aside(dir.path(), NodeId(3), "x").unwrap_err());
-        assert!(refused.contains("issue-node") && refused.contains("add-node"), "{refused}");
+        let rejected = text(set_aside(dir.path(), NodeId(3), "x").unwrap_err());
+        assert!(rejected.contains("issue-node") && rejected.contains("add-node"), "{rejected}");
         assert!(dir.path().join("state/db").exists());
     }
 

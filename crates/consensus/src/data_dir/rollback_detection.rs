@@ -359,9 +359,9 @@ impl Replica {
     /// cluster was restored from a backup without this node. Returns the error that the process should exit with.
     pub async fn tombstoned(&self) -> DataDirError {
         let mut condemned = self.inner.peers.boots.condemned.subscribe();
-        let why = condemned.wait_for(Option::is_some).await.ok().and_then(|why| *why);
-        match why {
-            Some(why) => lock(&self.inner.peers.boots.dir).startup_error(why),
+        let reason = condemned.wait_for(Option::is_some).await.ok().and_then(|reason| *reason);
+        match reason {
+            Some(reason) => lock(&self.inner.peers.boots.dir).startup_error(reason),
             None => std::future::pending().await,
         }
     }
@@ -459,16 +459,16 @@ impl ReplicaCore {
 
     /// Writes a tombstone if the reason for the eviction means that this directory must never start again.
     async fn write_tombstone(&self) {
-        let why = match self.eviction_reason() {
+        let reason = match self.eviction_reason() {
             Some(EvictionReason::OlderCopy) => Tombstone::OlderCopy,
             Some(EvictionReason::Superseded(life)) => Tombstone::Superseded(life),
             Some(EvictionReason::Removed | EvictionReason::OtherData) | None => return,
         };
         let peers = self.peers.clone();
-        let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.write_tombstone(why))).await;
+        let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.write_tombstone(reason))).await;
         if !matches!(condemned, Ok(Ok(()))) {
             tracing::warn!("cannot mark the data directory as permanently unusable");
         }
-        self.peers.boots.condemned.send_replace(Some(why));
+        self.peers.boots.condemned.send_replace(Some(reason));
     }
 }

@@ -169,12 +169,12 @@ impl ReplicaCore {
             let first = messages.message().await?;
             Ok::<_, Status>(first.map(|first| (first, messages)))
         };
-        let begun =
+        let started =
             tokio::time::timeout(BEGIN_TIMEOUT, begin).await.map_err(|_| aborted("the node did not respond"))?;
-        let begun = begun
+        let started = started
             .inspect_err(|status| self.peers.inspect_response(status))
             .map_err(|status| aborted_by_peer(&status))?;
-        let (first, messages) = begun.ok_or_else(|| aborted("the node sent an empty response"))?;
+        let (first, messages) = started.ok_or_else(|| aborted("the node sent an empty response"))?;
         let secrets = first.secrets;
         let messages = stream::iter([Ok(first)]).chain(messages);
         let pieces =
@@ -201,15 +201,15 @@ impl ReplicaCore {
         let full = since.clone().unwrap_or_else(|| FullBackup { index: head.last.index, state: state.clone() });
         self.remembered.retain(full, Duration::from_millis(remember_ms));
         let (barrier, custody, at) = (self.barrier.clone(), self.custody.clone(), self.clock.now());
-        let begun = tasks::blocking(move || {
+        let started = tasks::blocking(move || {
             let keyring = keyring_of(&state, &*custody)?;
             BackupWriter::begin(&barrier, keyring, head, &state, since.as_ref(), at).map_err(io::Error::other)
         });
-        let writer = begun.await.map_err(io::Error::other).flatten().map_err(|error| aborted(&error))?;
-        let (made, pieces) = mpsc::channel(BUFFERED_CHUNKS);
+        let writer = started.await.map_err(io::Error::other).flatten().map_err(|error| aborted(&error))?;
+        let (created, pieces) = mpsc::channel(BUFFERED_CHUNKS);
         tasks::spawn(async move {
             let _turn = turn;
-            produce_chunks(writer, made).await;
+            produce_chunks(writer, created).await;
         });
         Ok(Backup { maker: self.id, secrets, pieces: chunk_stream(pieces).boxed() })
     }
@@ -223,14 +223,17 @@ fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Keyring> {
 }
 
 /// Produces chunks for as long as the reader consumes them. Sends `None` after the last one.
-async fn produce_chunks(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: mpsc::Sender<Option<Bytes>>) {
+async fn produce_chunks(
+    mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static,
+    created: mpsc::Sender<Option<Bytes>>,
+) {
     loop {
         let next = tasks::blocking(move || (pieces.next(), pieces)).await;
         // The reader detects the missing end marker.
         let Ok((piece, rest)) = next else { return };
         pieces = rest;
         let is_over = piece.is_none();
-        match tokio::time::timeout(limits::BACKUP_READ_TIMEOUT, made.send(piece.map(Bytes::from))).await {
+        match tokio::time::timeout(limits::BACKUP_READ_TIMEOUT, created.send(piece.map(Bytes::from))).await {
             Ok(Ok(())) if !is_over => {}
             Ok(_) => return,
             Err(_) => return tracing::warn!("backup aborted: timed out waiting for the reader"),
@@ -252,8 +255,8 @@ fn chunk_stream(
     })
 }
 
-fn aborted(why: impl fmt::Display) -> BackupError {
-    BackupError::Aborted(why.to_string())
+fn aborted(reason: impl fmt::Display) -> BackupError {
+    BackupError::Aborted(reason.to_string())
 }
 
 fn aborted_by_peer(status: &Status) -> BackupError {
@@ -266,9 +269,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stalled_reader_aborts_backup_with_error() {
-        let (made, pieces) = mpsc::channel(BUFFERED_CHUNKS);
+        let (created, pieces) = mpsc::channel(BUFFERED_CHUNKS);
         // The call returns even though the iterator is infinite.
-        produce_chunks(std::iter::repeat_with(|| vec![7]), made).await;
+        produce_chunks(std::iter::repeat_with(|| vec![7]), created).await;
         let taken: Vec<_> = chunk_stream(pieces).collect().await;
         assert_eq!(taken.len(), BUFFERED_CHUNKS + 1);
         assert!(taken[..BUFFERED_CHUNKS].iter().all(Result::is_ok));
@@ -291,8 +294,8 @@ mod tests {
 
     #[tokio::test]
     async fn chunks_arrive_in_order() {
-        let (made, pieces) = mpsc::channel(1);
-        tokio::spawn(produce_chunks((0..100).map(|number| vec![number]), made));
+        let (created, pieces) = mpsc::channel(1);
+        tokio::spawn(produce_chunks((0..100).map(|number| vec![number]), created));
         let taken: Result<Vec<_>, _> = chunk_stream(pieces).collect::<Vec<_>>().await.into_iter().collect();
         assert_eq!(taken.unwrap().concat(), (0..100).collect::<Vec<u8>>());
     }

@@ -73,8 +73,8 @@ impl ReplicaCore {
     async fn read_clock(&self, id: NodeId) -> Option<Reading> {
         let before = self.clock.now();
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let answer = self.call_peer(id, CLOCK_TIMEOUT, call).await.ok()?;
-        Some(Reading { before, peer: Timestamp::from_millis(answer.now_ms), after: self.clock.now() })
+        let response = self.call_peer(id, CLOCK_TIMEOUT, call).await.ok()?;
+        Some(Reading { before, peer: Timestamp::from_millis(response.now_ms), after: self.clock.now() })
     }
 }
 

@@ -111,7 +111,7 @@ impl UpgradeStatus {
     /// Rejects a level unless every member is known to support it.
     fn ensure_all_support(&self, level: Level) -> Result<(), UpgradeError> {
         for (id, node) in &self.nodes {
-            let why = match node {
+            let reason = match node {
                 Ok(NodeLevels { report, .. }) if report.known.contains(level) => continue,
                 Ok(NodeLevels { version, report }) => {
                     format!(
@@ -119,12 +119,12 @@ impl UpgradeStatus {
                         report.known
                     )
                 }
-                Err(why) => format!(
-                    "{why}, so it is unknown whether it supports level {level} (cluster version). Start it, or \
+                Err(reason) => format!(
+                    "{reason}, so it is unknown whether it supports level {level} (cluster version). Start it, or \
                      remove it with `conclave cluster remove-node {id}`"
                 ),
             };
-            return Err(UpgradeError::NotAllowed(format!("{why}. Nothing was changed")));
+            return Err(UpgradeError::NotAllowed(format!("{reason}. Nothing was changed")));
         }
         Ok(())
     }
@@ -197,8 +197,9 @@ impl Replica {
             ));
         };
         if ![from, lower].contains(&status.level) {
-            let why = format!("the cluster version is level {}, not level {from}. Nothing was changed", status.level);
-            return Err(UpgradeError::NotAllowed(why));
+            let reason =
+                format!("the cluster version is level {}, not level {from}. Nothing was changed", status.level);
+            return Err(UpgradeError::NotAllowed(reason));
         }
         status.ensure_all_support(lower)?;
         if status.level == from {

@@ -80,9 +80,9 @@ impl AppendResponseFilter {
     /// Records the next response and returns it, unless it must be withheld.
     pub(crate) fn check_response(
         &mut self,
-        answer: StreamAppendResult<Config>,
+        response: StreamAppendResult<Config>,
     ) -> Result<StreamAppendResult<Config>, Withheld> {
-        match &answer {
+        match &response {
             Ok(Some(log_id)) => {
                 self.floor = self.floor.max(Some(log_id.index));
                 self.peers.acknowledged.record(self.follower, self.leader, *log_id);
@@ -90,7 +90,7 @@ impl AppendResponseFilter {
             Err(StreamAppendError::Conflict(at)) => self.check_conflict(at.index)?,
             Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Checks a log conflict that the follower reported at index `at`.

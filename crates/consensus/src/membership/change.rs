@@ -154,12 +154,12 @@ impl ReplicaCore {
         let request = pb::ChangeMembershipRequest { change: Some(change) };
         let response = client.change_membership(request).await.map_err(|status| {
             self.peers.inspect_response(&status);
-            let why = status.message().to_owned();
+            let reason = status.message().to_owned();
             match status.code() {
                 tonic::Code::AlreadyExists => MembershipError::IdTaken(id),
-                tonic::Code::FailedPrecondition => MembershipError::NotAllowed(why),
-                tonic::Code::DeadlineExceeded => MembershipError::Unfinished(why),
-                _ => MembershipError::Refused(why),
+                tonic::Code::FailedPrecondition => MembershipError::NotAllowed(reason),
+                tonic::Code::DeadlineExceeded => MembershipError::Unfinished(reason),
+                _ => MembershipError::Refused(reason),
             }
         })?;
         match response.into_inner().result {
@@ -289,9 +289,9 @@ impl ReplicaCore {
     /// Its certificate authenticates it. Retries for a while if there is no response, because the node may still be
     /// starting.
     pub(crate) async fn probe_joining_node(&self, id: NodeId, member: &Member) -> Result<JoiningNode, MembershipError> {
-        let refused = |why: &str| {
+        let refused = |reason: &str| {
             let address = &member.peer_address;
-            MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {why}. Nothing was changed"))
+            MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {reason}. Nothing was changed"))
         };
         let node = Node { member: member.clone(), ..Node::default() };
         let mut client = self.peers.client(id, &node, Traffic::Command).map_err(|error| refused(&error.to_string()))?;
@@ -301,7 +301,7 @@ impl ReplicaCore {
                 return Err(MembershipError::NoLeader);
             }
             let call = client.local_status(pb::LocalStatusRequest {});
-            let why = match tokio::time::timeout(PROBE_TIMEOUT, call).await {
+            let reason = match tokio::time::timeout(PROBE_TIMEOUT, call).await {
                 Ok(Ok(response)) if response.get_ref().sealed => return Err(refused("it is sealed")),
                 Ok(Ok(response)) => {
                     let response = response.into_inner();
@@ -311,18 +311,18 @@ impl ReplicaCore {
                     return Ok(JoiningNode { data, known });
                 }
                 Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
-                    let why = self.explain_unreachable(&member.peer_address, &status);
+                    let reason = self.explain_unreachable(&member.peer_address, &status);
                     // Retrying will not help if a different server is listening.
                     if WrongServer::of(&status).is_some() {
-                        return Err(refused(&why));
+                        return Err(refused(&reason));
                     }
-                    why
+                    reason
                 }
                 Ok(Err(status)) => return Err(refused(status.message())),
                 Err(_) => "no response".to_owned(),
             };
             if Instant::now() >= deadline {
-                return Err(refused(&why));
+                return Err(refused(&reason));
             }
             tokio::time::sleep(limits::LEADER_RETRY_DELAY).await;
         }
@@ -385,8 +385,8 @@ impl ReplicaCore {
         let same = || ChangeMembers::SetNodes(BTreeMap::new());
         let shown = change_with_retry(|| self.raft.change_membership(same(), true));
         let shown = tokio::time::timeout(self.patience.sign_of_life, shown).await.map_err(|_| {
-            let why = "the cluster has no quorum, which is required to remove a node. Start another voter";
-            MembershipError::NotAllowed(why.to_owned())
+            let reason = "the cluster has no quorum, which is required to remove a node. Start another voter";
+            MembershipError::NotAllowed(reason.to_owned())
         })??;
         let mut metrics = self.raft.metrics();
         let enough = async {

@@ -124,14 +124,14 @@ impl Replica {
     ) -> Result<Vec<TrailParcel>, PeerError> {
         let known = known.iter().map(|(node, sequence)| pb::TrailEnd { node: node.0, sequence: *sequence }).collect();
         let request = pb::ReadTrailRequest { known, packed };
-        let answer =
+        let response =
             self.inner.call_peer(id, TRAIL_TIMEOUT, async move |mut peer| peer.read_trail(request).await).await?;
         let parcel = |parcel: pb::TrailParcel| TrailParcel {
             node: NodeId(parcel.node),
             first: parcel.first,
             sealed: parcel.sealed,
         };
-        Ok(answer.parcels.into_iter().map(parcel).collect())
+        Ok(response.parcels.into_iter().map(parcel).collect())
     }
 }
 
@@ -142,8 +142,8 @@ impl Replica {
             return self.inner.verify_trail().await.map_err(|error| error.to_string());
         }
         let verify = async move |mut peer: PeerClient| peer.verify_trail(pb::VerifyTrailRequest {}).await;
-        let answer = self.inner.call_peer(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
-        Ok(answer.chains.into_iter().map(chain_from).collect())
+        let response = self.inner.call_peer(id, VERIFY_TIMEOUT, verify).await.map_err(|error| error.to_string())?;
+        Ok(response.chains.into_iter().map(chain_from).collect())
     }
 
     /// Signs `line` with the newest barrier key term. Appends the term number, the Ed25519 public key derived from the

@@ -222,8 +222,8 @@ impl Peers {
     }
 
     /// Records that this node no longer belongs to its cluster.
-    pub(crate) fn evict(&self, why: EvictionReason) {
-        self.standing.evict(why);
+    pub(crate) fn evict(&self, reason: EvictionReason) {
+        self.standing.evict(reason);
         self.boots.wake();
     }
 
@@ -388,25 +388,25 @@ impl RaftNetworkV2<Config> for Connection {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Config>, RpcError> {
         let mut client = self.client(Traffic::Control)?;
-        let (answers, previous) = (self.response_filter(&rpc.vote), rpc.prev_log_id);
+        let (responses, previous) = (self.response_filter(&rpc.vote), rpc.prev_log_id);
         let (trail_note, answered) = TrailNote::of(self.peers.trail().as_deref());
         let call = client.heartbeat(pb::AppendRequest { trail_note, ..wire::append_to(rpc) });
-        let answer = self.call(RPCTypes::AppendEntries, &option, call).await;
-        self.log_change(answer.as_ref().err());
-        let answer = answer?;
-        answered(answer.is_witness);
-        if !answer.trail_note.is_empty()
+        let response = self.call(RPCTypes::AppendEntries, &option, call).await;
+        self.log_change(response.as_ref().err());
+        let response = response?;
+        answered(response.is_witness);
+        if !response.trail_note.is_empty()
             && let Some(trail) = self.peers.trail()
         {
-            trail.witness(self.target, &answer.trail_note);
+            trail.witness(self.target, &response.trail_note);
         }
-        let answer = wire::append_response_from(answer).map_err(malformed)?;
-        if let (AppendEntriesResponse::Conflict, Some(previous)) = (&answer, previous) {
+        let response = wire::append_response_from(response).map_err(malformed)?;
+        if let (AppendEntriesResponse::Conflict, Some(previous)) = (&response, previous) {
             // A heartbeat refers to an acknowledged entry, so openraft would treat any conflict as a log reversion.
-            answers.with_data_dir(self.data()).check_conflict(previous.index).map_err(withheld)?;
+            responses.with_data_dir(self.data()).check_conflict(previous.index).map_err(withheld)?;
             return Err(withheld(Withheld::Reordered));
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn stream_append<'s, S>(
@@ -537,10 +537,10 @@ impl SnapshotMessages {
     /// Streams the messages, producing them on a blocking thread a few ahead of the peer. Each takes milliseconds to
     /// encode and encrypt, which would otherwise block other tasks, including heartbeats.
     fn into_buffered_stream(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
-        let (made, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
+        let (created, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
         drop(tasks::blocking(move || {
             for part in self {
-                if made.blocking_send(part).is_err() {
+                if created.blocking_send(part).is_err() {
                     // The transfer was aborted.
                     return;
                 }

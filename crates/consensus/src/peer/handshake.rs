@@ -59,8 +59,8 @@ impl PeerHandshakeError {
     pub(crate) fn find_in(error: &(dyn Error + 'static)) -> Option<Self> {
         let mut next = Some(error);
         while let Some(error) = next {
-            if let Some(refused) = error.downcast_ref() {
-                return Some(*refused);
+            if let Some(rejected) = error.downcast_ref() {
+                return Some(*rejected);
             }
             next = error.source();
         }

@@ -82,12 +82,12 @@ struct Peer {
 }
 
 impl Peer {
-    fn record(&mut self, answer: Option<ProbeResult>) {
+    fn record(&mut self, response: Option<ProbeResult>) {
         if self.samples.len() == SAMPLES {
             self.samples.pop_front();
         }
-        self.samples.push_back(answer.map(|answer| answer.sample));
-        self.told = answer.and_then(|answer| answer.told);
+        self.samples.push_back(response.map(|response| response.sample));
+        self.told = response.and_then(|response| response.told);
     }
 
     /// Returns the minimum of the last `samples` samples.
@@ -114,9 +114,9 @@ struct ProbeResult {
 
 impl Measurements {
     /// Records one round of probes to all other voters.
-    fn record(&mut self, answers: Vec<(NodeId, Option<ProbeResult>)>) {
-        self.peers.retain(|id, _| answers.iter().any(|(asked, _)| asked == id));
-        for (id, answer) in answers {
+    fn record(&mut self, responses: Vec<(NodeId, Option<ProbeResult>)>) {
+        self.peers.retain(|id, _| responses.iter().any(|(asked, _)| asked == id));
+        for (id, answer) in responses {
             self.peers.entry(id).or_default().record(answer);
         }
         self.own = self.to_quorum(SAMPLES, |sample| sample.distance);
@@ -207,21 +207,21 @@ impl ReplicaCore {
         let voters = self.voters();
         let others = voters.into_iter().filter(|id| *id != self.id);
         let calls = join_all(others.map(async |id| (id, self.measure_to(id).await)));
-        let (mut answers, delay) = with_delay(calls).await;
+        let (mut responses, delay) = with_delay(calls).await;
         // Both the request and the response may have been delayed locally.
-        for sample in answers.iter_mut().filter_map(|(_, answer)| Some(&mut answer.as_mut()?.sample)) {
+        for sample in responses.iter_mut().filter_map(|(_, answer)| Some(&mut answer.as_mut()?.sample)) {
             sample.distance = sample.took.saturating_sub(delay * 2);
         }
-        self.round_trips.with_measurements(|known| known.record(answers));
+        self.round_trips.with_measurements(|known| known.record(responses));
     }
 
     async fn measure_to(&self, id: NodeId) -> Option<ProbeResult> {
         let (began, asked_at) = (Instant::now(), self.clock.now());
         let call = async |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
-        let answer = self.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
-        let told = Some(answer.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
+        let response = self.call_peer(id, PROBE_TIMEOUT, call).await.ok()?;
+        let told = Some(response.quorum_round_trip_us).filter(|told| *told > 0).map(Duration::from_micros);
         let took = began.elapsed();
-        let clock_ahead_ms = answer.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
+        let clock_ahead_ms = response.now_ms.wrapping_sub(asked_at.plus(took / 2).as_millis()).cast_signed();
         Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms }, told })
     }
 
@@ -287,9 +287,9 @@ mod tests {
     fn known(peers: &[(Option<u64>, Option<u64>)]) -> Measurements {
         let mut known = Measurements::default();
         for _ in 0..SAMPLES {
-            let answers =
+            let responses =
                 peers.iter().zip(2..).map(|((took, told), id)| (NodeId(id), took.map(|took| answer(took, *told))));
-            known.record(answers.collect());
+            known.record(responses.collect());
         }
         known
     }

@@ -183,14 +183,14 @@ impl ReplicaCore {
     ) -> Result<AppendResponse, openraft::error::RaftError<Config>> {
         let (vote, told) = (heartbeat.vote, heartbeat.prev_log_id);
         let raft = self.raft.clone();
-        let mut answer = Box::pin(async move { raft.append_entries(heartbeat).await });
+        let mut response = Box::pin(async move { raft.append_entries(heartbeat).await });
         // Fast path: with no write in flight, openraft responds as soon as it is scheduled.
         tokio::select! {
             biased;
-            answer = &mut answer => return answer,
+            response = &mut response => return response,
             () = tokio::task::yield_now() => {}
         }
-        let Ok(early) = self.early_answers.clone().try_acquire_owned() else { return answer.await };
+        let Ok(early) = self.early_answers.clone().try_acquire_owned() else { return response.await };
         // If the entry that the leader refers to is committed, this node has it. Otherwise openraft must compare the
         // logs.
         let (seen, follows) = oneshot::channel();
@@ -201,12 +201,12 @@ impl ReplicaCore {
         tokio::select! {
             biased;
             // The heartbeat is ahead in openraft's queue, so the state check sees its effect.
-            answer = &mut answer => answer,
+            response = &mut response => response,
             Some(true) = async { look.await.ok()?; follows.await.ok() } => {
                 // openraft holds its own response until the disk has caught up.
                 tasks::spawn(async move {
                     let _until_then = early;
-                    let _unheard = answer.await;
+                    let _unheard = response.await;
                 });
                 Ok(AppendResponse::Success)
             }
@@ -347,8 +347,8 @@ impl Raft for PeerService {
         let member = self.member(&request)?;
         let leader = self.inner.leader();
         if leader != Some(self.inner.id) {
-            let answer = Answer::NotLeader(wire::not_leader_to(leader));
-            return Ok(self.respond(pb::ReadIndexResponse { result: Some(answer), ..Default::default() }));
+            let response = Answer::NotLeader(wire::not_leader_to(leader));
+            return Ok(self.respond(pb::ReadIndexResponse { result: Some(response), ..Default::default() }));
         }
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
         let index = self.inner.rounds.read_index(deadline).await.map_err(|e| Status::unavailable(e.to_string()))?;
@@ -439,7 +439,7 @@ impl Raft for PeerService {
             }
             Change::Remove(id) => Box::pin(self.inner.remove_node_here(NodeId(id))).await,
         };
-        let answer = match changed {
+        let response = match changed {
             Ok(voters) => Answer::Voters(pb::VoterSet { ids: voters.into_iter().map(|id| id.0).collect() }),
             Err(MembershipError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
             Err(error @ MembershipError::IdTaken(_)) => return Err(Status::already_exists(error.to_string())),
@@ -447,18 +447,18 @@ impl Raft for PeerService {
             Err(MembershipError::Refused(why)) => return Err(Status::aborted(why)),
             Err(MembershipError::Unfinished(why)) => return Err(Status::deadline_exceeded(why)),
         };
-        Ok(self.respond(pb::ChangeMembershipResponse { result: Some(answer) }))
+        Ok(self.respond(pb::ChangeMembershipResponse { result: Some(response) }))
     }
 
     async fn hand_over(&self, request: Request<pb::HandOverRequest>) -> Result<Response<pb::HandOverResponse>, Status> {
         use pb::hand_over_response::Result as Answer;
         self.member(&request)?;
-        let answer = match self.inner.hand_over(wire::nonzero_node_id(request.into_inner().to)).await {
+        let response = match self.inner.hand_over(wire::nonzero_node_id(request.into_inner().to)).await {
             Ok(leader) | Err(TransferError::OtherNodeElected { leader, .. }) => Answer::Leader(leader.0),
             Err(TransferError::NoLeader) => Answer::NotLeader(wire::not_leader_to(self.inner.leader())),
             Err(error) => return Err(error.into()),
         };
-        Ok(self.respond(pb::HandOverResponse { result: Some(answer) }))
+        Ok(self.respond(pb::HandOverResponse { result: Some(response) }))
     }
 
     async fn backup(&self, request: Request<pb::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {

@@ -196,7 +196,7 @@ impl StateMachine {
     }
 
     async fn apply_entry(&mut self, id: LogId, payload: &Payload) -> io::Result<Option<Applied>> {
-        let answer = match payload {
+        let response = match payload {
             EntryPayload::Blank => None,
             EntryPayload::Normal(command) => Some(self.apply_command(id.index, command).await?),
             EntryPayload::Membership(membership) => {
@@ -207,7 +207,7 @@ impl StateMachine {
             }
         };
         self.applied = Some(id);
-        Ok(answer)
+        Ok(response)
     }
 
     async fn apply_command(&mut self, index: u64, command: &SealedCommand) -> io::Result<Applied> {
@@ -283,16 +283,16 @@ impl RaftStateMachine<Config> for StateMachine {
         while let Some(batch) = batches.next().await {
             #[cfg(test)]
             self.publisher.released().await;
-            let mut answers = Vec::with_capacity(batch.len());
+            let mut responses = Vec::with_capacity(batch.len());
             for item in batch {
                 let (entry, responder) = item?;
-                let answer = self.apply_entry(entry.log_id, &entry.payload).await?;
-                answers.extend(responder.map(|responder| (responder, answer)));
+                let response = self.apply_entry(entry.log_id, &entry.payload).await?;
+                responses.extend(responder.map(|responder| (responder, response)));
             }
             // Publish first, because a proposer may read as soon as it has its response.
             self.publish();
-            for (responder, answer) in answers {
-                responder.send(answer);
+            for (responder, response) in responses {
+                responder.send(response);
             }
         }
         Ok(())

@@ -469,8 +469,8 @@ mod tests {
         assert_eq!(crate::membership::codec::decode(&old), membership_from(first_version));
         assert!(crate::membership::codec::decode(&[]).is_err());
         assert!(crate::membership::codec::decode(&[&[3], &bytes[1..]].concat()).is_err());
-        let stranger = pb::Membership { configs: vec![pb::VoterSet { ids: vec![9] }], ..Default::default() };
-        assert!(membership_from(stranger).is_err());
+        let outsider = pb::Membership { configs: vec![pb::VoterSet { ids: vec![9] }], ..Default::default() };
+        assert!(membership_from(outsider).is_err());
     }
 
     #[test]

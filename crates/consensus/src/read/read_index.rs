@@ -107,9 +107,9 @@ impl ReadIndexRounds {
     }
 
     async fn join<T>(&self, waiter: fn(oneshot::Sender<T>) -> Waiter, deadline: Instant) -> Result<T, NoQuorum> {
-        let (done, answer) = oneshot::channel();
+        let (done, response) = oneshot::channel();
         self.waiting.try_send(waiter(done)).map_err(|_| NoQuorum)?;
-        tokio::time::timeout_at(deadline.into(), answer).await.map_err(|_| NoQuorum)?.map_err(|_| NoQuorum)
+        tokio::time::timeout_at(deadline.into(), response).await.map_err(|_| NoQuorum)?.map_err(|_| NoQuorum)
     }
 }
 

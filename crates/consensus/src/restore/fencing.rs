@@ -111,8 +111,8 @@ impl ReplicaCore {
             founded_ms: founding.at.as_millis(),
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
         };
-        let answer = tokio::time::timeout(STATUS_TIMEOUT, client.supersede(request)).await.ok()?;
-        answer.ok().map(|answer| answer.into_inner().serves_at)
+        let response = tokio::time::timeout(STATUS_TIMEOUT, client.supersede(request)).await.ok()?;
+        response.ok().map(|response| response.into_inner().serves_at)
     }
 
     /// Handles a notification that the cluster was restored without this node. Evicts the node unless its own epoch is

@@ -161,11 +161,11 @@ mod tests {
     fn directory_is_incomplete_until_finished() {
         let root = tempfile::tempdir().unwrap();
         let (data, config) = (root.path().join("data"), root.path().join("config"));
-        let made = IncompleteDirs::begin(&data, &[&config], |_| false).unwrap();
+        let created = IncompleteDirs::begin(&data, &[&config], |_| false).unwrap();
         assert!(is_incomplete_dir(&data).unwrap() && is_incomplete_dir(&config).unwrap());
         fs::write(data.join("db"), "").unwrap();
         fs::write(config.join("conclave.toml"), "").unwrap();
-        made.finish().unwrap();
+        created.finish().unwrap();
         assert!(!is_incomplete_dir(&data).unwrap() && !is_incomplete_dir(&config).unwrap());
         assert_eq!((names(&data), names(&config)), (vec!["db".into()], vec!["conclave.toml".into()]));
         assert!(

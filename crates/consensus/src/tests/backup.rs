@@ -20,8 +20,8 @@ async fn backup(cluster: &Cluster, id: u64) -> CheckedBackup {
 
 /// Returns the nodes that have created backups since the last call.
 fn backup_sources(cluster: &Cluster) -> Vec<u64> {
-    let made = cluster.custody.iter().filter(|(_, custody)| custody.backups.swap(0, Ordering::Relaxed) > 0);
-    made.map(|(id, _)| *id).collect()
+    let created = cluster.custody.iter().filter(|(_, custody)| custody.backups.swap(0, Ordering::Relaxed) > 0);
+    created.map(|(id, _)| *id).collect()
 }
 
 #[tokio::test]

@@ -77,8 +77,8 @@ async fn pinned_keys_allow_start_with_expired_certificates() {
     cluster.write(2, "after-a-long-rest").await;
     cluster.converge().await;
 
-    let stranger = dialer(&cluster.authority, 3, long_ago);
-    cluster.dialers.insert(3, stranger);
+    let outsider = dialer(&cluster.authority, 3, long_ago);
+    cluster.dialers.insert(3, outsider);
     restart(&mut cluster, 3).await;
     assert!(cluster.node(1).inner.peer_status_of(NodeId(3)).await.is_err(), "no node has pinned that key");
 }

@@ -45,7 +45,7 @@ async fn compaction_erases_old_data_on_all_nodes() {
     assert!([1, 2, 3].into_iter().any(on_disk), "the search finds nothing at all");
 
     for (id, result) in cluster.node(followers[1]).compact_all().await {
-        result.unwrap_or_else(|why| panic!("node {id}: {why}"));
+        result.unwrap_or_else(|reason| panic!("node {id}: {reason}"));
     }
     for (id, said) in cluster.node(followers[0]).holdings().await {
         let said = said.unwrap();
@@ -94,7 +94,7 @@ async fn writes_continue_during_compaction() {
         async move {
             for _ in 0..3 {
                 for (id, result) in node.compact_all().await {
-                    result.unwrap_or_else(|why| panic!("node {id}: {why}"));
+                    result.unwrap_or_else(|reason| panic!("node {id}: {reason}"));
                 }
             }
             drop(done);

@@ -159,17 +159,17 @@ async fn removed_node_neither_serves_nor_disrupts() {
     let again = cluster.node(leader).add_node(NodeId(gone), member(gone)).await;
     assert!(matches!(again, Err(MembershipError::NotAllowed(why)) if why.contains("not given again")));
 
-    let mut stranger = client(&cluster, gone, leader);
+    let mut outsider = client(&cluster, gone, leader);
     let vote = || Some(pb::Ballot { term: 1_000, node: gone, committed: false });
-    let refused = Some(Code::PermissionDenied);
-    assert_eq!(code(stranger.vote(pb::VoteRequest { vote: vote(), ..Default::default() }).await), refused);
-    assert_eq!(code(stranger.pre_vote(pb::VoteRequest { vote: vote(), ..Default::default() }).await), refused);
-    assert_eq!(code(stranger.heartbeat(pb::AppendRequest { vote: vote(), ..Default::default() }).await), refused);
-    assert_eq!(code(stranger.append(futures_util::stream::empty()).await), refused);
-    assert_eq!(code(stranger.snapshot(futures_util::stream::empty()).await), refused);
-    assert_eq!(code(stranger.transfer_leader(pb::TransferLeaderRequest::default()).await), refused);
-    assert_eq!(code(stranger.read_index(pb::ReadIndexRequest::default()).await), refused);
-    assert_eq!(code(stranger.local_status(pb::LocalStatusRequest {}).await), refused);
+    let rejected = Some(Code::PermissionDenied);
+    assert_eq!(code(outsider.vote(pb::VoteRequest { vote: vote(), ..Default::default() }).await), rejected);
+    assert_eq!(code(outsider.pre_vote(pb::VoteRequest { vote: vote(), ..Default::default() }).await), rejected);
+    assert_eq!(code(outsider.heartbeat(pb::AppendRequest { vote: vote(), ..Default::default() }).await), rejected);
+    assert_eq!(code(outsider.append(futures_util::stream::empty()).await), rejected);
+    assert_eq!(code(outsider.snapshot(futures_util::stream::empty()).await), rejected);
+    assert_eq!(code(outsider.transfer_leader(pb::TransferLeaderRequest::default()).await), rejected);
+    assert_eq!(code(outsider.read_index(pb::ReadIndexRequest::default()).await), rejected);
+    assert_eq!(code(outsider.local_status(pb::LocalStatusRequest {}).await), rejected);
 
     // The same holds after a restart.
     let term = cluster.node(leader).status().term;
@@ -220,8 +220,8 @@ async fn leader_can_be_removed_and_replaced() {
     load.wait_for_progress().await;
     assert_eq!(load.failures().await, [""; 0]);
     // The new node also knows the removed IDs.
-    let why = cluster.node(4).add_node(NodeId(leader), member(leader)).await;
-    assert!(matches!(why, Err(MembershipError::NotAllowed(_))), "{why:?}");
+    let reason = cluster.node(4).add_node(NodeId(leader), member(leader)).await;
+    assert!(matches!(reason, Err(MembershipError::NotAllowed(_))), "{reason:?}");
     cluster.converge().await;
 }
 
@@ -230,7 +230,7 @@ async fn removal_that_loses_quorum_is_rejected() {
     let mut cluster = Cluster::start_with_short_timeouts().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
-    let refused = |answer: Result<_, MembershipError>, why: &str| match answer {
+    let refused = |response: Result<_, MembershipError>, why: &str| match response {
         Err(MembershipError::NotAllowed(text)) => assert!(text.contains(why), "{text}"),
         other => panic!("{other:?}"),
     };
@@ -280,12 +280,12 @@ async fn hung_disk_does_not_count_toward_quorum() {
     let replica = cluster.node(leader);
     let disk = cluster.hold_disk(followers[0]).await;
     match replica.remove_node(NodeId(followers[1])).await {
-        Err(MembershipError::NotAllowed(why)) => assert!(why.contains("no quorum"), "{why}"),
+        Err(MembershipError::NotAllowed(reason)) => assert!(reason.contains("no quorum"), "{reason}"),
         other => panic!("{other:?}"),
     }
     let to_hanging = replica.transfer_leader(Some(NodeId(followers[0]))).await;
-    let why = "it lacks the end of the log, or its disk does not take what is written";
-    assert_eq!(to_hanging, not_ready(followers[0], why));
+    let reason = "it lacks the end of the log, or its disk does not take what is written";
+    assert_eq!(to_hanging, not_ready(followers[0], reason));
     cluster.write(leader, "unharmed").await;
 
     drop(disk);
@@ -371,8 +371,8 @@ async fn unreachable_node_is_not_added() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let before = cluster.node(leader).status().last_log;
     let asked = [leader, followers[0]].map(|asked| cluster.node(asked));
-    for refused in join_all(asked.iter().map(|asked| asked.add_node(NodeId(4), member(4)))).await {
-        match refused {
+    for rejected in join_all(asked.iter().map(|asked| asked.add_node(NodeId(4), member(4)))).await {
+        match rejected {
             Err(MembershipError::NotAllowed(why)) => {
                 assert!(why.contains("node 4 does not answer at node-4.invalid:1"), "{why}");
                 assert!(why.contains("Nothing was changed"), "{why}");

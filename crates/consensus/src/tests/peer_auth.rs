@@ -45,19 +45,19 @@ async fn vote_must_match_certificate() {
     let cluster = Cluster::start().await;
     let term = cluster.node(3).status().term;
     let mut as_two = client(&cluster, 2, 3);
-    let refused = Some(Code::PermissionDenied);
+    let rejected = Some(Code::PermissionDenied);
 
     let vote = |node| pb::VoteRequest { vote: ballot(node), ..Default::default() };
-    assert_eq!(code(as_two.vote(vote(1)).await), refused);
-    assert_eq!(code(as_two.pre_vote(vote(1)).await), refused);
+    assert_eq!(code(as_two.vote(vote(1)).await), rejected);
+    assert_eq!(code(as_two.pre_vote(vote(1)).await), rejected);
     let append = |node| pb::AppendRequest { vote: ballot(node), ..Default::default() };
-    assert_eq!(code(as_two.heartbeat(append(1)).await), refused);
+    assert_eq!(code(as_two.heartbeat(append(1)).await), rejected);
     let transfer = pb::TransferLeaderRequest { from: ballot(1), to: 3, last: None };
-    assert_eq!(code(as_two.transfer_leader(transfer).await), refused);
+    assert_eq!(code(as_two.transfer_leader(transfer).await), rejected);
     let part = pb::SnapshotRequest { part: ballot(1).map(pb::snapshot_request::Part::Vote) };
-    assert_eq!(code(as_two.snapshot(futures_util::stream::iter([part])).await), refused);
-    let mut answers = as_two.append(futures_util::stream::iter([append(1)])).await.unwrap().into_inner();
-    assert_eq!(answers.message().await.unwrap(), None, "the stream must end without an answer");
+    assert_eq!(code(as_two.snapshot(futures_util::stream::iter([part])).await), rejected);
+    let mut responses = as_two.append(futures_util::stream::iter([append(1)])).await.unwrap().into_inner();
+    assert_eq!(responses.message().await.unwrap(), None, "the stream must end without an answer");
 
     assert_eq!(cluster.node(3).status().term, term, "a refused message changed the term");
     assert_eq!(code(as_two.pre_vote(vote(2)).await), None);
@@ -67,20 +67,20 @@ async fn vote_must_match_certificate() {
 async fn non_member_cannot_send_commands() {
     let cluster = Cluster::start().await;
     let (leader, _) = cluster.leader_and_followers().await;
-    let mut stranger = client(&cluster, 9, leader);
-    let refused = Some(Code::PermissionDenied);
-    assert_eq!(code(stranger.propose(pb::ProposeRequest::default()).await), refused);
-    assert_eq!(code(stranger.read_index(pb::ReadIndexRequest::default()).await), refused);
-    assert_eq!(code(stranger.local_status(pb::LocalStatusRequest {}).await), refused);
-    assert_eq!(code(stranger.local_checkpoint(pb::LocalCheckpointRequest::default()).await), refused);
-    assert_eq!(code(stranger.local_digest(pb::LocalDigestRequest {}).await), refused);
+    let mut outsider = client(&cluster, 9, leader);
+    let rejected = Some(Code::PermissionDenied);
+    assert_eq!(code(outsider.propose(pb::ProposeRequest::default()).await), rejected);
+    assert_eq!(code(outsider.read_index(pb::ReadIndexRequest::default()).await), rejected);
+    assert_eq!(code(outsider.local_status(pb::LocalStatusRequest {}).await), rejected);
+    assert_eq!(code(outsider.local_checkpoint(pb::LocalCheckpointRequest::default()).await), rejected);
+    assert_eq!(code(outsider.local_digest(pb::LocalDigestRequest {}).await), rejected);
     let request = pb::ChangeMembershipRequest {
         change: Some(Change::Add(pb::Member { id: 9, peer_address: member(9).peer_address, ..Default::default() })),
     };
-    assert_eq!(code(stranger.change_membership(request).await), refused);
+    assert_eq!(code(outsider.change_membership(request).await), rejected);
     let request = pb::ChangeMembershipRequest { change: Some(Change::Remove(1)) };
-    assert_eq!(code(stranger.change_membership(request).await), refused);
-    assert_eq!(code(stranger.hand_over(pb::HandOverRequest::default()).await), refused);
+    assert_eq!(code(outsider.change_membership(request).await), rejected);
+    assert_eq!(code(outsider.hand_over(pb::HandOverRequest::default()).await), rejected);
     wait(&cluster.node(leader), "still three", |m| m.membership_config.nodes().count() == 3).await;
 }
 
@@ -100,17 +100,17 @@ async fn node_of_another_cluster_is_rejected() {
 async fn proof_binds_term_cluster_and_nodes() {
     let cluster = Cluster::start().await;
     let status = async |exchange: UnsealedHandshake| {
-        let answer = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest {}).await;
-        answer.map(drop).map_err(|refused| PeerHandshakeError::find_in(&refused))
+        let response = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest {}).await;
+        response.map(drop).map_err(|rejected| PeerHandshakeError::find_in(&rejected))
     };
     let barrier = || cluster.barrier.clone();
     assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(2), NodeId(3))).await, Ok(()));
-    let refused = Err(Some(PeerHandshakeError::Caller));
-    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(1), NodeId(3))).await, refused, "another caller");
-    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(2), NodeId(1))).await, refused, "another server");
+    let rejected = Err(Some(PeerHandshakeError::Caller));
+    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(1), NodeId(3))).await, rejected, "another caller");
+    assert_eq!(status(UnsealedHandshake::new(barrier(), NodeId(2), NodeId(1))).await, rejected, "another server");
     for other in [CLUSTER, ClusterId([8; 16])] {
         let other = Arc::new(Barrier::ephemeral(other));
-        assert_eq!(status(UnsealedHandshake::new(other, NodeId(2), NodeId(3))).await, refused, "another barrier");
+        assert_eq!(status(UnsealedHandshake::new(other, NodeId(2), NodeId(3))).await, rejected, "another barrier");
     }
 }
 
@@ -121,15 +121,15 @@ async fn certificate_alone_cannot_propose_or_evict() {
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(leader);
     let mut thief = client_with(&cluster, followers[0], leader, SealedHandshake);
-    let refused = Some(Code::Unauthenticated);
+    let rejected = Some(Code::Unauthenticated);
     // A plaintext principal and command, which the leader must reject.
     let proposal = encode_proposal(&create("stolen"));
     let proposals = vec![proposal.into()];
-    assert_eq!(code(thief.propose(pb::ProposeRequest { proposals }).await), refused);
+    assert_eq!(code(thief.propose(pb::ProposeRequest { proposals }).await), rejected);
     let mut request = tonic::Request::new(pb::LocalStatusRequest {});
     let known = format!("{} 9 {:016x} reverted", node.inner.data, 1);
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
-    assert_eq!(code(thief.local_status(request).await), refused);
+    assert_eq!(code(thief.local_status(request).await), rejected);
     assert!(!cluster.sees(leader, "stolen").await);
     assert!(!node.inner.peers.is_fenced());
     assert_eq!(node.eviction_reason(), None);

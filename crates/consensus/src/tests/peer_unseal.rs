@@ -46,8 +46,8 @@ async fn peer_unseal_is_opt_in_and_rate_limited() {
     let (asking, giving) = (followers[0], followers[1]);
     cluster.stop_node(asking).await;
 
-    let refused = request_unseal(&cluster, asking, giving).await.unwrap_err();
-    assert!(refused.contains("peer unseal is off"), "{refused}");
+    let rejected = request_unseal(&cluster, asking, giving).await.unwrap_err();
+    assert!(rejected.contains("peer unseal is off"), "{rejected}");
     allow(&cluster, giving, 2);
     for _ in 0..2 {
         let given = request_unseal(&cluster, asking, giving).await.unwrap();
@@ -55,8 +55,8 @@ async fn peer_unseal_is_opt_in_and_rate_limited() {
         let sealed = cluster.barrier.seal(key_kind(), b"key", b"value");
         assert_eq!(given.open(key_kind(), b"key", &sealed).unwrap().as_slice(), b"value");
     }
-    let refused = request_unseal(&cluster, asking, giving).await.unwrap_err();
-    assert!(refused.contains("too often"), "{refused}");
+    let rejected = request_unseal(&cluster, asking, giving).await.unwrap_err();
+    assert!(rejected.contains("too often"), "{rejected}");
 }
 
 fn key_kind() -> storage::SealedKind {
@@ -71,21 +71,21 @@ async fn peer_unseal_requires_membership_and_quorum() {
         allow(&cluster, id, 9);
     }
     // A node from the same CA that was never added, and a node from another cluster.
-    let refused = request_unseal(&cluster, 4, leader).await.unwrap_err();
-    assert!(refused.contains("not a member"), "{refused}");
+    let rejected = request_unseal(&cluster, 4, leader).await.unwrap_err();
+    assert!(rejected.contains("not a member"), "{rejected}");
     request_unseal_as(&cluster, ClusterId([9; 16]), 4, leader).await.unwrap_err();
 
     cluster.node(leader).remove_node(NodeId(followers[0])).await.unwrap();
     for giving in [leader, followers[1]] {
-        let refused = request_unseal(&cluster, followers[0], giving).await.unwrap_err();
-        assert!(refused.contains("was removed"), "{refused}");
+        let rejected = request_unseal(&cluster, followers[0], giving).await.unwrap_err();
+        assert!(rejected.contains("was removed"), "{rejected}");
     }
 
     // The remaining node has the requester in its membership, but cannot confirm that this is still current.
     cluster.stop_node(followers[1]).await;
     cluster.stop_node(followers[0]).await;
-    let refused = request_unseal(&cluster, followers[1], leader).await.unwrap_err();
-    assert!(refused.contains("quorum") || refused.contains("no answer"), "{refused}");
+    let rejected = request_unseal(&cluster, followers[1], leader).await.unwrap_err();
+    assert!(rejected.contains("quorum") || rejected.contains("no answer"), "{rejected}");
     assert_eq!(cluster.custody[&leader].transfers.load(Ordering::Relaxed), 9, "nothing was counted");
 }
 

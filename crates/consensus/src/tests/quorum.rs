@@ -72,8 +72,8 @@ async fn lost_transfer_response_means_unknown_outcome() {
     until("the leader has been asked", || old.inner.handing_over.try_lock().is_err()).await;
     cluster.isolate(asked, true);
     drop(disk);
-    let answer = transfer.await.unwrap();
-    assert!(matches!(answer, Err(TransferError::Unknown(_))), "{answer:?}");
+    let response = transfer.await.unwrap();
+    assert!(matches!(response, Err(TransferError::Unknown(_))), "{response:?}");
 
     cluster.isolate(asked, false);
     assert!(cluster.node(asked).read_barrier(soon()).await.is_ok());

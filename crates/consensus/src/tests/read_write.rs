@@ -224,7 +224,7 @@ async fn unsent_proposal_fails_as_unavailable() {
         Box::pin(cluster.stop_node(id)).await;
     }
     // The first attempts may still use the old connection, whose failure shows only on use.
-    let refused = async {
+    let rejected = async {
         loop {
             match cluster.node(followers[0]).propose(create("lost"), brief()).await.unwrap_err() {
                 ProposeError::Unknown => {}
@@ -232,7 +232,7 @@ async fn unsent_proposal_fails_as_unavailable() {
             }
         }
     };
-    tokio::time::timeout(LIMIT, refused).await.expect("a proposal that cannot be sent is still unknown");
+    tokio::time::timeout(LIMIT, rejected).await.expect("a proposal that cannot be sent is still unknown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

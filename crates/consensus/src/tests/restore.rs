@@ -83,8 +83,8 @@ async fn restored_cluster_fences_previous_epoch() {
         assert!(
             matches!(cluster.node(id).eviction_reason(), Some(EvictionReason::Superseded(life)) if life.epoch == 2)
         );
-        let why = tokio::time::timeout_at(soon().into(), cluster.node(id).tombstoned()).await.unwrap();
-        assert!(matches!(why, DataDirError::Superseded { .. }), "{why}");
+        let reason = tokio::time::timeout_at(soon().into(), cluster.node(id).tombstoned()).await.unwrap();
+        assert!(matches!(reason, DataDirError::Superseded { .. }), "{reason}");
         Box::pin(cluster.stop_node(id)).await;
         let again = cluster.try_start(id).await;
         assert!(matches!(again, Err(StartError::DataDir(DataDirError::Superseded { .. }))), "{again:?}");

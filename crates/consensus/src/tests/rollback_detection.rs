@@ -82,8 +82,8 @@ async fn copy_from_before_last_start_is_rejected() {
     Box::pin(cluster.start_node(id)).await;
     let back = cluster.node(id);
     until("it notices", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
-    let why = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
-    assert!(why.contains("older copy") && why.contains("server --rejoin"), "{why}");
+    let reason = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
+    assert!(reason.contains("older copy") && reason.contains("server --rejoin"), "{reason}");
     drop(back);
     Box::pin(cluster.stop_node(id)).await;
 

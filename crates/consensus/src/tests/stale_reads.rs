@@ -95,8 +95,8 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     // A hung disk must not accumulate an unbounded number of pending responses.
     let kept: Vec<_> = cluster.all().iter().map(|node| node.inner.early_answers.clone()).collect();
     let mut used_up = Vec::new();
-    for answers in &kept {
-        used_up.extend(std::iter::from_fn(|| answers.clone().try_acquire_owned().ok()));
+    for responses in &kept {
+        used_up.extend(std::iter::from_fn(|| responses.clone().try_acquire_owned().ok()));
     }
     assert_eq!(cluster.node(leader).read_barrier(brief()).await.unwrap_err(), NoQuorum);
     drop(used_up);
@@ -104,8 +104,8 @@ async fn reads_do_not_wait_for_unrelated_writes() {
     drop(disks);
     writing.await.unwrap().unwrap().outcome.unwrap();
     assert!(cluster.sees(leader, "after").await);
-    for answers in kept {
-        drop(answers.acquire_many(MAX_EARLY_RESPONSES.try_into().unwrap()).await.unwrap());
+    for responses in kept {
+        drop(responses.acquire_many(MAX_EARLY_RESPONSES.try_into().unwrap()).await.unwrap());
     }
 }
 

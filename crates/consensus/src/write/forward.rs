@@ -41,11 +41,11 @@ impl Forward {
             tracing::error!(bytes = proposal.len(), "a proposal is too large for the log");
             return Attempt::Busy;
         }
-        let (attempt, made) = oneshot::channel();
+        let (attempt, created) = oneshot::channel();
         if self.0.try_send(QueuedProposal { proposal, attempt }).is_err() {
             return Attempt::Busy;
         }
-        made.await.unwrap_or(Attempt::Unknown)
+        created.await.unwrap_or(Attempt::Unknown)
     }
 }
 
@@ -141,8 +141,8 @@ mod tests {
 
     #[test]
     fn only_failed_connect_or_rejection_means_unsent() {
-        let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
-        let connect = tonic::Status::from_error(Box::new(tonic::ConnectError(Box::new(refused))));
+        let rejected = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
+        let connect = tonic::Status::from_error(Box::new(tonic::ConnectError(Box::new(rejected))));
         assert!(!was_sent(&connect));
         assert!(!was_sent(&tonic::Status::permission_denied("")));
         assert!(!was_sent(&tonic::Status::unauthenticated("")));

@@ -113,9 +113,9 @@ impl ReplicaCore {
         loop {
             let command = &pending.envelope.proposal.command;
             if !self.allows(command)
-                && let Some(refused) = Box::pin(self.level_rejection(command, deadline)).await
+                && let Some(rejected) = Box::pin(self.level_rejection(command, deadline)).await
             {
-                return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(refused) };
+                return if perhaps_appended { Err(ProposeError::Unknown) } else { Ok(rejected) };
             }
             match tokio::time::timeout_at(deadline.into(), self.attempt(&mut pending)).await {
                 Ok(Attempt::Applied(receipt)) => {

@@ -42,12 +42,12 @@ struct NewKey<'a> {
 /// Shows the access key from a CreateAccessKey or CreateAccount response.
 pub(super) fn show_new_key(
     visit: &Visit<'_>,
-    made: &Doc,
+    created: &Doc,
     sample: Option<&str>,
     back: &str,
 ) -> Result<Response, ApiError> {
-    let id = if made["AccessKey"].is_there() { &made["AccessKey"] } else { made }["AccessKeyId"].text();
-    visit.show(&NewKey { visit, id, secret: made["SecretAccessKey"].text(), sample, back })
+    let id = if created["AccessKey"].is_there() { &created["AccessKey"] } else { created }["AccessKeyId"].text();
+    visit.show(&NewKey { visit, id, secret: created["SecretAccessKey"].text(), sample, back })
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -83,10 +83,10 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if !form.has("key") {
         return Ok(redirect_to(&person_url("user", name), "saved"));
     }
-    let made = ask!(visit, CreateAccessKeyInput { user_name: name });
-    let made = made
+    let created = ask!(visit, CreateAccessKeyInput { user_name: name });
+    let created = created
         .map_err(|error| partial_failure("The user now has read access, but creating the access key failed", &error))?;
-    show_new_key(visit, &made, secrets.first().copied(), &person_url("user", name))
+    show_new_key(visit, &created, secrets.first().copied(), &person_url("user", name))
 }
 
 /// Returns a policy that allows reading these secrets, and using their KMS keys for that purpose only.

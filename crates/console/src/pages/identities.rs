@@ -85,13 +85,13 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, document) = (visit.form.get("name").trim(), visit.form.lines("document"));
-    let made = match visit.action() {
+    let created = match visit.action() {
         "user" => ask!(visit, CreateUserInput { user_name: name }),
         "role" => ask!(visit, CreateRoleInput { role_name: name, assume_role_policy_document: document.as_str() }),
         "group" => ask!(visit, CreateGroupInput { group_name: name }),
         "policy" => ask!(visit, CreatePolicyInput { policy_name: name, policy_document: document.as_str() }),
         _ => Err(unknown_action()),
     }?;
-    let arn = Some(made["Policy"]["Arn"].text()).filter(|arn| !arn.is_empty());
+    let arn = Some(created["Policy"]["Arn"].text()).filter(|arn| !arn.is_empty());
     Ok(redirect_to(&person_url(visit.action(), arn.unwrap_or(name)), "made"))
 }

@@ -241,10 +241,10 @@ async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
         ),
         "no-password" => ask!(visit, DeleteLoginProfileInput { user_name: name }),
         "new-mfa" => {
-            let made = create_mfa_device(visit).await?;
+            let created = create_mfa_device(visit).await?;
             let seed =
-                (made["Base32StringSeed"].text(), STANDARD.encode(made["QRCodePNG"].bytes().unwrap_or_default()));
-            return visit.show(&MfaPage { visit, serial: made["SerialNumber"].text(), seed: Some(seed) });
+                (created["Base32StringSeed"].text(), STANDARD.encode(created["QRCodePNG"].bytes().unwrap_or_default()));
+            return visit.show(&MfaPage { visit, serial: created["SerialNumber"].text(), seed: Some(seed) });
         }
         "enable-mfa" => ask!(
             visit,

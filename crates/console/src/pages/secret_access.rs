@@ -67,7 +67,8 @@ async fn validate_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Va
         )?,
     };
     let then = allowed(visit, action, Some(draft)).await?;
-    let changes = now.refusal().or(then.refusal()).map_or_else(|| Ok(changes(now, &then)), |why| Err(why.to_owned()));
+    let changes =
+        now.refusal().or(then.refusal()).map_or_else(|| Ok(changes(now, &then)), |reason| Err(reason.to_owned()));
     Ok(ValidationResult { lint, changes })
 }
 

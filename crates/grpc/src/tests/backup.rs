@@ -18,8 +18,8 @@ impl BackupSource for Fake {
 #[tokio::test]
 async fn backup_streams_chunks_and_reports_failure() {
     let fake = Fake::new();
-    let answer = BackupsClient::new(app(&fake)).create_backup(cluster_pb::CreateBackupRequest {}).await.unwrap();
-    let mut messages = answer.into_inner();
+    let response = BackupsClient::new(app(&fake)).create_backup(cluster_pb::CreateBackupRequest {}).await.unwrap();
+    let mut messages = response.into_inner();
     for expected in [3, 256 << 10] {
         let message = messages.message().await.unwrap().unwrap();
         assert_eq!((message.secrets, message.piece.len()), (3, expected));

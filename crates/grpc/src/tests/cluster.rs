@@ -196,9 +196,9 @@ async fn add_node_passes_both_addresses() {
 fn repeated_integers_are_packed() {
     let answered = |voters: &[u64]| {
         let output = VotersOutput { voters: voters.iter().copied().map(NodeId).collect() };
-        let answer = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
+        let response = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
         let mut bytes = Vec::new();
-        PreparedResponse::new(answer, OPERATIONS[AddNodeInput::OPERATION].response).unwrap().write(&mut bytes);
+        PreparedResponse::new(response, OPERATIONS[AddNodeInput::OPERATION].response).unwrap().write(&mut bytes);
         bytes
     };
     for voters in [vec![], vec![0], vec![1, 300, u64::MAX]] {
@@ -256,10 +256,10 @@ async fn upgrade_status_includes_member_levels() {
     assert_eq!(nodes, [(1, Told::Levels(levels)), (2, Told::Error("not reached".to_owned()))]);
 
     let held = cluster_pb::UpgradeStatusResponse { level: 2, held: true, rises_in_ms: None, nodes: Vec::new() };
-    let answer = cluster(&fake).hold_upgrade(cluster_pb::HoldUpgradeRequest {}).await.unwrap().into_inner();
-    assert_eq!(answer, held);
-    let answer = cluster(&fake).finalize_upgrade(cluster_pb::FinalizeUpgradeRequest {}).await.unwrap().into_inner();
-    assert_eq!(answer, held);
+    let response = cluster(&fake).hold_upgrade(cluster_pb::HoldUpgradeRequest {}).await.unwrap().into_inner();
+    assert_eq!(response, held);
+    let response = cluster(&fake).finalize_upgrade(cluster_pb::FinalizeUpgradeRequest {}).await.unwrap().into_inner();
+    assert_eq!(response, held);
     let fake = Fake::new();
     let request = cluster_pb::RevertUpgradeRequest { level: 3 };
     assert_eq!(cluster(&fake).revert_upgrade(request).await.unwrap().into_inner(), held);

@@ -102,8 +102,8 @@ fn decoded<I: RequestInput>(message: &impl Message) -> I {
 
 /// Encodes an output as the response message of the operation for `I`.
 fn encoded<I: RequestInput, M: Message + Default>(output: impl Output + 'static) -> M {
-    let answer = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
-    let answered = PreparedResponse::new(answer, OPERATIONS[I::OPERATION].response).unwrap();
+    let response = ServiceResponse { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
+    let answered = PreparedResponse::new(response, OPERATIONS[I::OPERATION].response).unwrap();
     let mut bytes = Vec::new();
     answered.write(&mut bytes);
     assert_eq!(bytes.len(), answered.length());
@@ -296,8 +296,8 @@ async fn metadata_has_two_spellings_and_rejects_unknown_keys() {
         secrets(&fake).describe_secret(with(&[(region, "ap-south-1")])).await.unwrap();
         assert_eq!(fake.only_call().region, "ap-south-1", "{region}");
     }
-    let answer = secrets(&fake).describe_secret(with(&[("conclave-consistency", "stale; max-age=5")])).await.unwrap();
-    assert!(answer.metadata().contains_key(AGE_HEADER));
+    let response = secrets(&fake).describe_secret(with(&[("conclave-consistency", "stale; max-age=5")])).await.unwrap();
+    assert!(response.metadata().contains_key(AGE_HEADER));
     fake.only_call();
     // Response metadata echoed by a proxy is ignored, and so is unrelated metadata.
     secrets(&fake)
@@ -306,12 +306,12 @@ async fn metadata_has_two_spellings_and_rejects_unknown_keys() {
         .unwrap();
     fake.only_call();
 
-    for refused in [
+    for rejected in [
         with(&[("conclave-regoin", "us-east-1")]),
         with(&[("x-conclave-anything", "us-east-1")]),
         with(&[(REGION_METADATA, "us-east-1"), ("x-conclave-region", "us-east-1")]),
     ] {
-        let status = secrets(&fake).describe_secret(refused).await.unwrap_err();
+        let status = secrets(&fake).describe_secret(rejected).await.unwrap_err();
         assert_eq!(wire_error(&status).code, Some(ErrorCode::Validation), "{status:?}");
     }
     assert_eq!(fake.seen.lock().unwrap().len(), 0);
@@ -325,8 +325,8 @@ async fn client_timeout_reaches_the_service() {
     let mut request = Request::new(describe());
     request.set_timeout(Duration::from_secs(5));
     secrets(&fake).describe_secret(request).await.unwrap();
-    let patience = fake.only_call().patience.unwrap();
-    assert!(patience > Duration::from_secs(4) && patience < Duration::from_secs(5), "{patience:?}");
+    let timeout = fake.only_call().patience.unwrap();
+    assert!(timeout > Duration::from_secs(4) && timeout < Duration::from_secs(5), "{timeout:?}");
 }
 
 #[tokio::test]
@@ -355,8 +355,8 @@ async fn consistency_is_forwarded_and_age_returned() {
         // Two values are invalid, which the service reports.
         (&["stale; max-age=5", "stale; max-age=6"], None),
     ] {
-        let answer = secrets(&fake).describe_secret(asking(asked)).await.unwrap();
-        let age = answer.metadata().get(AGE_HEADER).map(|age| age.to_str().unwrap());
+        let response = secrets(&fake).describe_secret(asking(asked)).await.unwrap();
+        let age = response.metadata().get(AGE_HEADER).map(|age| age.to_str().unwrap());
         assert_eq!(age, age_ms, "{asked:?}");
     }
 }
@@ -592,24 +592,24 @@ async fn version_tag_and_password_responses_are_complete() {
     let tagged = client.tag_resource(pb::TagResourceRequest::default()).await.unwrap();
     let untagged = client.untag_resource(pb::UntagResourceRequest::default()).await.unwrap();
     assert_eq!((tagged.get_ref().applied_index, untagged.get_ref().applied_index), (INDEX, INDEX));
-    let made = client.get_random_password(pb::GetRandomPasswordRequest::default()).await.unwrap().into_inner();
-    assert_eq!((made.random_password.as_str(), made.applied_index), ("hunter2", INDEX));
-    assert!(!format!("{made:?}").contains("hunter2"));
+    let created = client.get_random_password(pb::GetRandomPasswordRequest::default()).await.unwrap().into_inner();
+    assert_eq!((created.random_password.as_str(), created.applied_index), ("hunter2", INDEX));
+    assert!(!format!("{created:?}").contains("hunter2"));
 }
 
 #[tokio::test]
 async fn value_keeps_its_type_and_applied_index() {
     let mut fake = Fake::new();
-    let answer = secrets(&fake).get_secret_value(pb::GetSecretValueRequest::default()).await.unwrap().into_inner();
-    assert_eq!((answer.secret_string.as_deref(), answer.secret_binary.as_deref()), (Some("hunter2"), None));
-    assert_eq!((answer.version_id.as_str(), answer.applied_index), (TOKEN, INDEX));
-    assert_eq!(answer.version_stages, ["AWSCURRENT"]);
-    let created = answer.created_date.unwrap();
+    let response = secrets(&fake).get_secret_value(pb::GetSecretValueRequest::default()).await.unwrap().into_inner();
+    assert_eq!((response.secret_string.as_deref(), response.secret_binary.as_deref()), (Some("hunter2"), None));
+    assert_eq!((response.version_id.as_str(), response.applied_index), (TOKEN, INDEX));
+    assert_eq!(response.version_stages, ["AWSCURRENT"]);
+    let created = response.created_date.unwrap();
     assert_eq!((created.seconds, created.nanos), (1, 500_000_000));
 
     fake.value = Arc::new(|| SecretValue::Binary(Plaintext::copy_from(&[0xff, 0])));
-    let answer = secrets(&fake).get_secret_value(pb::GetSecretValueRequest::default()).await.unwrap().into_inner();
-    assert_eq!((answer.secret_string.as_deref(), answer.secret_binary.as_deref()), (None, Some(&[0xff, 0][..])));
+    let response = secrets(&fake).get_secret_value(pb::GetSecretValueRequest::default()).await.unwrap().into_inner();
+    assert_eq!((response.secret_string.as_deref(), response.secret_binary.as_deref()), (None, Some(&[0xff, 0][..])));
 }
 
 #[tokio::test]
@@ -689,8 +689,8 @@ async fn endless_body_is_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn stalled_body_times_out() {
-    let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(&EMPTY_MESSAGE[..3]))]);
-    let status = raw(DESCRIBE, Body::from_stream(begun.chain(stream::pending()))).await;
+    let started = stream::iter([Ok::<_, io::Error>(Bytes::from_static(&EMPTY_MESSAGE[..3]))]);
+    let status = raw(DESCRIBE, Body::from_stream(started.chain(stream::pending()))).await;
     assert_eq!(wire_error(&status).code, Some(ErrorCode::RequestTimeout));
 }
 
@@ -710,14 +710,14 @@ async fn batch_separates_values_and_errors() {
         max_results: Some(7),
         ..pb::BatchGetSecretValueRequest::default()
     };
-    let answer = secrets(&fake).batch_get_secret_value(batch).await.unwrap().into_inner();
+    let response = secrets(&fake).batch_get_secret_value(batch).await.unwrap().into_inner();
     assert_eq!(
         fake.only_call().input,
         "BatchGetSecretValueInput { secret_id_list: None, filters: Some([FilterInput { key: Some(\"name\"), values: \
          Some([\"prod/\"]) }]), max_results: Some(7), next_token: None }"
     );
-    assert_eq!(answer.secret_values[0].secret_string.as_deref(), Some("hunter2"));
-    assert_eq!(answer.errors[0].error_code, "ResourceNotFoundException");
-    assert_eq!(answer.errors[0].message, "Secrets Manager can't find the specified secret.");
-    assert_eq!((answer.next_token.as_deref(), answer.applied_index), (Some("next"), INDEX));
+    assert_eq!(response.secret_values[0].secret_string.as_deref(), Some("hunter2"));
+    assert_eq!(response.errors[0].error_code, "ResourceNotFoundException");
+    assert_eq!(response.errors[0].message, "Secrets Manager can't find the specified secret.");
+    assert_eq!((response.next_token.as_deref(), response.applied_index), (Some("next"), INDEX));
 }

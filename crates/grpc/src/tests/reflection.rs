@@ -10,8 +10,8 @@ use super::*;
 async fn ask(router: Router, question: MessageRequest) -> Result<MessageResponse, Status> {
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(question) };
     let mut client = ServerReflectionClient::new(router);
-    let mut answers = client.server_reflection_info(stream::iter([request])).await?.into_inner();
-    Ok(answers.message().await?.unwrap().message_response.unwrap())
+    let mut responses = client.server_reflection_info(stream::iter([request])).await?.into_inner();
+    Ok(responses.message().await?.unwrap().message_response.unwrap())
 }
 
 #[tokio::test]
@@ -28,7 +28,7 @@ async fn reflection_lists_api_but_not_peer_protocol() {
     let described = ask(app(&fake), MessageRequest::FileContainingSymbol(symbol)).await.unwrap();
     assert!(matches!(described, MessageResponse::FileDescriptorResponse(_)), "{described:?}");
 
-    let stranger = routes(fake.clone()).layer(Extension(connection(None)));
-    let refused = ask(stranger, MessageRequest::ListServices(String::new())).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unauthenticated);
+    let outsider = routes(fake.clone()).layer(Extension(connection(None)));
+    let rejected = ask(outsider, MessageRequest::ListServices(String::new())).await.unwrap_err();
+    assert_eq!(rejected.code(), Code::Unauthenticated);
 }

@@ -98,13 +98,13 @@ async fn watch_ends_when_connection_drains() {
     let mut client = SecretsClient::new(routes(Fake::new()).layer(Extension(connection.clone())));
     let request = pb::WatchSecretsRequest { include_metadata_changes: true, ..pb::WatchSecretsRequest::default() };
     let mut stream = client.watch_secrets(request).await.unwrap().into_inner();
-    let mut refused = 0;
+    let mut rejected = 0;
     for _ in 0..5 {
         let event = stream.message().await.unwrap().unwrap().event.unwrap();
         let is_refused = |changed: &pb::Changed| changed.value_refused && changed.value.is_none();
-        refused += usize::from(matches!(&event, Event::Changed(changed) if is_refused(changed)));
+        rejected += usize::from(matches!(&event, Event::Changed(changed) if is_refused(changed)));
     }
-    assert_eq!(refused, 1);
+    assert_eq!(rejected, 1);
     connection.leaving.start_draining();
     let status = stream.message().await.unwrap_err();
     assert_eq!((status.code(), wire_error(&status).code), (Code::Unavailable, Some(ErrorCode::ServiceUnavailable)));
@@ -112,7 +112,7 @@ async fn watch_ends_when_connection_drains() {
 
 #[tokio::test]
 async fn failed_watch_start_is_ordinary_error() {
-    let refused = Fake::refusing(ErrorCode::Throttling.into());
-    let status = secrets(&refused).watch_secrets(pb::WatchSecretsRequest::default()).await.unwrap_err();
+    let rejected = Fake::refusing(ErrorCode::Throttling.into());
+    let status = secrets(&rejected).watch_secrets(pb::WatchSecretsRequest::default()).await.unwrap_err();
     assert_eq!(wire_error(&status).code, Some(ErrorCode::Throttling));
 }

@@ -111,8 +111,8 @@ fn tampering_is_detected_despite_valid_checksum() {
     }
     let mut longer = body.to_vec();
     longer.push(0);
-    let refused = Keyring::decode(&with_checksum(longer)).unwrap_err();
-    assert_eq!(refused, KeyringFormatError::Rule("it has bytes after its end"));
+    let rejected = Keyring::decode(&with_checksum(longer)).unwrap_err();
+    assert_eq!(rejected, KeyringFormatError::Rule("it has bytes after its end"));
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn missing_and_corrupt_keyrings_are_distinguished() {
     let mut future = golden_file().bytes("file").to_vec();
     future[8] = 4;
     fs::write(&path, future).unwrap();
-    let refused = Keyring::load(&path).unwrap_err();
-    assert!(matches!(refused, KeyringError::Corrupt { source: KeyringFormatError::Version(4), .. }));
+    let rejected = Keyring::load(&path).unwrap_err();
+    assert!(matches!(rejected, KeyringError::Corrupt { source: KeyringFormatError::Version(4), .. }));
 }
 
 #[test]
@@ -383,8 +383,8 @@ fn unseal_identifies_wrong_share() {
     assert!(matches!(mixed, ShareError::WrongSet { index: 2, .. }), "{mixed}");
     let right = Share::parse(&shares[0].to_text()).unwrap();
     let given = Shamir::from_shares(vec![right, shares[1].forged()], None).unwrap();
-    let refused = keyring.unseal(&[&given]).unwrap_err().to_string();
-    assert!(refused.ends_with("share 2 is not the one that was dealt"), "{refused}");
+    let rejected = keyring.unseal(&[&given]).unwrap_err().to_string();
+    assert!(rejected.ends_with("share 2 is not the one that was dealt"), "{rejected}");
 }
 
 #[test]
@@ -394,8 +394,8 @@ fn unseal_error_names_provider_and_cause() {
     let other = Keyfile::create(dir.path().join("other.key")).unwrap();
     let (keyring, _) = create(&keyfile);
 
-    let stranger = keyring.unseal(&[&other]).unwrap_err().to_string();
-    assert!(stranger.contains(keyfile.id()) && stranger.contains(other.id()), "{stranger}");
+    let outsider = keyring.unseal(&[&other]).unwrap_err().to_string();
+    assert!(outsider.contains(keyfile.id()) && outsider.contains(other.id()), "{outsider}");
     assert!(keyring.unseal(&[]).unwrap_err().to_string().contains("the providers at hand are: none"));
 
     fs::set_permissions(keyfile.path(), fs::Permissions::from_mode(0o644)).unwrap();
@@ -418,8 +418,8 @@ fn terms_are_bound_to_number_and_cluster() {
     assert!(matches!(exchanged.unseal(&[&keyfile]), Err(UnsealError::Term(1))));
 
     let moved = Keyring { cluster: ClusterId([9; 16]), ..keyring };
-    let refused = moved.unseal(&[&keyfile]).unwrap_err();
-    assert!(matches!(&refused, UnsealError::Providers(all) if matches!(all[0].source, ProviderError::Refused)));
+    let rejected = moved.unseal(&[&keyfile]).unwrap_err();
+    assert!(matches!(&rejected, UnsealError::Providers(all) if matches!(all[0].source, ProviderError::Refused)));
 }
 
 #[test]

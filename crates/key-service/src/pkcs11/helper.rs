@@ -48,7 +48,7 @@ pub fn main() -> ExitCode {
 
 fn serve() -> io::Result<()> {
     harden()?;
-    let mut answers = File::from(rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdout(), 3)?);
+    let mut responses = File::from(rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdout(), 3)?);
     rustix::stdio::dup2_stdout(rustix::stdio::stderr())?;
     let mut requests = io::stdin().lock();
     let mut token = None;
@@ -59,8 +59,8 @@ fn serve() -> io::Result<()> {
             Err(error) => return Err(error),
         };
         let request = Request::decode(&frame).ok_or(io::ErrorKind::InvalidData)?;
-        let answer = handle_request(&mut token, &request).unwrap_or_else(|failure| failure.into_response());
-        protocol::write_frame(&mut answers, &answer.encode())?;
+        let response = handle_request(&mut token, &request).unwrap_or_else(|failure| failure.into_response());
+        protocol::write_frame(&mut responses, &response.encode())?;
     }
 }
 
@@ -293,12 +293,13 @@ impl KeyLocation {
 
     fn pin(&self) -> Result<AuthPin, Failure> {
         let path = self.pin_file.display();
-        let cannot = |why: &dyn fmt::Display| Failure::Message(format!("the PIN cannot be read from {path}: {why}"));
+        let cannot =
+            |reason: &dyn fmt::Display| Failure::Message(format!("the PIN cannot be read from {path}: {reason}"));
         let file =
             keyfile::open_checked(&self.pin_file, keyfile::FilePolicy::OwnerOnly).map_err(|error| cannot(&error))?;
         let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_PIN_BYTES + 1));
         file.take(MAX_PIN_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(|error| cannot(&error))?;
-        Ok(AuthPin::new(parse_pin(&bytes).map_err(|why| cannot(&why))?.as_str().into()))
+        Ok(AuthPin::new(parse_pin(&bytes).map_err(|reason| cannot(&reason))?.as_str().into()))
     }
 
     fn find(&self, session: &Session) -> Result<Option<ObjectHandle>, Failure> {
@@ -339,8 +340,8 @@ enum Failure {
 }
 
 impl Failure {
-    fn message(why: &str) -> Self {
-        Self::Message(why.to_owned())
+    fn message(reason: &str) -> Self {
+        Self::Message(reason.to_owned())
     }
 
     /// Returns whether a retry in a new session may succeed.

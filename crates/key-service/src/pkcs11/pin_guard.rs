@@ -110,21 +110,21 @@ mod tests {
         fs::write(&file, "123456").unwrap();
         let state = || PinState::of(&File::open(&file).unwrap()).unwrap();
         let pin = PinId { token: "one".to_owned(), file: file.clone() };
-        let (first, refused) = (RejectedPins::default(), state());
-        assert!(!first.contains(&pin, &refused, Some(&note)));
-        first.add(pin.clone(), refused.clone(), Some(&note)).unwrap();
-        assert!(first.contains(&pin, &refused, None));
+        let (first, rejected) = (RejectedPins::default(), state());
+        assert!(!first.contains(&pin, &rejected, Some(&note)));
+        first.add(pin.clone(), rejected.clone(), Some(&note)).unwrap();
+        assert!(first.contains(&pin, &rejected, None));
 
         let next = RejectedPins::default();
-        assert!(next.contains(&pin, &refused, Some(&note)));
-        assert!(!next.contains(&pin, &refused, None));
-        assert!(!next.contains(&PinId { token: "two".to_owned(), ..pin.clone() }, &refused, Some(&note)));
+        assert!(next.contains(&pin, &rejected, Some(&note)));
+        assert!(!next.contains(&pin, &rejected, None));
+        assert!(!next.contains(&PinId { token: "two".to_owned(), ..pin.clone() }, &rejected, Some(&note)));
         assert!(!fs::read_to_string(&note).unwrap().contains("123456"));
 
         File::open(&file).unwrap().set_modified(SystemTime::now() + Duration::from_secs(5)).unwrap();
         assert!(!next.contains(&pin, &state(), Some(&note)), "the file was touched");
         next.remove(&pin, Some(&note));
-        assert!(!next.contains(&pin, &refused, Some(&note)) && !note.exists());
+        assert!(!next.contains(&pin, &rejected, Some(&note)) && !note.exists());
     }
 
     #[test]

@@ -178,14 +178,14 @@ mod tests {
     #[test]
     fn responses_round_trip_without_control_characters() {
         let key = HelperResponse::Done(Zeroizing::new(vec![1, 2, 3]));
-        for answer in [
+        for response in [
             key,
             HelperResponse::Refused,
             HelperResponse::PinRefused,
             HelperResponse::NoKey,
             HelperResponse::Failed("no token".to_owned()),
         ] {
-            assert_eq!(HelperResponse::decode(&answer.encode()), Some(answer));
+            assert_eq!(HelperResponse::decode(&response.encode()), Some(response));
         }
         let hostile = HelperResponse::Failed("one\nline\u{1b}[2J".to_owned());
         assert_eq!(HelperResponse::decode(&hostile.encode()), Some(HelperResponse::Failed("one line [2J".to_owned())));

@@ -11,9 +11,9 @@ fn quirky_provider(hsm: &SoftHsm, quirk: &str) -> Pkcs11 {
     let library = hsm.path("module.so");
     if !library.exists() {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hardware/module.c");
-        let made =
+        let created =
             Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library]).args([source]).output().unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stderr));
     }
     let mut config = hsm.config("root");
     let behind = std::mem::replace(&mut config.module, library);
@@ -43,8 +43,8 @@ fn token_generated_ivs_are_supported() {
 fn pin_is_not_tried_on_final_attempt() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
-    let refused = quirky_provider(&hsm, "final try").health().unwrap_err().to_string();
-    assert!(refused.contains("one more wrong PIN would lock token conclave test"), "{refused}");
+    let rejected = quirky_provider(&hsm, "final try").health().unwrap_err().to_string();
+    assert!(rejected.contains("one more wrong PIN would lock token conclave test"), "{rejected}");
 }
 
 #[test]

@@ -186,8 +186,8 @@ impl ConnectionLifetime {
 
     /// Resolves when the client should be asked to disconnect.
     pub(crate) async fn drain_due(&self) {
-        if let Some(refused) = &self.refused {
-            return refused.told.notified().await;
+        if let Some(rejected) = &self.refused {
+            return rejected.told.notified().await;
         }
         let Some(leave) = self.leave else { return std::future::pending().await };
         while let Ok(left) = leave.duration_since(SystemTime::now())
@@ -213,9 +213,9 @@ impl ConnectionLifetime {
 
     fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let text = match &self.refused {
-            Some(refused) => {
-                refused.told.notify_one();
-                refused.text.clone()
+            Some(rejected) => {
+                rejected.told.notify_one();
+                rejected.text.clone()
             }
             None => {
                 self.end.filter(|end| *end <= SystemTime::now())?;
@@ -226,10 +226,10 @@ impl ConnectionLifetime {
         if content_type.is_some_and(|value| value.starts_with(b"application/grpc")) {
             return Some(tonic::Status::unauthenticated(text).into_http());
         }
-        let mut answer = Response::new(Body::from(text));
-        *answer.status_mut() = StatusCode::UNAUTHORIZED;
-        answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-        Some(answer)
+        let mut response = Response::new(Body::from(text));
+        *response.status_mut() = StatusCode::UNAUTHORIZED;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+        Some(response)
     }
 }
 
@@ -251,7 +251,7 @@ where
     fn call(&self, request: Request<B>) -> Self::Future {
         match self.stay.rejection(&request) {
             None => Either::Left(self.inner.call(request)),
-            Some(refusal) => Either::Right(ready(Ok(refusal))),
+            Some(rejection) => Either::Right(ready(Ok(rejection))),
         }
     }
 }

@@ -133,8 +133,12 @@ mod tests {
         assert_eq!(nearest_valid(&leaf, unix(early)), Some(unix(*valid.start())));
         assert_eq!(nearest_valid(&leaf, unix(issued)), None);
 
-        let refused = CertificateRejection::new(&display_name(&leaf), ClientCertificateError::Expired(issued));
-        assert!(refused.text.contains("spiffe://corp/billing cannot be used: it ended on Sep 21"), "{}", refused.text);
+        let rejected = CertificateRejection::new(&display_name(&leaf), ClientCertificateError::Expired(issued));
+        assert!(
+            rejected.text.contains("spiffe://corp/billing cannot be used: it ended on Sep 21"),
+            "{}",
+            rejected.text
+        );
     }
 
     #[test]

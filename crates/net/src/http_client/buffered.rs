@@ -293,7 +293,7 @@ mod tests {
                     request.push(stream.read_u8().await.unwrap());
                 }
                 let head = String::from_utf8(request).unwrap().to_lowercase();
-                let answer = match head.split(' ').nth(1).unwrap() {
+                let response = match head.split(' ').nth(1).unwrap() {
                     "/keys?a=b" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nkeys",
                     // Kubernetes behaves this way.
                     "/jwks" if !head.contains("application/jwk-set+json") => "HTTP/1.1 406 Not Acceptable\r\n\r\n",
@@ -312,7 +312,7 @@ mod tests {
                     "/moved" => "HTTP/1.1 302 Found\r\nlocation: /keys\r\ncontent-length: 0\r\n\r\n",
                     _ => "nothing of HTTP\r\n\r\n",
                 };
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
             }
         });
         (port, ca.to_owned())
@@ -346,11 +346,11 @@ mod tests {
         assert!(matches!(forbidden, Err(FetchError::Forbidden)));
 
         let other = CertificateAuthority::create("other", SystemTime::now()).unwrap();
-        let stranger = fetch(&asked(&here, other.to_pem().0, 9), |_, _| true).await;
-        assert!(matches!(stranger, Err(FetchError::Connection(_))));
+        let outsider = fetch(&asked(&here, other.to_pem().0, 9), |_, _| true).await;
+        assert!(matches!(outsider, Err(FetchError::Connection(_))));
         for address in ["http://localhost/", "https://a@localhost/", "/keys", "", "ftp://localhost/"] {
-            let refused = fetch(&asked(address, &ca, 9), |_, _| true).await;
-            assert!(matches!(refused, Err(FetchError::Address)), "{address}");
+            let rejected = fetch(&asked(address, &ca, 9), |_, _| true).await;
+            assert!(matches!(rejected, Err(FetchError::Address)), "{address}");
         }
         // The server exits when a client sends nothing.
         let stream =

@@ -125,7 +125,7 @@ mod tests {
         let authority = CertificateAuthority::create("identity", now).unwrap();
         let server = der(&authority.issue_server(&["idp.example".to_owned()], now).unwrap().certificate);
         let authority = der(authority.to_pem().0);
-        let stranger = der(CertificateAuthority::create("other", now).unwrap().to_pem().0);
+        let outsider = der(CertificateAuthority::create("other", now).unwrap().to_pem().0);
         let verify = |known: &CertificateDer<'_>, host: &'static str, at: SystemTime| {
             let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
             let thumbprints = vec![thumbprint(known)];
@@ -140,6 +140,6 @@ mod tests {
             assert!(verify(known, "other.example", now).is_err());
             assert!(verify(known, "idp.example", later).is_err());
         }
-        assert!(verify(&stranger, "idp.example", now).is_err());
+        assert!(verify(&outsider, "idp.example", now).is_err());
     }
 }

@@ -58,16 +58,18 @@ impl SendQueue {
     }
 
     /// Charges a response to the budget until its last byte is dropped or copied into the connection's bounded buffers.
-    pub(crate) fn track(self: &Arc<Self>, answer: Response<Body>) -> Result<Response<Body>, SendBudgetExhausted> {
-        if answer.extensions().get::<UnboundedResponse>().is_some() {
+    pub(crate) fn track(self: &Arc<Self>, response: Response<Body>) -> Result<Response<Body>, SendBudgetExhausted> {
+        if response.extensions().get::<UnboundedResponse>().is_some() {
             let (line, leisure) =
-                (self.clone(), answer.extensions().get().map_or(Duration::ZERO, |ExtraSendTime(more)| *more));
-            return Ok(answer.map(|body| Body::new(TrackedBody { body, room: Accounting::PerMessage(line, leisure) })));
+                (self.clone(), response.extensions().get().map_or(Duration::ZERO, |ExtraSendTime(more)| *more));
+            return Ok(
+                response.map(|body| Body::new(TrackedBody { body, room: Accounting::PerMessage(line, leisure) }))
+            );
         }
-        let told = answer.extensions().get().map_or(0, |ResponseBytes(bytes)| *bytes);
-        let body = usize::try_from(answer.body().size_hint().lower()).unwrap_or(usize::MAX).max(told);
+        let told = response.extensions().get().map_or(0, |ResponseBytes(bytes)| *bytes);
+        let body = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX).max(told);
         let place = self.reserve(body, Duration::ZERO)?;
-        Ok(answer.map(|body| Body::new(TrackedBody { body, room: Accounting::PerResponse(place) })))
+        Ok(response.map(|body| Body::new(TrackedBody { body, room: Accounting::PerResponse(place) })))
     }
 
     /// Reserves `bytes` and a slot at the back of the queue. The slot's send timeout is extended by `leisure`.
@@ -83,12 +85,12 @@ impl SendQueue {
         Ok(Arc::new(Reservation { line: self.clone(), number, _bytes: bytes }))
     }
 
-    /// Resolves once a response has waited longer than `patience`, and at the latest after twice that time.
-    pub(crate) async fn stalled(&self, patience: Duration) {
+    /// Resolves once a response has waited longer than `timeout`, and at the latest after twice that time.
+    pub(crate) async fn stalled(&self, timeout: Duration) {
         loop {
             let oldest = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).since.front().copied().flatten();
             let now = Instant::now();
-            let Some(end) = oldest.unwrap_or(now).checked_add(patience) else { return std::future::pending().await };
+            let Some(end) = oldest.unwrap_or(now).checked_add(timeout) else { return std::future::pending().await };
             if end <= now {
                 return;
             }
@@ -277,22 +279,22 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn queue_stalls_when_oldest_response_times_out() {
         let (_, line) = line(1 << 20);
-        let patience = Duration::from_secs(10);
+        let timeout = Duration::from_secs(10);
         let stuck = tokio::spawn({
             let line = line.clone();
-            async move { line.stalled(patience).await }
+            async move { line.stalled(timeout).await }
         });
         // Every response is read in time, in any order.
         for _ in 0..5 {
             let [one, two, three] = [(), (), ()].map(|()| line.track(answer(1)).unwrap());
-            tokio::time::sleep(patience / 2).await;
+            tokio::time::sleep(timeout / 2).await;
             drop(two);
             drop(one);
             drop(three);
         }
         assert!(line.waiting.lock().unwrap().since.is_empty() && !stuck.is_finished());
         let unread = line.track(answer(1)).unwrap();
-        tokio::time::sleep(2 * patience + Duration::from_millis(1)).await;
+        tokio::time::sleep(2 * timeout + Duration::from_millis(1)).await;
         assert!(stuck.is_finished());
         drop(unread);
     }

@@ -120,12 +120,12 @@ mod tests {
         let ((read, write), writes) = (tokio::io::split(far), Arc::new(AtomicUsize::new(0)));
         let stream = CoalescingStream::new(tokio::io::join(read, Counted(write, writes.clone())), is_http_2);
         let (all_asked, body) = (Arc::new(Barrier::new(RESPONSES)), Bytes::from(vec![FILL; answer_bytes]));
-        let answer = Full::new(body.clone());
+        let response = Full::new(body.clone());
         let service = service_fn(move |_| {
-            let (all_asked, answer) = (all_asked.clone(), answer.clone());
+            let (all_asked, response) = (all_asked.clone(), response.clone());
             async move {
                 all_asked.wait().await;
-                Ok::<_, Infallible>(Response::new(answer))
+                Ok::<_, Infallible>(Response::new(response))
             }
         });
         let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
@@ -134,8 +134,8 @@ mod tests {
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(near)).await.unwrap();
         tokio::spawn(connection);
         let request = || Request::get("https://node/").body(Empty::<Bytes>::new()).unwrap();
-        for answer in join_all((0..RESPONSES).map(|_| client.clone().send_request(request()))).await {
-            assert_eq!(answer.unwrap().collect().await.unwrap().to_bytes(), body);
+        for response in join_all((0..RESPONSES).map(|_| client.clone().send_request(request()))).await {
+            assert_eq!(response.unwrap().collect().await.unwrap().to_bytes(), body);
         }
         writes.load(Ordering::Relaxed)
     }

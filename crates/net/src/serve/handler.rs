@@ -23,8 +23,8 @@ pub type ResponseFuture = BoxFuture<'static, Response>;
 pub struct Handler(Arc<dyn Fn(Request) -> ResponseFuture + Send + Sync>);
 
 impl Handler {
-    pub fn new(answer: impl Fn(Request) -> ResponseFuture + Send + Sync + 'static) -> Self {
-        Self(Arc::new(answer))
+    pub fn new(response: impl Fn(Request) -> ResponseFuture + Send + Sync + 'static) -> Self {
+        Self(Arc::new(response))
     }
 
     pub fn handle(&self, request: Request) -> ResponseFuture {

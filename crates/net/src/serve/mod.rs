@@ -530,10 +530,10 @@ impl Listener {
                 if let Some(proven) = proven {
                     request.extensions_mut().insert(proven);
                 }
-                let (answer, unsent) = (app.handle(request.map(Body::new)), unsent.clone());
+                let (response, unsent) = (app.handle(request.map(Body::new)), unsent.clone());
                 async move {
-                    let answer = answer.await;
-                    if is_bounded { unsent.track(answer) } else { Ok(answer) }
+                    let response = response.await;
+                    if is_bounded { unsent.track(response) } else { Ok(response) }
                 }
             }
         });

@@ -40,9 +40,9 @@ mod tests {
         if !reject(&mut served).await.unwrap() {
             return None;
         }
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).await.unwrap();
-        Some(answer)
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        Some(response)
     }
 
     #[tokio::test]

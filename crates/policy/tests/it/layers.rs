@@ -99,9 +99,9 @@ fn decided_on(subject: Subject<'_>, action: &str, given: Given<'_>) -> (Outcome,
     let context = Context::new();
     let decision = evaluate(&subject, action, Some(SECRET), &context, &layers);
     // `explain` must always agree with `evaluate`.
-    let why = explain(&subject, action, Some(SECRET), &context, &layers);
-    assert_eq!(why.decision, decision);
-    assert_eq!(why.needed.is_empty(), decision.is_allowed(), "{why:#?}");
+    let reason = explain(&subject, action, Some(SECRET), &context, &layers);
+    assert_eq!(reason.decision, decision);
+    assert_eq!(reason.needed.is_empty(), decision.is_allowed(), "{reason:#?}");
     (decision.effect, decision.layer)
 }
 
@@ -385,11 +385,11 @@ fn explanation_reports_what_is_missing() {
     let mut context = Context::new();
     context.set("secretsmanager:VersionStage", "AWSPREVIOUS");
     context.set("aws:PrincipalTag/team", "db");
-    let why = explain(&alice(), ACTION, Some(SECRET), &context, &layers);
-    assert_eq!((why.decision.effect, why.decision.layer), (LACKS, Layer::Identity));
-    assert!(why.matched.is_empty());
-    assert_eq!(why.missing_keys, ["aws:SecureTransport"]);
-    let [miss] = why.near_misses.as_slice() else { panic!("{why:#?}") };
+    let reason = explain(&alice(), ACTION, Some(SECRET), &context, &layers);
+    assert_eq!((reason.decision.effect, reason.decision.layer), (LACKS, Layer::Identity));
+    assert!(reason.matched.is_empty());
+    assert_eq!(reason.missing_keys, ["aws:SecureTransport"]);
+    let [miss] = reason.near_misses.as_slice() else { panic!("{reason:#?}") };
     assert_eq!((miss.layer, miss.statement.policy, miss.statement.sid), (Layer::Identity, "team", Some("near")));
     assert_eq!(
         miss.because,
@@ -399,16 +399,16 @@ fn explanation_reports_what_is_missing() {
         ]
     );
     assert_eq!(
-        why.needed,
+        reason.needed,
         [
             format!("An identity-based policy of {ALICE} must allow {ACTION} on {SECRET}."),
             format!("The permissions boundary must allow {ACTION} on {SECRET}."),
         ]
     );
     context.remove("aws:PrincipalTag/team");
-    let why = explain(&alice(), ACTION, Some(SECRET), &context, &layers);
-    assert_eq!(why.missing_keys, ["aws:PrincipalTag/team"]);
-    let shown = serde_json::to_value(&why).unwrap();
+    let reason = explain(&alice(), ACTION, Some(SECRET), &context, &layers);
+    assert_eq!(reason.missing_keys, ["aws:PrincipalTag/team"]);
+    let shown = serde_json::to_value(&reason).unwrap();
     assert_eq!(shown["decision"]["effect"], "implicitDeny");
     assert_eq!(shown["near_misses"][0]["layer"], "identity");
 }

@@ -51,8 +51,8 @@ const PIECES: [&str; 34] = [
 ];
 
 fn corpus() -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus/policy");
-    let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus/policy");
+    let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let texts: Vec<String> =
         files.iter().map(|file| String::from_utf8_lossy(&std::fs::read(file).unwrap()).into_owned()).collect();
@@ -110,9 +110,9 @@ fn mutated_documents_do_not_panic() {
     let corpus = corpus();
     let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let most = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
-    let (mut made, mut read) = (0_u64, 0_u64);
-    while made < most {
-        let seed = first.wrapping_add(made);
+    let (mut created, mut read) = (0_u64, 0_u64);
+    while created < most {
+        let seed = first.wrapping_add(created);
         let text = mutated(&mut Rng::with_seed(seed), &corpus);
         if catch_unwind(AssertUnwindSafe(|| use_it(&text))).is_err() {
             panic!(
@@ -121,8 +121,8 @@ fn mutated_documents_do_not_panic() {
             );
         }
         read += u64::from(Policy::parse(&text, Kind::Identity).is_ok() || Policy::parse(&text, Kind::Resource).is_ok());
-        made += 1;
+        created += 1;
     }
-    println!("{made} documents from seed {first}, {read} of them policies");
+    println!("{created} documents from seed {first}, {read} of them policies");
     assert!(read > 0, "no damaged document is a policy any more, so that nothing was evaluated");
 }

@@ -81,7 +81,7 @@ fn names_match_byte_for_byte() {
 
 #[test]
 fn path_prefixes_match_byte_for_byte() {
-    let folder = format!("{PREFIX}prod/*");
+    let dir = format!("{PREFIX}prod/*");
     for (name, inside) in [
         ("prod/db-AbCdEf", true),
         ("prod/", true),
@@ -94,10 +94,10 @@ fn path_prefixes_match_byte_for_byte() {
         ("/prod/db-AbCdEf", false),
         ("prod\0/db-AbCdEf", false),
     ] {
-        assert_eq!(allows(&folder, &format!("{PREFIX}{name}")), inside, "{name:?}");
+        assert_eq!(allows(&dir, &format!("{PREFIX}{name}")), inside, "{name:?}");
         let statements = json!([
             {"Effect": "Allow", "Action": "*", "Resource": "*"},
-            {"Effect": "Deny", "Action": "*", "Resource": folder},
+            {"Effect": "Deny", "Action": "*", "Resource": dir},
         ]);
         let outcome = decided(statements, "secretsmanager:GetSecretValue", &format!("{PREFIX}{name}"), &Context::new());
         let expected = if inside { Outcome::ExplicitDeny } else { Outcome::Allow };

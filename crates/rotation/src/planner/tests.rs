@@ -114,16 +114,16 @@ fn no_queue_starves_another() {
         };
         planner.set(secret, Some(known), now);
     }
-    let mut begun = Vec::new();
+    let mut started = Vec::new();
     for _ in 0..30 {
         let [task] = planner.plan(now, ConcurrencyLimits { taken_up: 1, ..UNLIMITED }, |_| 1_000)[..] else {
             panic!("one task")
         };
-        begun.push(task.secret / 100);
+        started.push(task.secret / 100);
         // The rotation could not start its window, so the secret is due again immediately.
         planner.finished(task.secret, now);
     }
-    assert_eq!(begun, [2, 1, 0].repeat(10));
+    assert_eq!(started, [2, 1, 0].repeat(10));
 }
 
 #[test]

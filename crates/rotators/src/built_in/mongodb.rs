@@ -264,16 +264,16 @@ impl MongoDbSession {
     async fn privileges(&self, login: &Login) -> Result<Option<UserPrivileges>, Failure> {
         let user = doc! {"user": login.user(), "db": MongoDb::auth_database(login)};
         let whole = doc! {"usersInfo": &user, "showAuthenticationRestrictions": true};
-        let mut answer = self.users(login).run_command(whole).await;
-        if let Err(error) = &answer
+        let mut response = self.users(login).run_command(whole).await;
+        if let Err(error) = &response
             && let ErrorKind::Command(said) = &*error.kind
             && UNKNOWN_FIELD.contains(&said.code)
         {
-            answer = self.users(login).run_command(doc! {"usersInfo": user}).await;
+            response = self.users(login).run_command(doc! {"usersInfo": user}).await;
         }
-        let answer = answer.map_err(|error| failure("a query failed", &error))?;
+        let response = response.map_err(|error| failure("a query failed", &error))?;
         let unknown = |_| Failure::new("the server does not tell its users as MongoDB does");
-        let users = answer.get_array("users").map_err(unknown)?;
+        let users = response.get_array("users").map_err(unknown)?;
         users.first().and_then(|user| user.as_document()).map(UserPrivileges::of).transpose()
     }
 }

@@ -212,12 +212,12 @@ impl PostgresSession {
     }
 
     async fn rows(&self, query: &str) -> Result<Vec<SimpleQueryRow>, Failure> {
-        let answer = self.client.simple_query(query).await.map_err(|error| failure("a query failed", &error))?;
+        let response = self.client.simple_query(query).await.map_err(|error| failure("a query failed", &error))?;
         let row = |message| match message {
             SimpleQueryMessage::Row(row) => Some(row),
             _ => None,
         };
-        Ok(answer.into_iter().filter_map(row).collect())
+        Ok(response.into_iter().filter_map(row).collect())
     }
 }
 

@@ -298,14 +298,14 @@ mod tests {
             let frame = said.encode();
             assert_eq!(ChildMessage::decode(&frame).unwrap().encode(), frame, "{said:?}");
         }
-        for answer in [
+        for response in [
             StoreResponse::Done,
             StoreResponse::Value(None),
             StoreResponse::Value(Some(value())),
             StoreResponse::Failed("no".to_owned()),
         ] {
-            let frame = answer.encode();
-            assert_eq!(StoreResponse::decode(&frame).unwrap().encode(), frame, "{answer:?}");
+            let frame = response.encode();
+            assert_eq!(StoreResponse::decode(&frame).unwrap().encode(), frame, "{response:?}");
         }
         for wrong in [&b""[..], b"\0", b"\x01", b"\x01\x09", b"\x01\0\0", b"\x05x", b"\x08"] {
             assert!(ChildMessage::decode(wrong).is_none(), "{wrong:?}");
@@ -325,11 +325,11 @@ mod tests {
     #[tokio::test]
     async fn oversized_frames_are_rejected() {
         let mut written = Vec::new();
-        let refused = write_frame(&mut written, &[0; 5], 4).await.unwrap_err();
-        assert_eq!((refused.kind(), written.len()), (io::ErrorKind::InvalidInput, 0));
+        let rejected = write_frame(&mut written, &[0; 5], 4).await.unwrap_err();
+        assert_eq!((rejected.kind(), written.len()), (io::ErrorKind::InvalidInput, 0));
         write_frame(&mut written, &[0; 5], 5).await.unwrap();
         assert_eq!(*read_frame(&mut written.as_slice(), 5).await.unwrap(), [0; 5]);
-        let refused = read_frame(&mut written.as_slice(), 4).await.unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::InvalidData);
+        let rejected = read_frame(&mut written.as_slice(), 4).await.unwrap_err();
+        assert_eq!(rejected.kind(), io::ErrorKind::InvalidData);
     }
 }

@@ -75,8 +75,8 @@ async fn serve() -> io::Result<()> {
 /// confirmed.
 async fn listen(mut input: Receiver, sender: mpsc::Sender<StoreResponse>) {
     while let Ok(frame) = protocol::read_frame(&mut input, protocol::FRAME_BYTES).await {
-        let Some(answer) = StoreResponse::decode(&frame) else { break };
-        if sender.send(answer).await.is_err() {
+        let Some(response) = StoreResponse::decode(&frame) else { break };
+        if sender.send(response).await.is_err() {
             break;
         }
     }
@@ -103,9 +103,9 @@ impl Parent {
     async fn request(&self, ask: StoreRequest) -> Result<StoreResponse, Failure> {
         let gone = || Failure::new("the node does not answer its rotator");
         // Only one request may be in flight.
-        let mut answers = self.answers.lock().await;
+        let mut responses = self.answers.lock().await;
         send_to_parent(&ChildMessage::StoreRequest(ask)).map_err(|_| gone())?;
-        match answers.recv().await.ok_or_else(gone)? {
+        match responses.recv().await.ok_or_else(gone)? {
             StoreResponse::Failed(message) => Err(Failure { message }),
             answer => Ok(answer),
         }

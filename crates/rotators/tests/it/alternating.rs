@@ -71,8 +71,8 @@ async fn inaccessible_tables_are_detected_before_switching() {
     secret.put(1, value);
     work(&secret.current().1, 1).await.unwrap();
 
-    let refused = secret.refused(&*rotator).await;
-    assert!(refused.contains("REASSIGN OWNED BY") && !refused.contains("app"), "{refused}");
+    let rejected = secret.refused(&*rotator).await;
+    assert!(rejected.contains("REASSIGN OWNED BY") && !rejected.contains("app"), "{rejected}");
     work(&secret.current().1, 2).await.unwrap();
     served.server.query("REASSIGN OWNED BY app_clone TO app; ALTER ROLE app_clone SET role = 'app'").await.unwrap();
     for tables in 3..6 {

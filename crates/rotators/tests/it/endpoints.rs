@@ -32,9 +32,9 @@ async fn call(rotator: &dyn Rotator, step: Step) -> Result<(), Failure> {
 async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Result<(), Failure> {
     let (secret, token) = (SecretArn::from_stored(SECRET), VersionId::parse(TOKEN).unwrap());
     let store = NoStore::default();
-    let answer = rotator.invoke(&Invocation { step, secret, token, timeout }, &store).await;
+    let response = rotator.invoke(&Invocation { step, secret, token, timeout }, &store).await;
     assert_eq!(*store.asked.lock().unwrap(), 0, "whoever is called reads the secret itself");
-    answer
+    response
 }
 
 /// Versions of the runtime interface emulator.
@@ -59,8 +59,8 @@ async fn emulator(
         while let Ok((mut socket, _)) = listener.accept().await {
             let (head, event) = read_request(&mut socket).await;
             if version == Version::New && head.to_lowercase().contains("\r\nx-amz-client-context: ?") {
-                let refused = b"HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n";
-                socket.write_all(refused).await.unwrap();
+                let rejected = b"HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n";
+                socket.write_all(rejected).await.unwrap();
                 continue;
             }
             let body = answer(&event);

@@ -27,8 +27,8 @@ async fn users_are_scoped_to_their_database() {
     value["password"] = "theirs".into();
     value["dbname"] = "other".into();
     secret.put(2, value);
-    let refused = secret.rotation(2).step(&*served.rotator(), Step::SetSecret).await.unwrap_err().to_string();
-    assert!(refused.contains("do not name the same server and user"), "{refused}");
+    let rejected = secret.rotation(2).step(&*served.rotator(), Step::SetSecret).await.unwrap_err().to_string();
+    assert!(rejected.contains("do not name the same server and user"), "{rejected}");
     assert!(served.accepts_login(&twin.current().1).await);
 }
 
@@ -39,10 +39,10 @@ async fn wrong_password_differs_from_unreachable_server() {
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
     served.server.set_password("app", "another").await.unwrap();
-    let refused = secret.rotation(2);
-    refused.step(&*rotator, Step::CreateSecret).await.unwrap();
-    let refused = refused.step(&*rotator, Step::SetSecret).await.unwrap_err().to_string();
-    assert!(refused.contains("authentication failed"), "{refused}");
+    let rejected = secret.rotation(2);
+    rejected.step(&*rotator, Step::CreateSecret).await.unwrap();
+    let rejected = rejected.step(&*rotator, Step::SetSecret).await.unwrap_err().to_string();
+    assert!(rejected.contains("authentication failed"), "{rejected}");
 
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let secret = served.user("app2", false).await;
@@ -103,8 +103,8 @@ async fn old_server() -> u16 {
                     // The message has no flags and one section of kind 0.
                     let body = [&[0; 5][..], &greeting.to_vec().unwrap()].concat();
                     let length = u32::try_from(head.len() + body.len()).unwrap().to_le_bytes();
-                    let answer = [&length[..], &[0; 4], &head[4..8], &head[12..], &body].concat();
-                    socket.write_all(&answer).await.unwrap();
+                    let response = [&length[..], &[0; 4], &head[4..8], &head[12..], &body].concat();
+                    socket.write_all(&response).await.unwrap();
                 }
             });
         }
@@ -127,8 +127,8 @@ async fn outdated_server_is_reported() {
     let config = Config { kind, ca: None, timeout: WAIT_TIMEOUT, at_once: 1 };
     let rotator = rotators::rotator(&config, Some(&helper())).unwrap();
     let secret = Secret::new(value, Value::Null);
-    let refused = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-    assert!(refused.contains("MongoDB 4.4") && refused.contains("DocumentDB 5.0"), "{refused}");
+    let rejected = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
+    assert!(rejected.contains("MongoDB 4.4") && rejected.contains("DocumentDB 5.0"), "{rejected}");
 }
 
 /// Starts a replica set whose first member is the primary. Also returns the CAs of all members.
@@ -167,8 +167,8 @@ async fn rotation_and_application_survive_failover() {
     // One member out of three cannot elect a primary.
     let is_second = members[1].server.is_primary().await.unwrap();
     drop(members.remove(usize::from(is_second)));
-    let refused = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-    assert!(refused.contains("no primary"), "{refused}");
+    let rejected = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
+    assert!(rejected.contains("no primary"), "{rejected}");
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
@@ -190,6 +190,6 @@ async fn referral_to_primary_is_followed_if_allowed() {
         *tls_mode = Some(TlsMode::VerifyCa);
     });
     let secret = secret_at(&address.replace("127.0.0.1", "localhost"));
-    let refused = secret.rotation(1).step(&*only_localhost, Step::TestSecret).await.unwrap_err().message;
-    assert!(refused.contains("the primary of the replica set") && refused.contains("may not connect"), "{refused}");
+    let rejected = secret.rotation(1).step(&*only_localhost, Step::TestSecret).await.unwrap_err().message;
+    assert!(rejected.contains("the primary of the replica set") && rejected.contains("may not connect"), "{rejected}");
 }

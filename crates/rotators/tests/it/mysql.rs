@@ -78,8 +78,8 @@ async fn failure_explains_and_cleans_up(software: DatabaseKind) {
     let served = TestDatabase::start(software).await;
     let several = served.user("several", true).await;
     served.execute_all(&["CREATE USER several@localhost IDENTIFIED BY 'another'"]).await;
-    let refused = refusal(&served, &several).await;
-    assert!(refused.contains("accounts for several hosts"), "{refused}");
+    let rejected = refusal(&served, &several).await;
+    assert!(rejected.contains("accounts for several hosts"), "{rejected}");
 
     let weak = served.user("weak", true).await;
     served
@@ -92,22 +92,22 @@ async fn failure_explains_and_cleans_up(software: DatabaseKind) {
         ])
         .await;
     let weak = Secret::new(weak.value(1), served.secret("deputy", false).value(1));
-    let refused = refusal(&served, &weak).await;
-    assert!(refused.contains("lacks a right"), "{refused}");
+    let rejected = refusal(&served, &weak).await;
+    assert!(rejected.contains("lacks a right"), "{rejected}");
     for user in ["several", "weak"] {
         assert_eq!(served.accounts(&format!("{user}_clone")).await, 0, "{user}");
     }
 
     let locked = served.user("locked", false).await;
     served.execute_all(&["ALTER USER locked@'%' ACCOUNT LOCK"]).await;
-    let refused = refusal(&served, &locked).await;
-    assert!(refused.starts_with("AWSCURRENT cannot log in") && refused.contains("is locked"), "{refused}");
+    let rejected = refusal(&served, &locked).await;
+    assert!(rejected.starts_with("AWSCURRENT cannot log in") && rejected.contains("is locked"), "{rejected}");
 
     if software == DatabaseKind::MySql {
         let old = served.user("old", false).await;
         served.execute_all(&["ALTER USER old@'%' PASSWORD EXPIRE"]).await;
-        let refused = refusal(&served, &old).await;
-        assert!(refused.contains("the password has expired"), "{refused}");
+        let rejected = refusal(&served, &old).await;
+        assert!(rejected.contains("the password has expired"), "{rejected}");
     }
 }
 
@@ -221,8 +221,8 @@ async fn mysql_generated_certificate_matches_no_host() {
         match refusal {
             None => tried.unwrap(),
             Some(advice) => {
-                let refused = tried.unwrap_err().message;
-                assert!(refused.contains(advice), "{mode:?}: {refused}");
+                let rejected = tried.unwrap_err().message;
+                assert!(rejected.contains(advice), "{mode:?}: {rejected}");
             }
         }
     }

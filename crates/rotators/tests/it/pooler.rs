@@ -32,8 +32,8 @@ async fn rotates_behind_pooler_under_load() {
             let (version, mut value) = secret.current();
             value["password"] = "another".into();
             secret.put(version + 1, value);
-            let refused = secret.rotation(version + 1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-            assert!(refused.contains("PgBouncer refuses"), "{refused}");
+            let rejected = secret.rotation(version + 1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
+            assert!(rejected.contains("PgBouncer refuses"), "{rejected}");
         }
     }
 }

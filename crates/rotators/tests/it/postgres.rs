@@ -17,11 +17,11 @@ const TRAITS: &str = "SELECT concat(rolconnlimit, rolvaliduntil, rolreplication,
 
 /// Runs statements as the master user, and returns the first column of the last result.
 async fn ask(served: &TestDatabase, statements: &[&str]) -> Vec<String> {
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     for statement in statements {
-        answer = served.server.query(statement).await.unwrap();
+        response = served.server.query(statement).await.unwrap();
     }
-    answer
+    response
 }
 
 async fn traits(served: &TestDatabase, role: &str) -> Vec<String> {
@@ -53,8 +53,8 @@ async fn alternate_copies_settings_and_attributes() {
         ],
     );
     if version.await[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
-        let refused = secret.refused(&*rotator).await;
-        assert!(refused.contains("WITH ADMIN OPTION"), "{refused}");
+        let rejected = secret.refused(&*rotator).await;
+        assert!(rejected.contains("WITH ADMIN OPTION"), "{rejected}");
         assert!(traits(&served, "app_clone").await.is_empty(), "a refused step has made a user");
         ask(&served, &["GRANT app TO manager WITH ADMIN OPTION, INHERIT FALSE, SET FALSE"]).await;
     }
@@ -79,8 +79,8 @@ async fn superuser_only_setting_is_reported() {
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
         ask(&served, &["GRANT app TO manager WITH ADMIN OPTION"]).await;
     }
-    let refused = secret.refused(&*rotator).await;
-    assert!(refused.contains("log_statement") && refused.contains("superuser"), "{refused}");
+    let rejected = secret.refused(&*rotator).await;
+    assert!(rejected.contains("log_statement") && rejected.contains("superuser"), "{rejected}");
     assert!(traits(&served, "app_clone").await.is_empty(), "a refused step has made a user");
     ask(&served, &["CREATE ROLE app_clone LOGIN IN ROLE app", "ALTER ROLE app_clone SET log_statement = 'none'"]).await;
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
@@ -114,19 +114,19 @@ async fn hba_rejection_is_not_blamed_on_password() {
     let served = TestDatabase::start(DatabaseKind::Postgres).await;
     let (rotator, secret) = (served.rotator(), served.user("app", false).await);
     ask(&served, &["ALTER ROLE app NOLOGIN"]).await;
-    let refused = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
-    assert!(refused.contains("28000") && refused.contains("may not log in"), "{refused}");
+    let rejected = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
+    assert!(rejected.contains("28000") && rejected.contains("may not log in"), "{rejected}");
 
     let rules = ask(&served, &["ALTER ROLE app LOGIN", "SHOW hba_file"]).await.remove(0);
     let only_master = "host all master 127.0.0.1/32 scram-sha-256";
     ask(&served, &[&format!("COPY (SELECT '{only_master}') TO '{rules}'"), "SELECT pg_reload_conf()"]).await;
-    let refused = loop {
+    let rejected = loop {
         // The server reloads its rules asynchronously.
-        if let Err(refused) = secret.rotation(1).step(&*rotator, Step::TestSecret).await {
-            break refused.message;
+        if let Err(rejected) = secret.rotation(1).step(&*rotator, Step::TestSecret).await {
+            break rejected.message;
         }
     };
-    assert!(refused.contains("pg_hba.conf") && refused.contains("--tls-mode require"), "{refused}");
+    assert!(rejected.contains("pg_hba.conf") && rejected.contains("--tls-mode require"), "{rejected}");
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]

@@ -96,9 +96,9 @@ impl Mock {
                 greeting.extend_from_slice(&[0; 10]);
                 greeting.extend_from_slice(b"e-of-twelve.\0caching_sha2_password\0");
                 socket.write_all(&packet(0, &greeting)).await?;
-                let mut answer = [0; 1_024];
-                let length = socket.read(&mut answer).await?;
-                wire.record(&answer[..length]);
+                let mut response = [0; 1_024];
+                let length = socket.read(&mut response).await?;
+                wire.record(&response[..length]);
                 let asks: &[u8] = if self == Self::MySqlSha2 { b"\x01\x04" } else { b"\xfemysql_clear_password\0" };
                 socket.write_all(&packet(2, asks)).await?;
                 // If the driver requests a public key to encrypt the password, it gets none. Record whatever it sends.

@@ -75,8 +75,8 @@ mod tests {
     #[test]
     fn overrides_cover_every_section() {
         // The error for an unknown section lists all valid ones.
-        let refused = toml::from_str::<Config>("unknown = 1").unwrap_err();
-        let named: Vec<&str> = refused.message().split('`').skip(3).step_by(2).collect();
+        let rejected = toml::from_str::<Config>("unknown = 1").unwrap_err();
+        let named: Vec<&str> = rejected.message().split('`').skip(3).step_by(2).collect();
         assert_eq!(named, SECTIONS);
     }
 }

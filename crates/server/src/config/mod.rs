@@ -584,7 +584,7 @@ impl Rotation {
 
     fn destinations(&self) -> anyhow::Result<Destinations> {
         let listed = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
-        listed.map_err(|why| anyhow::anyhow!("[rotation]: {why}"))
+        listed.map_err(|reason| anyhow::anyhow!("[rotation]: {reason}"))
     }
 
     fn check(&self) -> anyhow::Result<()> {
@@ -613,7 +613,7 @@ pub(crate) struct Oidc {
 impl Oidc {
     pub(crate) fn key_sources(&self) -> anyhow::Result<Destinations> {
         let sources = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
-        sources.map_err(|why| anyhow::anyhow!("[oidc]: {why}"))
+        sources.map_err(|reason| anyhow::anyhow!("[oidc]: {reason}"))
     }
 }
 

@@ -72,7 +72,7 @@ impl Notify {
     fn webhooks(&self) -> anyhow::Result<Option<Destinations>> {
         let (networks, hosts) = (self.allow_networks.as_deref(), self.allow_hosts.as_deref());
         let listed = networks.or(hosts).map(|_| Destinations::parse(networks, hosts));
-        listed.transpose().map_err(|why| anyhow!("[notify]: {why}"))
+        listed.transpose().map_err(|reason| anyhow!("[notify]: {reason}"))
     }
 
     pub(super) fn check(&self) -> anyhow::Result<()> {

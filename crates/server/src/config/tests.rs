@@ -107,8 +107,8 @@ fn rotation_allowlists_are_parsed() {
     assert_eq!(destinations(&[]).unwrap(), Destinations::default());
     let listed = destinations(&[("CONCLAVE_ROTATION_ALLOW_HOSTS", "[\"lambda.example.com\"]")]).unwrap();
     assert_eq!(listed, Destinations::parse(None, Some(&["lambda.example.com".to_owned()])).unwrap());
-    let refused = destinations(&[("CONCLAVE_ROTATION_ALLOW_NETWORKS", "[\"10.1\"]")]).unwrap_err();
-    assert!(format!("{refused:#}").contains("[rotation]"), "{refused:#}");
+    let rejected = destinations(&[("CONCLAVE_ROTATION_ALLOW_NETWORKS", "[\"10.1\"]")]).unwrap_err();
+    assert!(format!("{rejected:#}").contains("[rotation]"), "{rejected:#}");
 }
 
 #[test]
@@ -227,11 +227,11 @@ fn lookalike_characters_are_reported_with_line() {
         ("worker_threads = “2” # ", "quotation mark, “"),
         ("```\nworker_threads = ", "Markdown"),
     ] {
-        let refused = format!("{:#}", parse(&EXAMPLE.replacen("worker_threads = ", changed, 1), &[]).unwrap_err());
-        assert!(refused.starts_with(&format!("line {line} has ")) && refused.contains(what), "{refused}");
+        let rejected = format!("{:#}", parse(&EXAMPLE.replacen("worker_threads = ", changed, 1), &[]).unwrap_err());
+        assert!(rejected.starts_with(&format!("line {line} has ")) && rejected.contains(what), "{rejected}");
     }
-    let refused = parse(&EXAMPLE.replacen("[node]", "[node", 1), &[]).unwrap_err();
-    assert!(refused.to_string().starts_with("invalid TOML in line "), "{refused}");
+    let rejected = parse(&EXAMPLE.replacen("[node]", "[node", 1), &[]).unwrap_err();
+    assert!(rejected.to_string().starts_with("invalid TOML in line "), "{rejected}");
 }
 
 #[test]

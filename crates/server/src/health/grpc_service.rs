@@ -154,8 +154,8 @@ mod tests {
         let is_ready = ready.clone();
         let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &CancellationToken::new()));
         let mut check = async |service: &str| {
-            let answer = client.check(HealthCheckRequest { service: service.to_owned() }).await;
-            answer.map(|answer| answer.get_ref().status()).map_err(|status| status.code())
+            let response = client.check(HealthCheckRequest { service: service.to_owned() }).await;
+            response.map(|response| response.get_ref().status()).map_err(|status| status.code())
         };
         assert_eq!(check("").await, Ok(ServingStatus::NotServing));
         ready.store(true, Ordering::Relaxed);
@@ -185,7 +185,7 @@ mod tests {
         };
         let (mut node, mut unknown) = (watch("").await, watch("conclave.secrets.v1.Other").await);
         let next = async |stream: &mut tonic::Streaming<HealthCheckResponse>| {
-            stream.message().await.unwrap().map(|answer| answer.status())
+            stream.message().await.unwrap().map(|response| response.status())
         };
         assert_eq!(next(&mut node).await, Some(ServingStatus::Serving));
         assert_eq!(next(&mut unknown).await, Some(ServingStatus::ServiceUnknown));

@@ -36,16 +36,16 @@ pub(crate) fn app(
         let (readiness, unjoined) = (readiness.clone(), unjoined.clone());
         move || unjoined.advice().is_none() && readiness.failure().is_none()
     };
-    let fronts = api_handler(service, unjoined.clone());
+    let frontends = api_handler(service, unjoined.clone());
     let router = Router::new()
         .route("/healthz", get(health::live).with_state(service.replica().clone()))
         .route("/metrics", get(metrics::serve_on_client_port).with_state(metrics.clone()))
         .route("/readyz", get(health::ready).with_state(readiness).layer(not_in_a_cluster))
         .merge(grpc_service::routes(is_ready, stopping))
         .layer(from_fn_with_state(Arc::<ProbeLimiter>::default(), rate_limit::throttle))
-        .fallback_service(fronts.clone());
+        .fallback_service(frontends.clone());
     let router = Handler::from(router);
-    Handler::new(move |request| if is_operation(&request) { fronts.handle(request) } else { router.handle(request) })
+    Handler::new(move |request| if is_operation(&request) { frontends.handle(request) } else { router.handle(request) })
 }
 
 /// Dispatches to the gRPC or AWS API. Rejects requests if the node is not a cluster member.
@@ -56,8 +56,10 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
         let is_grpc = is_grpc(&request);
         // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
-        match replica.eviction_reason().map(|why| why.to_string()).or(advice) {
-            Some(why) => Box::pin(ready(error_response(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc))),
+        match replica.eviction_reason().map(|reason| reason.to_string()).or(advice) {
+            Some(reason) => {
+                Box::pin(ready(error_response(&ApiError::new(ErrorCode::ServiceUnavailable, reason), is_grpc)))
+            }
             None if is_grpc => grpc.handle(request),
             None => aws.handle(request),
         }

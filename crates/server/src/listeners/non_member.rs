@@ -36,7 +36,7 @@ impl Unjoined {
     pub(crate) fn advice(&self) -> Option<String> {
         if !self.has_joined.load(Ordering::Relaxed) && self.replica.members().is_empty() {
             // Peers may have evicted the node because it has lost its data.
-            let expelled = self.replica.eviction_reason().map(|why| why.to_string());
+            let expelled = self.replica.eviction_reason().map(|reason| reason.to_string());
             return Some(expelled.unwrap_or_else(|| self.advice.clone()));
         }
         self.has_joined.store(true, Ordering::Relaxed);

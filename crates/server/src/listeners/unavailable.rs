@@ -42,8 +42,8 @@ mod tests {
 
     use super::*;
 
-    fn refuse(why: EvictionReason, is_grpc: bool) -> Response {
-        error_response(&ApiError::new(ErrorCode::ServiceUnavailable, why.to_string()), is_grpc)
+    fn refuse(reason: EvictionReason, is_grpc: bool) -> Response {
+        error_response(&ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()), is_grpc)
     }
 
     #[test]

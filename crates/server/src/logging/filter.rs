@@ -29,7 +29,7 @@ const LOOKALIKES: [(&str, &str); 13] = [
 /// # Errors
 /// Returns [`Usage`] with the invalid word.
 pub(crate) fn parse(text: &str) -> Result<EnvFilter, Usage> {
-    let refused = |why: String| Usage(format!("[log] filter `{text}`: {why}"));
+    let refused = |reason: String| Usage(format!("[log] filter `{text}`: {reason}"));
     text.split(',').map(str::trim).try_for_each(check_word).map_err(refused)?;
     let directives: Vec<String> = text.split(',').map(str::trim).map(at_most_debug).collect();
     EnvFilter::try_new(directives.join(",")).map_err(|error| refused(error.to_string()))
@@ -110,8 +110,8 @@ mod tests {
             ("info,,==", "[log] filter `info,,==`"),
             ("info,consensus=warning", "[log] filter"),
         ] {
-            let refused = parse(text).expect_err(text).to_string();
-            assert!(refused.contains(why), "{refused}");
+            let rejected = parse(text).expect_err(text).to_string();
+            assert!(rejected.contains(why), "{rejected}");
         }
     }
 }

@@ -42,7 +42,7 @@ impl MetricSources {
             state.secret_count() as f64,
         );
         sheet.gauge("level", "The cluster version (level) of the data.", state.level().0.into());
-        self.counts.collectors().into_iter().for_each(|figures| sheet.register(Ok(figures)));
+        self.counts.collectors().into_iter().for_each(|metrics| sheet.register(Ok(metrics)));
         self.certificates.export_metrics(&sheet);
         raft(&sheet, replica);
         peers(&sheet, replica);
@@ -170,11 +170,11 @@ fn rotations(sheet: &MetricSet, counts: RotationCounts) {
 /// Adds the audit trail metrics, including each sink's lag.
 fn audit_trail(
     sheet: &MetricSet,
-    figures: TrailMetrics,
+    metrics: TrailMetrics,
     is_ready: bool,
     lags: impl Iterator<Item = (&'static str, f64)>,
 ) {
-    let TrailMetrics { written, waiting, disk_bytes, evicted } = figures;
+    let TrailMetrics { written, waiting, disk_bytes, evicted } = metrics;
     sheet.flag("audit_ready", "Whether the audit trail is accepting records.", is_ready);
     sheet.counter("audit_records_total", "Audit records written since this node started.", written);
     sheet.gauge("audit_waiting", "Audit records waiting to be written to disk.", waiting as f64);
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn audit_backlog_is_exported() {
-        let figures = TrailMetrics { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
+        let metrics = TrailMetrics { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
         let lines = [
             "ready 0",
             "records_total 9",
@@ -235,12 +235,12 @@ mod tests {
             "sink_lag_records{sink=\"syslog\"} 7",
         ];
         shown(
-            |sheet| audit_trail(sheet, figures, false, [("file", 0.0), ("syslog", 7.0)].into_iter()),
+            |sheet| audit_trail(sheet, metrics, false, [("file", 0.0), ("syslog", 7.0)].into_iter()),
             "audit_",
             &lines,
         );
         let without_sinks =
-            shown(|sheet| audit_trail(sheet, figures, true, std::iter::empty()), "audit_", &["ready 1"]);
+            shown(|sheet| audit_trail(sheet, metrics, true, std::iter::empty()), "audit_", &["ready 1"]);
         assert!(!without_sinks.contains("sink"));
     }
 

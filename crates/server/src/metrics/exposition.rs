@@ -47,13 +47,13 @@ impl MetricSet {
         }));
     }
 
-    fn add(&self, figures: prometheus::Result<impl Collector + 'static>) {
-        self.register(figures.map(|figures| Box::new(figures) as _));
+    fn add(&self, metrics: prometheus::Result<impl Collector + 'static>) {
+        self.register(metrics.map(|metrics| Box::new(metrics) as _));
     }
 
     /// Adds an existing collector. An invalid name drops only that metric.
-    pub(super) fn register(&self, figures: prometheus::Result<Box<dyn Collector>>) {
-        if let Err(error) = figures.and_then(|figures| self.0.register(figures)) {
+    pub(super) fn register(&self, metrics: prometheus::Result<Box<dyn Collector>>) {
+        if let Err(error) = metrics.and_then(|metrics| self.0.register(metrics)) {
             tracing::error!(%error, "cannot register a metric; omitting it");
         }
     }

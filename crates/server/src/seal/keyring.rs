@@ -118,7 +118,7 @@ impl Custody {
         chain: &mut Vec<u8>,
     ) -> Result<Changed, String> {
         let mut at_hand = AvailableProviders::with_credentials(&self.keys, keyring, given)?;
-        let refused = |error: ChangeError| match &error {
+        let rejected = |error: ChangeError| match &error {
             ChangeError::NotAvailable(missing) => with_option_hint(with_causes(&error), missing, " and "),
             _ if error.lacks_key() => {
                 format!("{}. Pass `--create-key` to generate it on the token", with_causes(&error))
@@ -126,30 +126,30 @@ impl Custody {
             _ => with_causes(&error),
         };
         let unsealed = keyring.unseal(&at_hand.refs()).map_err(|error| {
-            let why = match &error {
+            let reason = match &error {
                 UnsealError::NoProvider { wrapped_by, .. } => with_option_hint(with_causes(&error), wrapped_by, " or "),
                 _ => with_causes(&error),
             };
-            at_hand.failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
+            at_hand.failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
         })?;
         let mut shares = Vec::new();
         match change {
             KeyringChange::RotateBarrier => {
-                let newer = keyring.add_term(&unsealed.root, now()).map_err(refused)?;
+                let newer = keyring.add_term(&unsealed.root, now()).map_err(rejected)?;
                 *chain = unsealed.barrier.extend_chain(chain, &newer);
                 ensure_capacity(keyring, chain)?;
             }
             KeyringChange::RotateRoot => {
-                keyring.rotate_root(&unsealed.root, &at_hand.refs()).map_err(refused)?;
+                keyring.rotate_root(&unsealed.root, &at_hand.refs()).map_err(rejected)?;
             }
             KeyringChange::AddProvider(new) => {
                 let new = self.new_provider(new, &mut shares)?;
-                keyring.add_provider(&unsealed.root, &*new, now()).map_err(refused)?;
+                keyring.add_provider(&unsealed.root, &*new, now()).map_err(rejected)?;
                 at_hand.providers.push(new);
             }
             KeyringChange::RemoveProvider(ProviderId { kind, id }) => {
                 let name = ProviderName { kind: *kind, id: id.clone() };
-                keyring.remove_provider(&name).map_err(refused)?;
+                keyring.remove_provider(&name).map_err(rejected)?;
             }
         }
         Ok(Changed { at_hand, shares })
@@ -168,8 +168,8 @@ impl Custody {
             NewProvider::Passphrase { passphrase, memory_mib } => {
                 let bytes = Zeroizing::new(passphrase.expose_secret().to_vec());
                 let cost = passphrase_cost(*memory_mib)?;
-                let made = Passphrase::new(Passphrase::generate_id(), bytes, cost);
-                Box::new(made.map_err(|error| with_causes(&error))?)
+                let created = Passphrase::new(Passphrase::generate_id(), bytes, cost);
+                Box::new(created.map_err(|error| with_causes(&error))?)
             }
             NewProvider::Shares { shares: count, threshold } => {
                 let (shamir, dealt) = Shamir::generate(*threshold, *count).map_err(|error| with_causes(&error))?;
@@ -189,9 +189,9 @@ impl Custody {
 }
 
 /// Appends to an error message the options that supply the missing providers.
-fn with_option_hint<'a>(why: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
+fn with_option_hint<'a>(reason: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
     let options = providers::options_for(missing);
-    if options.is_empty() { why } else { format!("{why}. Pass {}", options.join(joint)) }
+    if options.is_empty() { reason } else { format!("{reason}. Pass {}", options.join(joint)) }
 }
 
 struct Changed {
@@ -245,10 +245,10 @@ impl KeyCustody for Custody {
             }
         }
         if !opens {
-            let why = "none of the remaining providers was verified to unwrap the root key";
+            let reason = "none of the remaining providers was verified to unwrap the root key";
             return Err(match failed.is_empty() {
-                true => with_option_hint(why.to_owned(), read.providers(), " or "),
-                false => format!("{why}: {}", failed.join("; ")),
+                true => with_option_hint(reason.to_owned(), read.providers(), " or "),
+                false => format!("{reason}: {}", failed.join("; ")),
             });
         }
         let bytes = sealed.len() + terms.len();
@@ -268,8 +268,8 @@ impl KeyCustody for Custody {
         let report = |report: key_service::ProviderReport| {
             let failed = |error: VerifyError| match error {
                 VerifyError::NotAvailable => {
-                    let why = with_option_hint(error.to_string(), [&report.name], " or ");
-                    at_hand.failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
+                    let reason = with_option_hint(error.to_string(), [&report.name], " or ");
+                    at_hand.failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
                 }
                 error => with_causes(&error),
             };
@@ -605,8 +605,8 @@ mod tests {
         let mut second = first.clone();
         let newer = second.add_term(&unsealed.root, now()).unwrap();
         assert!(persist_peer_keyring(CLUSTER, &path, None, &unsealed.barrier).is_err(), "there is no file");
-        let refused = persist_peer_keyring(CLUSTER, &path, Some(&revision(1, &first)), &newer).unwrap_err();
-        assert!(refused.contains("ends with term 1"), "{refused}");
+        let rejected = persist_peer_keyring(CLUSTER, &path, Some(&revision(1, &first)), &newer).unwrap_err();
+        assert!(rejected.contains("ends with term 1"), "{rejected}");
         persist_peer_keyring(CLUSTER, &path, None, &unsealed.barrier).unwrap();
         persist_peer_keyring(CLUSTER, &path, Some(&revision(2, &second)), &newer).unwrap();
     }
@@ -617,15 +617,15 @@ mod tests {
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let (mut keyring, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();
         let (mut chain, mut barrier) = (Vec::new(), unsealed.barrier);
-        let refused = loop {
+        let rejected = loop {
             let newer = keyring.add_term(&unsealed.root, now()).unwrap();
             chain = barrier.extend_chain(&chain, &newer);
             barrier = newer;
-            if let Err(refused) = ensure_capacity(&keyring, &chain) {
-                break refused;
+            if let Err(rejected) = ensure_capacity(&keyring, &chain) {
+                break rejected;
             }
         };
-        assert!(refused.contains("no room for another barrier term"), "{refused}");
+        assert!(rejected.contains("no room for another barrier term"), "{rejected}");
         assert!(keyring.encode().len() + chain.len() <= limits::KEYRING_BYTES);
         let newest = keyring.newest_term();
         keyring.retire_terms_before(newest);

@@ -103,8 +103,8 @@ impl AvailableProviders {
         }
         for name in names {
             // The default cost is unused: a wrapped key stores its own cost, and rewrapping preserves it.
-            let made = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default());
-            self.providers.push(Box::new(made.map_err(|error| with_causes(&error))?));
+            let created = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default());
+            self.providers.push(Box::new(created.map_err(|error| with_causes(&error))?));
         }
         Ok(())
     }
@@ -114,8 +114,9 @@ impl AvailableProviders {
             let set = first.set();
             let (of_set, others) = shares.into_iter().partition(|share: &Share| share.set() == set);
             shares = others;
-            let made = Shamir::from_shares(of_set, expected_set(keyring, set)).map_err(|error| with_causes(&error))?;
-            self.providers.push(Box::new(made));
+            let created =
+                Shamir::from_shares(of_set, expected_set(keyring, set)).map_err(|error| with_causes(&error))?;
+            self.providers.push(Box::new(created));
         }
         Ok(())
     }
@@ -150,10 +151,10 @@ pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, fai
         (false, true) => Some(WAITS_FOR_SHARES),
         (false, false) => None,
     };
-    let why = match (error, waits_for) {
+    let reason = match (error, waits_for) {
         (UnsealError::NoProvider { configured, .. }, Some(waits_for)) => {
-            let refused = configured.iter().map(|name| format!("; the {name} {UNKNOWN_PROVIDER}"));
-            std::iter::once(waits_for.to_owned()).chain(refused).collect()
+            let rejected = configured.iter().map(|name| format!("; the {name} {UNKNOWN_PROVIDER}"));
+            std::iter::once(waits_for.to_owned()).chain(rejected).collect()
         }
         (UnsealError::Providers(_), Some(waits_for)) => format!("{waits_for}; {}", with_causes(error)),
         // Each failure already names its provider and cause.
@@ -162,7 +163,7 @@ pub(crate) fn explain_unseal_failure(keyring: &Keyring, error: &UnsealError, fai
         }
         _ => with_causes(error),
     };
-    failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
+    failures.iter().fold(reason, |all, failure| format!("{all}; {failure}"))
 }
 
 /// Unseals the barrier key terms of the node with the given configuration file, without operator input. Also returns
@@ -219,8 +220,8 @@ mod tests {
             explain_unseal_failure(&keyring, &keyring.unseal(providers).err().unwrap(), &[])
         };
         assert_eq!(closed(&[]), WAITS_FOR_SHARES);
-        let why = closed(&[&keyfile]);
-        assert!(why.starts_with(WAITS_FOR_SHARES) && why.ends_with(UNKNOWN_PROVIDER), "{why}");
-        assert!(why.contains(&format!("the keyfile provider {} in", keyfile.id())), "{why}");
+        let reason = closed(&[&keyfile]);
+        assert!(reason.starts_with(WAITS_FOR_SHARES) && reason.ends_with(UNKNOWN_PROVIDER), "{reason}");
+        assert!(reason.contains(&format!("the keyfile provider {} in", keyfile.id())), "{reason}");
     }
 }

@@ -287,10 +287,10 @@ mod tests {
         look(1).unwrap();
         let write = |text: &str| std::fs::write(path(dir.path()), text).unwrap();
         write("{\"term\":3,\"records\":5}");
-        let refused = look(2).unwrap_err().to_string();
+        let rejected = look(2).unwrap_err().to_string();
         assert!(
-            refused.contains("older than the data: /d/keyring lacks barrier term 3") && refused.contains("scp "),
-            "{refused}"
+            rejected.contains("older than the data: /d/keyring lacks barrier term 3") && rejected.contains("scp "),
+            "{rejected}"
         );
         look(3).unwrap();
         write("{\"term\":3,\"records\":5,\"needed\":2}");

@@ -113,7 +113,7 @@ async fn propose(replica: &Replica, proposal: &Proposal) -> anyhow::Result<bool>
             // The proposal was applied before this node restarted, and its result is no longer cached.
             Err(_) if replica.local_state().state.cluster().is_some() => Ok(true),
             Err(Refusal::Api(error)) => Err(error.into()),
-            Err(refusal) => Err(anyhow::anyhow!("the bootstrap proposal was rejected: {refusal:?}")),
+            Err(rejection) => Err(anyhow::anyhow!("the bootstrap proposal was rejected: {rejection:?}")),
         },
         Err(ProposeError::Unavailable | ProposeError::Unknown) => {
             tracing::warn!("no leader yet; retrying the bootstrap");

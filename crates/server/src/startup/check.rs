@@ -36,7 +36,7 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
     let level = consensus::level_of_data(&config.node.data_dir)?;
     match sealed::first_attempt(&config).await? {
         Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
-        Err(why) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {why}"),
+        Err(reason) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {reason}"),
     }
     warnings.extend(keeper.certificates().expiry_warnings(SystemTime::now()));
     let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];

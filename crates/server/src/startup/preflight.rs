@@ -79,8 +79,8 @@ pub(crate) fn check(config: &Config, args: &Options) -> anyhow::Result<Vec<Strin
     check_data_dir_access(data_dir, own)?;
     // An unreadable keyfile is not fatal: the node reports why it is sealed, and another provider may unseal it.
     let named = paths(config).into_iter().filter(|(name, _)| *name != KEYFILE).filter_map(|(_, path)| path);
-    if let Some(refusal) = ownership::explain_denied_access(named.map(PathBuf::as_path), Access::READ_OK) {
-        bail!("cannot read files listed in the configuration: {refusal}");
+    if let Some(rejection) = ownership::explain_denied_access(named.map(PathBuf::as_path), Access::READ_OK) {
+        bail!("cannot read files listed in the configuration: {rejection}");
     }
     Ok(relative_paths(config).into_iter().chain(config.tls.short_lifetime_warning()).collect())
 }

@@ -102,9 +102,9 @@ impl Certificates {
         let wrong = |Certificate { path, valid, care, .. }: &Certificate| {
             invalidity_message(now, path, valid)
                 .filter(|_| *care != RenewalMethod::Automatic)
-                .map(|why| format!("{why}: {}", care.advice()))
+                .map(|reason| format!("{reason}: {}", care.advice()))
         };
-        self.all().iter().find_map(wrong).map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))
+        self.all().iter().find_map(wrong).map_or(Ok(()), |reason| Err(anyhow::anyhow!(reason)))
     }
 
     /// Returns warnings about expired and expiring certificates.
@@ -170,30 +170,30 @@ mod tests {
 
     #[test]
     fn expiry_warning_depends_on_renewal_method() {
-        let begun = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
+        let started = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
         let one = |name, days: u32, care| {
             let path = PathBuf::from(name).with_extension("pem");
-            Certificate { name, path, valid: begun..=begun + days * DAY, care }
+            Certificate { name, path, valid: started..=started + days * DAY, care }
         };
         let certificates = Certificates::default();
         certificates.update(vec![one("server", 365, REPLACE), one("node", 90, RenewalMethod::Automatic)], false);
         let all = certificates.all();
         let told =
-            |day: u32| expiring(&all, begun + day * DAY).map(|(told, days)| (told.name, days)).collect::<Vec<_>>();
+            |day: u32| expiring(&all, started + day * DAY).map(|(told, days)| (told.name, days)).collect::<Vec<_>>();
         assert_eq!(told(67), []);
         assert_eq!(told(70), [("node", Some(20))]);
         assert_eq!(told(345), [("server", Some(20)), ("node", None)]);
         assert_eq!(told(366), [("server", None), ("node", None)]);
-        let doubts = certificates.expiry_warnings(begun + 345 * DAY);
+        let doubts = certificates.expiry_warnings(started + 345 * DAY);
         assert!(doubts[0].starts_with("certificate server.pem ends in 20 days, on 2027-09-21T"), "{doubts:?}");
         assert!(doubts[1].starts_with("certificate node.pem has ended on 2026-12-20T"), "{doubts:?}");
 
-        assert_eq!(not_yet_valid(&all, begun).count(), 0);
-        assert_eq!(not_yet_valid(&all, begun - DAY).count(), 2);
-        certificates.ensure_valid(begun + 365 * DAY).unwrap();
-        for wrong in [begun + 366 * DAY, begun - DAY] {
-            let refused = certificates.ensure_valid(wrong).unwrap_err().to_string();
-            assert!(refused.contains("server.pem") && refused.contains("to 2027-09-21T"), "{refused}");
+        assert_eq!(not_yet_valid(&all, started).count(), 0);
+        assert_eq!(not_yet_valid(&all, started - DAY).count(), 2);
+        certificates.ensure_valid(started + 365 * DAY).unwrap();
+        for wrong in [started + 366 * DAY, started - DAY] {
+            let rejected = certificates.ensure_valid(wrong).unwrap_err().to_string();
+            assert!(rejected.contains("server.pem") && rejected.contains("to 2027-09-21T"), "{rejected}");
         }
     }
 

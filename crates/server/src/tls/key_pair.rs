@@ -137,7 +137,7 @@ impl ActiveKeyPair {
         }
         self.files.check(&pair)?;
         let valid = pki::validities(&pair.certificate).with_context(|| pair.path.display().to_string())?.swap_remove(0);
-        invalidity_message(now, &pair.path, &valid).map_or(Ok(Some(pair)), |why| Err(anyhow::anyhow!(why)))
+        invalidity_message(now, &pair.path, &valid).map_or(Ok(Some(pair)), |reason| Err(anyhow::anyhow!(reason)))
     }
 
     /// Switches to a validated configured pair and discards the renewed one.

@@ -333,7 +333,7 @@ fn is_in_cluster(replica: &Replica) -> bool {
 
 async fn propose(replica: &Replica, report: Command) -> anyhow::Result<()> {
     let receipt = replica.propose_as_system(report, REPORT_TIMEOUT).await?;
-    receipt.outcome.map(drop).map_err(|refusal| anyhow::anyhow!("the cluster rejected the report: {refusal:?}"))
+    receipt.outcome.map(drop).map_err(|rejection| anyhow::anyhow!("the cluster rejected the report: {rejection:?}"))
 }
 
 /// Removes the cluster's own CAs. Their keys are in the state, so they must never authenticate clients, even if a file

@@ -62,11 +62,11 @@ fn signer(state: &State, role: AuthorityRole, certificate: &str) -> u32 {
 }
 
 fn renewal_time(valid: &RangeInclusive<SystemTime>, lifetime: Duration, key: &KeyDigest) -> SystemTime {
-    let begun = *valid.start() + CLOCK_SKEW_ALLOWANCE;
-    let length = valid.end().duration_since(begun).unwrap_or_default().min(lifetime);
+    let started = *valid.start() + CLOCK_SKEW_ALLOWANCE;
+    let length = valid.end().duration_since(started).unwrap_or_default().min(lifetime);
     // The digest of a random key provides jitter that is random but stable.
     let share = u32::from(u16::from_be_bytes([key[0], key[1]]));
-    begun + length / 3 * 2 + length / 18 * share / (1 << 16)
+    started + length / 3 * 2 + length / 18 * share / (1 << 16)
 }
 
 #[cfg(test)]

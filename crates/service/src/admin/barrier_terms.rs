@@ -403,5 +403,5 @@ async fn propose<R: Replicated>(pipeline: &Pipeline<R>, decided_at: u64, command
     let proposal = Proposal { id, principal: Principal::System, decided_at, command };
     let receipt = pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await;
     let receipt = receipt.map_err(|error| format!("{kind}: {error}"))?;
-    receipt.outcome.map_err(|refusal| format!("{kind}: {refusal:?}"))
+    receipt.outcome.map_err(|rejection| format!("{kind}: {rejection:?}"))
 }

@@ -223,8 +223,8 @@ impl Administration for DescribeCluster {
         // A removed node may only learn of its removal here, when peers reject it. Its view of the membership is stale.
         let was_removed = nodes.iter().any(|(.., said)| matches!(said, Err(PeerError::CallerRemoved(_))));
         if was_removed || replica.eviction_reason().is_some() {
-            let why = replica.eviction_reason().unwrap_or(EvictionReason::Removed);
-            return Err(ApiError::new(ErrorCode::ServiceUnavailable, why.to_string()));
+            let reason = replica.eviction_reason().unwrap_or(EvictionReason::Removed);
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()));
         }
         let node = |(id, address, said): (NodeId, String, Result<NodeFacts, PeerError>)| NodeStatus {
             id,

@@ -324,16 +324,16 @@ impl Providers {
     ) -> Result<T, ApiError> {
         let (custody, turn) = (self.custody.clone(), self.turn.clone().lock_owned().await);
         let done = tasks::blocking(move || {
-            let begun = Instant::now();
+            let started = Instant::now();
             let done = work(&*custody);
             if done.is_err() {
-                std::thread::sleep(MIN_FAILURE_TIME.saturating_sub(begun.elapsed()));
+                std::thread::sleep(MIN_FAILURE_TIME.saturating_sub(started.elapsed()));
             }
             drop(turn);
             done
         });
         let done = done.await.map_err(|_| ErrorCode::InternalService)?;
-        done.map_err(|why| ApiError::new(ErrorCode::InvalidRequest, why))
+        done.map_err(|reason| ApiError::new(ErrorCode::InvalidRequest, reason))
     }
 }
 
@@ -670,10 +670,10 @@ mod tests {
     #[tokio::test]
     async fn custody_error_is_passed_through() {
         let providers = Providers::new(Arc::new(Slow::default()));
-        let refused =
+        let rejected =
             providers.with_custody(|custody| custody.prepare(None, &KeyringChange::RotateRoot, &[]).map(drop)).await;
-        let refused = refused.unwrap_err();
-        assert_eq!((refused.code, &*refused.message), (ErrorCode::InvalidRequest, "no"));
+        let rejected = rejected.unwrap_err();
+        assert_eq!((rejected.code, &*rejected.message), (ErrorCode::InvalidRequest, "no"));
     }
 
     fn passphrase(text: &str) -> CredentialInput {
@@ -739,8 +739,8 @@ mod tests {
         assert_eq!((passphrase.expose_secret(), share.as_str()), (&b"horse"[..], "CKS-7"));
         assert!(given(None).unwrap().is_empty());
         let too_many = (0..=limits::CREDENTIALS_PER_REQUEST).map(|_| self::passphrase("horse")).collect();
-        for refused in [vec![CredentialInput::default()], too_many] {
-            assert_eq!(given(Some(refused)).unwrap_err().code, ErrorCode::Validation);
+        for rejected in [vec![CredentialInput::default()], too_many] {
+            assert_eq!(given(Some(rejected)).unwrap_err().code, ErrorCode::Validation);
         }
     }
 
@@ -762,9 +762,9 @@ mod tests {
             (adding(AddProviderInput { shares: Some(many), ..Default::default() }), "there can be 255"),
             (ChangeKeyringInput { remove_provider: Some(unknown), ..Default::default() }, "its kind is unknown"),
         ] {
-            let refused = change(input).unwrap_err();
-            assert_eq!(refused.code, ErrorCode::Validation);
-            assert!(refused.message.contains(text), "{refused}");
+            let rejected = change(input).unwrap_err();
+            assert_eq!(rejected.code, ErrorCode::Validation);
+            assert!(rejected.message.contains(text), "{rejected}");
         }
     }
 }

@@ -43,8 +43,8 @@ impl Service {
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut record = self.pipeline.open_record(U::ACTION, caller).for_administration();
         let result = self.administer_recorded::<U>(caller, input, &mut record).await;
-        if let Ok(answer) = &result {
-            record.capture_response(&answer.output, answer.applied_index);
+        if let Ok(response) = &result {
+            record.capture_response(&response.output, response.applied_index);
         }
         record.end(result).await
     }

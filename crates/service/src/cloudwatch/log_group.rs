@@ -249,10 +249,11 @@ async fn find(
         before,
         limit: WINDOW_RECORDS,
     };
-    let unreadable =
-        |why: &str| ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {why}."));
+    let unreadable = |reason: &str| {
+        ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {reason}."))
+    };
     let found = tokio::time::timeout_at(ctx.deadline.into(), ctx.recording.trail.find(&search)).await;
-    found.map_err(|_| unreadable("the search took too long"))?.map_err(|why| unreadable(&why.0))
+    found.map_err(|_| unreadable("the search took too long"))?.map_err(|reason| unreadable(&reason.0))
 }
 
 pub(crate) struct Groups(Vec<Group>);

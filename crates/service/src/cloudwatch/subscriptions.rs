@@ -175,7 +175,7 @@ fn with_subscriptions(topic: &Topic, change: impl FnOnce(&mut Vec<Subscription>)
 }
 
 fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), ApiError> {
-    let refusal = |why: &str| Err(invalid(format!("Invalid parameter: Attributes Reason: {why}")));
+    let refusal = |reason: &str| Err(invalid(format!("Invalid parameter: Attributes Reason: {reason}")));
     match (name, value) {
         ("RawMessageDelivery", _) => match value.to_ascii_lowercase().parse() {
             Ok(is_raw) => subscription.is_raw = is_raw,

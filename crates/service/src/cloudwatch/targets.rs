@@ -62,7 +62,7 @@ impl Subject {
 
     /// Parses the topic ARN in the request field `member`, with SNS's error messages.
     pub(super) fn topic_by_arn(home: &Namespace, member: &str, arn: Option<String>) -> Result<Self, ApiError> {
-        let refusal = |why: &str| Err(invalid(format!("Invalid parameter: {member} Reason: {why}")));
+        let refusal = |reason: &str| Err(invalid(format!("Invalid parameter: {member} Reason: {reason}")));
         let Some(arn) = arn else { return refusal("no value for required parameter") };
         match arn.split(':').count() {
             _ if arn.len() > ARN_CHARS => refusal("An ARN must have at most 1024 characters"),

@@ -250,12 +250,12 @@ fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
     while found.len() < FOLDERS && steps < 100 * FOLDERS {
         let Some((name, _)) = index.by_name.range((from, until.clone())).next() else { break };
         let end = name.as_str().get(prefix.len()..).and_then(|rest| rest.find('/'));
-        let folder = end.map(|end| &name.as_str()[..=prefix.len() + end]);
-        from = match folder.and_then(|folder| name_bounds(Some(folder))) {
+        let dir = end.map(|end| &name.as_str()[..=prefix.len() + end]);
+        from = match dir.and_then(|dir| name_bounds(Some(dir))) {
             Some((_, std::ops::Bound::Included(last))) => Excluded(last),
             _ => Excluded(name.clone()),
         };
-        found.extend(folder.map(str::to_owned));
+        found.extend(dir.map(str::to_owned));
         steps += 1;
     }
     found

@@ -70,8 +70,8 @@ impl Write for CreateAccessKey {
         })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 

@@ -77,8 +77,8 @@ impl Write for BindCertificate {
         Some(BindCertificateOutput { binding })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        match why {
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        match reason {
             IdentityRefusal::EntityAlreadyExists => {
                 let text = format!("The client certificate {} is already bound.", request.uri);
                 ApiError::new(ErrorCode::EntityAlreadyExists, text)

@@ -6,13 +6,13 @@ use types::{ApiError, ErrorCode, limits};
 use super::validate::Entity;
 
 /// Converts a rejection into an API error about `entity`.
-pub(super) fn refusal(refusal: IdentityRefusal, entity: &Entity) -> ApiError {
+pub(super) fn refusal(rejection: IdentityRefusal, entity: &Entity) -> ApiError {
     use ErrorCode::{
         DeleteConflict, EntityAlreadyExists, InvalidAuthenticationCode, InvalidInput, LimitExceeded,
         MalformedPolicyDocument, NoSuchEntity,
     };
     use IdentityRefusal as Refusal;
-    let (code, text) = match refusal {
+    let (code, text) = match rejection {
         Refusal::NoSuchInlinePolicy => (NoSuchEntity, "The inline policy cannot be found.".to_owned()),
         Refusal::NoSuchAttachment => (NoSuchEntity, "The policy is not attached.".to_owned()),
         Refusal::NoSuchVersion => (NoSuchEntity, "The policy has no such version.".to_owned()),

@@ -79,8 +79,8 @@ impl Write for CreateGroup {
         Some(CreateGroupOutput { group })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 

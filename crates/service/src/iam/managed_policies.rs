@@ -86,8 +86,8 @@ impl Write for CreatePolicy {
         Some(PolicyOutput { policy })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 
@@ -108,8 +108,8 @@ impl Write for CreatePolicyVersion {
         Some(PolicyVersionOutput { policy_version })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 

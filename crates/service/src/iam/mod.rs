@@ -195,7 +195,7 @@ impl<A> Change<IdentityRequest<A>> for IdentityChange {
         }
     }
 
-    fn identity_error(refusal: IdentityRefusal, request: &IdentityRequest<A>) -> ApiError {
-        errors::refusal(refusal, &request.entity)
+    fn identity_error(rejection: IdentityRefusal, request: &IdentityRequest<A>) -> ApiError {
+        errors::refusal(rejection, &request.entity)
     }
 }

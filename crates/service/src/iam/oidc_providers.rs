@@ -150,8 +150,8 @@ impl Write for CreateOpenIDConnectProvider {
         Some(CreateOpenIDConnectProviderOutput { open_id_connect_provider_arn, tags: request.tags.clone() })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 

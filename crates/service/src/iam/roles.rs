@@ -101,8 +101,8 @@ impl Write for CreateRole {
         Some(RoleOutput { role })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 
@@ -121,8 +121,8 @@ impl Write for UpdateRole {
         applied(&done).map(|_| UpdateRoleOutput)
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 
@@ -139,8 +139,8 @@ impl Write for UpdateRoleDescription {
         Some(RoleOutput { role: RoleDescription { description, ..described } })
     }
 
-    fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        refusal(why, &request.entity)
+    fn refused_by_identity(reason: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        refusal(reason, &request.entity)
     }
 }
 

@@ -102,12 +102,12 @@ use_case! {
 
 impl Read for GenerateDataKey {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let made = data_key(&request, Self::ACTION, ctx)?;
+        let created = data_key(&request, Self::ACTION, ctx)?;
         Ok(GenerateDataKeyOutput {
-            ciphertext_blob: made.ciphertext,
-            plaintext: made.plaintext,
-            key_id: arn_of(made.key.id, &ctx.namespace),
-            key_material_id: material_id(made.key.id, made.material),
+            ciphertext_blob: created.ciphertext,
+            plaintext: created.plaintext,
+            key_id: arn_of(created.key.id, &ctx.namespace),
+            key_material_id: material_id(created.key.id, created.material),
         })
     }
 }
@@ -120,11 +120,11 @@ use_case! {
 
 impl Read for GenerateDataKeyWithoutPlaintext {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        let made = data_key(&request, Self::ACTION, ctx)?;
+        let created = data_key(&request, Self::ACTION, ctx)?;
         Ok(GenerateDataKeyWithoutPlaintextOutput {
-            ciphertext_blob: made.ciphertext,
-            key_id: arn_of(made.key.id, &ctx.namespace),
-            key_material_id: material_id(made.key.id, made.material),
+            ciphertext_blob: created.ciphertext,
+            key_id: arn_of(created.key.id, &ctx.namespace),
+            key_material_id: material_id(created.key.id, created.material),
         })
     }
 }

@@ -48,8 +48,8 @@ impl Write for CreateGrant {
         Some(CreateGrantOutput { grant_token: pagination::grant_token(ctx, key, grant), grant_id: grant.to_string() })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, ctx)
+    fn refused_by_key(rejection: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(rejection, &request.key, Self::ACTION, ctx)
     }
 }
 
@@ -140,8 +140,8 @@ impl Write for RevokeGrant {
         matches!(applied, Applied::KeyChanged { .. }).then_some(())
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, ctx)
+    fn refused_by_key(rejection: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(rejection, &request.key, Self::ACTION, ctx)
     }
 }
 

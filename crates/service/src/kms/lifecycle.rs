@@ -114,8 +114,8 @@ impl Write for ScheduleKeyDeletion {
         })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, ctx)
+    fn refused_by_key(rejection: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(rejection, &request.key, Self::ACTION, ctx)
     }
 }
 
@@ -134,8 +134,8 @@ impl Write for CancelKeyDeletion {
         Some(CancelKeyDeletionOutput { key_id: arn_of(key, &ctx.namespace) })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, ctx)
+    fn refused_by_key(rejection: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(rejection, &request.key, Self::ACTION, ctx)
     }
 }
 

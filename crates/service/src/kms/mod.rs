@@ -74,9 +74,9 @@ fn check_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -
 }
 
 /// Converts a rejected key change into AWS's error.
-fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
+fn refusal(rejection: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     let arn = key_arn(&ctx.namespace, key);
-    match refusal {
+    match rejection {
         KeyRefusal::Disabled => ApiError::new(ErrorCode::Disabled, format!("{arn} is disabled.")),
         KeyRefusal::PendingDeletion => ApiError::new(ErrorCode::KmsInvalidState, format!("{arn} is pending deletion.")),
         KeyRefusal::NotPendingDeletion => {
@@ -153,7 +153,7 @@ impl<R: NamesKey> Change<R> for KeyChange {
         matches!(applied, Applied::KeyChanged { .. })
     }
 
-    fn key_error(refusal: KeyRefusal, action: Action, request: &R, ctx: &RequestContext<'_>) -> ApiError {
-        refusal_of(refusal, request.key(), action, ctx)
+    fn key_error(rejection: KeyRefusal, action: Action, request: &R, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(rejection, request.key(), action, ctx)
     }
 }

@@ -38,8 +38,8 @@ impl Write for PutKeyPolicy {
         matches!(applied, state::Applied::KeyChanged { .. }).then_some(())
     }
 
-    fn refused_by_key(refusal: state::KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        refusal_of(refusal, &request.key, Self::ACTION, ctx)
+    fn refused_by_key(rejection: state::KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        refusal_of(rejection, &request.key, Self::ACTION, ctx)
     }
 }
 

@@ -220,8 +220,8 @@ async fn status(
     Ok(ShredStatus { key, fate, nodes })
 }
 
-fn remains_of(fate: KeyLifecycle, said: &Holdings) -> KeyRemains {
-    let KeyLifecycle::Destroyed { index, .. } = fate else {
+fn remains_of(outcome: KeyLifecycle, said: &Holdings) -> KeyRemains {
+    let KeyLifecycle::Destroyed { index, .. } = outcome else {
         return KeyRemains { log: true, checkpoints: true, snapshot: said.is_receiving, set_aside: said.set_aside };
     };
     KeyRemains {

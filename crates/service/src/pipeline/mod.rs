@@ -176,8 +176,8 @@ impl<R: Replicated> Pipeline<R> {
         input: U::Input,
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
-        let answer = self.run_read(caller, &mut call).await?;
-        call.into_response(answer)
+        let response = self.run_read(caller, &mut call).await?;
+        call.into_response(response)
     }
 
     /// Runs a write use case.
@@ -187,8 +187,8 @@ impl<R: Replicated> Pipeline<R> {
         input: U::Input,
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
-        let answer = self.run_write(caller, &mut call).await?;
-        call.into_response(answer)
+        let response = self.run_write(caller, &mut call).await?;
+        call.into_response(response)
     }
 
     /// Runs a read on one snapshot taken after the read barrier. Only data covered by a relaxed read may be older.
@@ -202,8 +202,8 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<ServiceResponse<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
         let result = self.read_recorded(caller, call, &mut record).await;
-        if let (Ok(answer), Some(output)) = (&result, call.output()) {
-            record.capture_response(output, answer.applied_index);
+        if let (Ok(response), Some(output)) = (&result, call.output()) {
+            record.capture_response(output, response.applied_index);
         }
         record.end(result).await
     }
@@ -263,8 +263,8 @@ impl<R: Replicated> Pipeline<R> {
     ) -> Result<ServiceResponse<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
         let result = self.write_recorded(caller, call, &mut record).await;
-        if let (Ok(answer), Some(output)) = (&result, call.output()) {
-            record.capture_response(output, answer.applied_index);
+        if let (Ok(response), Some(output)) = (&result, call.output()) {
+            record.capture_response(output, response.applied_index);
         }
         record.end(result).await
     }
@@ -277,10 +277,10 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<ServiceResponse<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
-        let answer = self.write_recorded(caller, &mut call, record).await?;
-        let answer = call.into_response(answer)?;
-        record.capture_response(&answer.output, answer.applied_index);
-        Ok(answer)
+        let response = self.write_recorded(caller, &mut call, record).await?;
+        let response = call.into_response(response)?;
+        record.capture_response(&response.output, response.applied_index);
+        Ok(response)
     }
 
     /// Runs a write under an audit record that the caller opens and completes.
@@ -311,7 +311,7 @@ impl<R: Replicated> Pipeline<R> {
         for _ in 0..limits::DECISIONS_PER_REQUEST {
             let abroad = ctx.cross_account(call.action(), call.target()?);
             let here = abroad.as_ref().unwrap_or(&ctx);
-            let refusal = match call.plan(here, &mut record.decision) {
+            let rejection = match call.plan(here, &mut record.decision) {
                 Ok(Plan::Propose(command)) => match self.propose(here, command).await? {
                     (Ok(applied), applied_index) => {
                         let newer = match call.responds_from_state() {
@@ -321,13 +321,13 @@ impl<R: Replicated> Pipeline<R> {
                         call.applied(applied, newer.as_ref().unwrap_or(here))?;
                         return Ok(ServiceResponse { output: (), applied_index, age: None });
                     }
-                    (Err(refusal), _) => Some(refusal),
+                    (Err(rejection), _) => Some(rejection),
                 },
                 // The outcome becomes visible when the request is planned again.
                 Ok(Plan::Prepare(command)) => self.propose(here, command).await?.0.err(),
                 Ok(Plan::Refuse(command, error)) => match self.propose(&ctx, command).await?.0 {
                     Ok(_) | Err(Refusal::Api(_)) => return Err(error),
-                    Err(refusal) => Some(refusal),
+                    Err(rejection) => Some(rejection),
                 },
                 Ok(Plan::Respond(())) if past_barrier => {
                     return Ok(ServiceResponse { output: (), applied_index: ctx.published.applied_index, age: None });
@@ -336,7 +336,7 @@ impl<R: Replicated> Pipeline<R> {
                 // This node's state may be stale.
                 Ok(Plan::Respond(())) | Err(_) => None,
             };
-            if let Some(error) = refusal.and_then(|refusal| call.refused(refusal, here)) {
+            if let Some(error) = rejection.and_then(|rejection| call.refused(rejection, here)) {
                 return Err(error);
             }
             let newer = self.linearizable_view(caller, record).await?;

@@ -51,12 +51,12 @@ impl<U: SimpleWrite> Write for U {
         })
     }
 
-    fn refused_by_key(refusal: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        U::Change::key_error(refusal, U::ACTION, request, ctx)
+    fn refused_by_key(rejection: KeyRefusal, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        U::Change::key_error(rejection, U::ACTION, request, ctx)
     }
 
-    fn refused_by_identity(refusal: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        U::Change::identity_error(refusal, request)
+    fn refused_by_identity(rejection: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        U::Change::identity_error(rejection, request)
     }
 }
 

@@ -580,8 +580,8 @@ mod tests {
         }
         assert!(throttled(throttle.enter(&caller(here, "AKIDNEXT", throttle.begun), || false)));
         assert!(!throttled(throttle.enter(&caller(here, "AKIDGOOD", throttle.begun), || true)));
-        let refused = throttle.reject_anonymous(Some(here.into()), ErrorCode::MissingAuthenticationToken.into());
-        assert_eq!(refused.code, ErrorCode::Throttling);
+        let rejected = throttle.reject_anonymous(Some(here.into()), ErrorCode::MissingAuthenticationToken.into());
+        assert_eq!(rejected.code, ErrorCode::Throttling);
         let elsewhere =
             throttle.reject_anonymous(Some([10, 0, 0, 2].into()), ErrorCode::MissingAuthenticationToken.into());
         assert_eq!(elsewhere.code, ErrorCode::MissingAuthenticationToken);

@@ -97,9 +97,9 @@ impl<U: UseCase> Call<U> {
         self.request.as_ref().ok_or_else(|| ErrorCode::InternalService.into())
     }
 
-    pub(super) fn into_response(self, answer: ServiceResponse<()>) -> Result<ServiceResponse<U::Output>, ApiError> {
+    pub(super) fn into_response(self, response: ServiceResponse<()>) -> Result<ServiceResponse<U::Output>, ApiError> {
         let output = self.output.ok_or(ErrorCode::InternalService)?;
-        Ok(ServiceResponse { output, applied_index: answer.applied_index, age: answer.age })
+        Ok(ServiceResponse { output, applied_index: response.applied_index, age: response.age })
     }
 }
 
@@ -229,15 +229,15 @@ impl<U: Write> DynWrite for Call<U> {
         Ok(())
     }
 
-    fn refused(&self, refusal: Refusal, ctx: &RequestContext<'_>) -> Option<ApiError> {
+    fn refused(&self, rejection: Refusal, ctx: &RequestContext<'_>) -> Option<ApiError> {
         let request = match self.request() {
             Ok(request) => request,
             Err(error) => return Some(error),
         };
-        match refusal {
+        match rejection {
             Refusal::Api(error) => Some(U::refused(error, request, ctx)),
-            Refusal::Key(refusal) => Some(U::refused_by_key(refusal, request, ctx)),
-            Refusal::Identity(refusal) => Some(U::refused_by_identity(refusal, request, ctx)),
+            Refusal::Key(rejection) => Some(U::refused_by_key(rejection, request, ctx)),
+            Refusal::Identity(rejection) => Some(U::refused_by_identity(rejection, request, ctx)),
             Refusal::Conflict | Refusal::Forgotten => None,
         }
     }

@@ -148,8 +148,8 @@ impl Leadership {
             let counted_from = self.seen.configured(secret).map(|rotation| rotation.counted_from);
             let handle = self.runs.spawn(run.execute(task.window.zip(counted_from)));
             self.secrets.insert(handle.id(), secret);
-            let under_way = self.seen.job(secret).filter(|job| job.is_in_progress());
-            self.running.insert(secret, Running { what: under_way.map(|job| (job.token.clone(), job.task)), handle });
+            let in_flight = self.seen.job(secret).filter(|job| job.is_in_progress());
+            self.running.insert(secret, Running { what: in_flight.map(|job| (job.token.clone(), job.task)), handle });
         }
         pipeline.extension::<RotationState>().counters.set_in_flight(self.running.len());
     }
@@ -299,8 +299,8 @@ fn record_events<R: Replicated>(
         }
         tell(RotationEventKind::for_start(after), after, None);
     }
-    let was_under_way = !is_same || before.is_some_and(|before| before.is_in_progress());
-    if let Some((_, result)) = after.ended.filter(|_| was_under_way) {
+    let was_in_progress = !is_same || before.is_some_and(|before| before.is_in_progress());
+    if let Some((_, result)) = after.ended.filter(|_| was_in_progress) {
         let failure = after.last_failure.as_ref().filter(|_| result == RotationResult::Failed);
         tell(RotationEventKind::for_result(after, result), after, failure.map(|failure| &*failure.reason));
     }

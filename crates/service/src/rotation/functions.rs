@@ -59,8 +59,8 @@ impl RotationFunctions for RegisteredFunctions {
 
     fn function(&self, state: &State, namespace: &Namespace, arn: &str) -> Option<Function> {
         let registered = state.rotator(namespace, arn)?;
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(function) = made.get(&registered.uid) {
+        let mut created = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(function) = created.get(&registered.uid) {
             return Some(function.clone());
         }
         let function = match make(registered, self.helper.get(), self.callees.get()) {
@@ -70,11 +70,11 @@ impl RotationFunctions for RegisteredFunctions {
                 return None;
             }
         };
-        if made.len() >= types::limits::ROTATORS {
+        if created.len() >= types::limits::ROTATORS {
             // Most of the cached rotators have been deleted by now.
-            made.clear();
+            created.clear();
         }
-        made.insert(registered.uid, function.clone());
+        created.insert(registered.uid, function.clone());
         Some(function)
     }
 }

@@ -55,11 +55,11 @@ impl<R: Replicated + 'static> Run<R> {
     /// Executes steps until the rotation finishes or has to wait. If given a window and the time that it was computed
     /// from, starts a new rotation first.
     pub(super) async fn execute(mut self, window: Option<(Window, Timestamp)>) {
-        let begun = match window {
+        let started = match window {
             Some((window, counted_from)) => self.begin(window, counted_from).await,
             None => self.resume_failed().await,
         };
-        if begun.is_err() || self.run_steps().await.is_err() {
+        if started.is_err() || self.run_steps().await.is_err() {
             tokio::time::sleep(RESTART_DELAY).await;
         }
     }
@@ -223,11 +223,11 @@ impl<R: Replicated + 'static> Run<R> {
         let invocation =
             Invocation { step, secret: secret.arn.clone(), token: job.token.clone(), timeout: function.timeout };
         // Count a panic as a failure, so that a bug in one rotator cannot cause endless retries.
-        let answer = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
-        let answer = tokio::time::timeout(function.timeout + GRACE, answer).await;
+        let response = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
+        let response = tokio::time::timeout(function.timeout + GRACE, response).await;
         let late = |_| Failure::new(format_args!("{} has not answered in {:?}", step.name(), function.timeout));
         let crashed = |_| Failure::new(format_args!("the rotator has crashed in {}", step.name()));
-        answer.map_err(late)?.map_err(crashed)?
+        response.map_err(late)?.map_err(crashed)?
     }
 
     /// Creates the version for a rotation test, with the value of AWSCURRENT.
@@ -241,7 +241,7 @@ impl<R: Replicated + 'static> Run<R> {
         if secret.pending_rotation() != Some(&job.token) {
             let sampled = self.propose(index, secret, &job.token, RotationChange::Sample).await;
             let sampled = sampled.map_err(|Interrupted| Failure::new("there is no quorum"))?;
-            sampled.outcome.map_err(|refusal| match refusal {
+            sampled.outcome.map_err(|rejection| match rejection {
                 Refusal::Api(error) => Failure::new(error.message),
                 _ => Failure::new("the secret has changed meanwhile"),
             })?;

@@ -100,8 +100,8 @@ impl Write for RollBackRotation {
         let job = ctx.state().rotation_job(secret.uid).filter(|job| job.token == token);
         let function = function_of(secret, ctx);
         if job.is_none_or(|job| job.is_set) && !function.as_ref().is_some_and(|function| function.is_built_in) {
-            let why = if function.is_none() { NO_ROTATOR } else { ONLY_BUILT_IN };
-            return Err(ApiError::new(ErrorCode::InvalidRequest, why));
+            let reason = if function.is_none() { NO_ROTATOR } else { ONLY_BUILT_IN };
+            return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
         }
         if function.is_some_and(|function| function.is_built_in) {
             authorize_rotation(&**request, secret, &token, ctx)?;
@@ -150,9 +150,9 @@ fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command 
 
 /// Returns the version ID of the rotation that can be resumed.
 fn unfinished(secret: &Secret, ctx: &RequestContext<'_>) -> Result<VersionId, ApiError> {
-    let under_way = ctx.state().rotation_job(secret.uid).filter(|job| job.is_in_progress());
+    let in_flight = ctx.state().rotation_job(secret.uid).filter(|job| job.is_in_progress());
     let token =
-        under_way.map(|job| &job.token).or_else(|| secret.pending_rotation().filter(|_| secret.rotation.is_some()));
+        in_flight.map(|job| &job.token).or_else(|| secret.pending_rotation().filter(|_| secret.rotation.is_some()));
     token.cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))
 }
 

@@ -67,14 +67,14 @@ mod tests {
 
     /// Starts `due` rotations and returns how long that took.
     async fn begins(pace: &mut StartRateLimiter, mut due: usize) -> Duration {
-        let begun = Instant::now();
+        let started = Instant::now();
         while due > 0 {
             let count = pace.available_starts().min(due);
             due -= count;
             pace.record_starts(count, due > 0);
             tokio::time::sleep(pace.interval()).await;
         }
-        begun.elapsed()
+        started.elapsed()
     }
 
     #[tokio::test(start_paused = true)]

@@ -202,7 +202,7 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
     let store = SecretStore::for_trial(pipeline.clone(), secret, current, function);
     let invocation = Invocation { step: Step::TestSecret, secret: secret.arn.clone(), token: current.clone(), timeout };
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
-        Ok(answer) => answer.map_err(|failure| failure.message),
+        Ok(response) => response.map_err(|failure| failure.message),
         Err(_) => Err(format!("it did not respond within {timeout:?}")),
     }
 }

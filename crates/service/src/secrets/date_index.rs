@@ -37,8 +37,8 @@ impl DateOrders {
         let order = match followed {
             Some(order) => order,
             None => {
-                let begun = DateOrder::of(ctx.state(), &ctx.namespace, date);
-                finished(begun, usize::MAX, ctx).await?.ok_or(types::ErrorCode::InternalService)?
+                let started = DateOrder::of(ctx.state(), &ctx.namespace, date);
+                finished(started, usize::MAX, ctx).await?.ok_or(types::ErrorCode::InternalService)?
             }
         };
         self.keep(order.clone());

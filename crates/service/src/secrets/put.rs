@@ -44,21 +44,21 @@ pub(crate) fn plan_value<T>(
 
 /// Extends a version quota error with the time at which the next version will be accepted, and with how to raise the
 /// quota. Returns other errors unchanged.
-pub(super) fn with_quota_hint(refusal: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
-    let from = ctx.secret(target).ok().and_then(|secret| ctx.state().next_version_allowed_at(secret, &refusal));
+pub(super) fn with_quota_hint(rejection: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
+    let from = ctx.secret(target).ok().and_then(|secret| ctx.state().next_version_allowed_at(secret, &rejection));
     let from = from.and_then(|from| i64::try_from(from.as_millis()).ok());
-    let Some(from) = from.and_then(|from| Timestamp::from_millisecond(from).ok()) else { return refusal };
+    let Some(from) = from.and_then(|from| Timestamp::from_millisecond(from).ok()) else { return rejection };
     // Round up to the next whole second.
     let from = Timestamp::from_second(from.as_second().saturating_add(1)).unwrap_or(from);
     let quota = Quota::VersionsPerSecret;
     let message = format!(
         "{} The next version is accepted starting at {from}. To keep more versions, an operator can raise the \
          quota: conclave cluster set-quota {} NUMBER (up to {}).",
-        refusal.message,
+        rejection.message,
         quota.name(),
         quota.bounds().end()
     );
-    ApiError::new(refusal.code, message)
+    ApiError::new(rejection.code, message)
 }
 
 use_case! {
@@ -80,7 +80,7 @@ impl Write for PutSecretValue {
         Some(PutSecretValueOutput { arn, name, version_id, version_stages: stages })
     }
 
-    fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        with_quota_hint(refusal, &request.secret, ctx)
+    fn refused(rejection: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        with_quota_hint(rejection, &request.secret, ctx)
     }
 }

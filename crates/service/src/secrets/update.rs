@@ -91,8 +91,8 @@ impl Write for UpdateSecret {
         Some(UpdateSecretOutput { arn, name, version_id })
     }
 
-    fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        with_quota_hint(refusal, &request.secret, ctx)
+    fn refused(rejection: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        with_quota_hint(rejection, &request.secret, ctx)
     }
 }
 

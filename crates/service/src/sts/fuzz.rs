@@ -58,8 +58,8 @@ mod tests {
 
     /// Runs `check` on each corpus file and returns the number of files.
     fn for_each_of(corpus: &str, check: impl Fn(&[u8])) -> usize {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(corpus);
-        std::fs::read_dir(folder).unwrap().map(|file| check(&std::fs::read(file.unwrap().path()).unwrap())).count()
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(corpus);
+        std::fs::read_dir(dir).unwrap().map(|file| check(&std::fs::read(file.unwrap().path()).unwrap())).count()
     }
 
     #[test]

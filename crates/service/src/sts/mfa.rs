@@ -125,8 +125,8 @@ pub(crate) fn consume_code<T>(
 }
 
 /// Converts the rejection of a code into an API error.
-pub(crate) fn refused(refusal: IdentityRefusal) -> ApiError {
-    match refusal {
+pub(crate) fn refused(rejection: IdentityRefusal) -> ApiError {
+    match rejection {
         IdentityRefusal::MfaCodeUsed => denied(WRONG_CODE),
         IdentityRefusal::MfaDeviceRests => denied(DEVICE_LOCKED),
         _ => ErrorCode::InternalService.into(),

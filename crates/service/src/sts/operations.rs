@@ -69,19 +69,19 @@ impl Read for GetAccessKeyInfo {
 
 impl Write for GetSessionToken {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
-        let begun = session_token(request, ctx)?;
+        let started = session_token(request, ctx)?;
         match &request.code {
             Some(code) => mfa::consume_code(ctx, code, None),
-            None => Ok(Plan::Respond(GetSessionTokenOutput { credentials: begun.credentials })),
+            None => Ok(Plan::Respond(GetSessionTokenOutput { credentials: started.credentials })),
         }
     }
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
-        session_token(request, ctx).ok().map(|begun| GetSessionTokenOutput { credentials: begun.credentials })
+        session_token(request, ctx).ok().map(|started| GetSessionTokenOutput { credentials: started.credentials })
     }
 
-    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        mfa::refused(refusal)
+    fn refused_by_identity(rejection: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        mfa::refused(rejection)
     }
 }
 
@@ -144,8 +144,8 @@ impl Write for AssumeRole {
         assumed(request, role(ctx, &request.role_arn).ok()?, ctx).ok()
     }
 
-    fn refused_by_identity(refusal: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
-        mfa::refused(refusal)
+    fn refused_by_identity(rejection: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
+        mfa::refused(rejection)
     }
 }
 

@@ -113,15 +113,15 @@ impl UnknownLevel {
         let Self { level, known } = self;
         let (first, last) = (own.introducing(level), own.introducing(Level(level.0.saturating_add(LATER_RELEASES))));
         let this = own.introducing(known.newest);
-        let refusal = format!(
+        let rejection = format!(
             "this data has level {level}: conclave {first} to {last} can read that cluster version, but this \
                  binary is {this}. Nothing was changed"
         );
         if level > known.newest {
-            return refusal;
+            return rejection;
         }
         format!(
-            "{refusal}. Reinstall conclave {last} and raise the level with `conclave cluster upgrade finalize` \
+            "{rejection}. Reinstall conclave {last} and raise the level with `conclave cluster upgrade finalize` \
              before upgrading"
         )
     }
@@ -338,8 +338,12 @@ mod tests {
     fn downgrade_error_names_blocking_records() {
         let key = |kind, id| RecordKey { kind, id, part: 0 };
         let above = vec![key(RecordKind::RotationJob, 7), key(RecordKind::Keyring, 0)];
-        let refusal = downgrade_blocked(Level(2), &above, record_name);
-        assert!(refusal.message.ends_with("while these are there: rotation job 7, keyring."), "{}", refusal.message);
+        let rejection = downgrade_blocked(Level(2), &above, record_name);
+        assert!(
+            rejection.message.ends_with("while these are there: rotation job 7, keyring."),
+            "{}",
+            rejection.message
+        );
         let many: Vec<_> = (1..=12).map(|id| key(RecordKind::Grant, id)).collect();
         assert!(downgrade_blocked(Level(2), &many, record_name).message.ends_with("grant 10, 2 more."));
     }

@@ -592,13 +592,13 @@ impl State {
             return Err(Refusal::Conflict);
         }
         self.check_identity_name_available(account, id, folded)?;
-        let (most, refusal) = match kind {
+        let (most, rejection) = match kind {
             IdentityKind::User => (limits::USERS_PER_ACCOUNT, IdentityRefusal::UserQuota),
             IdentityKind::Group => (limits::GROUPS_PER_ACCOUNT, IdentityRefusal::GroupQuota),
             IdentityKind::Role => (limits::ROLES_PER_ACCOUNT, IdentityRefusal::RoleQuota),
             IdentityKind::Policy => (limits::POLICIES_PER_ACCOUNT, IdentityRefusal::PolicyQuota),
         };
-        if self.identity_count(account, kind) >= most { Err(refusal.into()) } else { Ok(()) }
+        if self.identity_count(account, kind) >= most { Err(rejection.into()) } else { Ok(()) }
     }
 
     /// Checks that no other identity of the same kind has the name.
@@ -624,13 +624,13 @@ impl State {
     }
 
     fn trust_policy(&self, account: AccountId, text: Arc<str>) -> Result<Document, Refusal> {
-        let refusal = IdentityRefusal::TrustPolicyTooLong;
-        self.size_checked_document(account, text, Kind::Trust, limits::TRUST_POLICY_CHARS, refusal)
+        let rejection = IdentityRefusal::TrustPolicyTooLong;
+        self.size_checked_document(account, text, Kind::Trust, limits::TRUST_POLICY_CHARS, rejection)
     }
 
     fn managed_document(&self, account: AccountId, text: Arc<str>) -> Result<Document, Refusal> {
-        let refusal = IdentityRefusal::PolicyTooLong;
-        self.size_checked_document(account, text, Kind::Identity, limits::MANAGED_POLICY_CHARS, refusal)
+        let rejection = IdentityRefusal::PolicyTooLong;
+        self.size_checked_document(account, text, Kind::Identity, limits::MANAGED_POLICY_CHARS, rejection)
     }
 
     fn size_checked_document(
@@ -639,12 +639,12 @@ impl State {
         text: Arc<str>,
         kind: Kind,
         most: usize,
-        refusal: IdentityRefusal,
+        rejection: IdentityRefusal,
     ) -> Result<Document, Refusal> {
         if text.len() > limits::IAM_POLICY_BYTES {
-            return Err(refusal.into());
+            return Err(rejection.into());
         }
         let document = self.document(account, text, kind)?;
-        if document.chars() > most { Err(refusal.into()) } else { Ok(document) }
+        if document.chars() > most { Err(rejection.into()) } else { Ok(document) }
     }
 }

@@ -137,7 +137,7 @@ fn groups(terms: &GrantTerms) -> Vec<u64> {
         (Some(subset), None) => {
             let pairs = pairs(subset);
             add(Group::Subset(&pairs));
-            (0..pairs.len()).filter_map(|length| pairs.get(..length)).for_each(|begun| add(Group::Prefix(begun)));
+            (0..pairs.len()).filter_map(|length| pairs.get(..length)).for_each(|started| add(Group::Prefix(started)));
         }
     }
     groups
@@ -194,14 +194,14 @@ impl<'s> Search<'s, '_> {
         None
     }
 
-    /// Searches for a subset constraint that consists of `begun` followed by some of `pairs`.
-    fn find_subset<'c>(&self, begun: &mut Vec<Pair<'c>>, pairs: &[Pair<'c>]) -> Option<&'s Arc<Grant>> {
-        self.seek(Group::Prefix(begun).of(self.grantee), 0, 0)?;
+    /// Searches for a subset constraint that consists of `started` followed by some of `pairs`.
+    fn find_subset<'c>(&self, started: &mut Vec<Pair<'c>>, pairs: &[Pair<'c>]) -> Option<&'s Arc<Grant>> {
+        self.seek(Group::Prefix(started).of(self.grantee), 0, 0)?;
         for (place, pair) in pairs.iter().enumerate() {
-            begun.push(*pair);
+            started.push(*pair);
             let rest = pairs.get(place + 1..).unwrap_or_default();
-            let found = self.of(Group::Subset(begun)).or_else(|| self.find_subset(begun, rest));
-            begun.pop();
+            let found = self.of(Group::Subset(started)).or_else(|| self.find_subset(started, rest));
+            started.pop();
             if found.is_some() {
                 return found;
             }

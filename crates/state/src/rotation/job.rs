@@ -353,7 +353,7 @@ impl State {
                 self.put_job(job);
                 Ok(written(secret, None))
             }
-            Err(refusal) => Err(refusal),
+            Err(rejection) => Err(rejection),
         }
     }
 

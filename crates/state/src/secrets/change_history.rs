@@ -126,8 +126,8 @@ impl State {
         if self.cluster.is_none() {
             return Err(Refusal::Conflict);
         }
-        let begun = || Arc::new(History { id: command.id, since: index, forgotten_through: 0 });
-        self.changes.history.get_or_insert_with(begun);
+        let started = || Arc::new(History { id: command.id, since: index, forgotten_through: 0 });
+        self.changes.history.get_or_insert_with(started);
         Ok(Applied::HistoryBegun)
     }
 

@@ -28,11 +28,11 @@ pub(crate) fn evict_for_new_version(secret: &mut Secret, now: Timestamp, most: u
 }
 
 impl State {
-    /// Returns when a version that was rejected with `refused` will fit. Returns `None` if the error was not the
+    /// Returns when a version that was rejected with `rejected` will fit. Returns `None` if the error was not the
     /// version quota, or if so many versions are labelled that waiting cannot help.
-    pub fn next_version_allowed_at(&self, secret: &Secret, refused: &ApiError) -> Option<Timestamp> {
+    pub fn next_version_allowed_at(&self, secret: &Secret, rejected: &ApiError) -> Option<Timestamp> {
         let most = self.quota(Quota::VersionsPerSecret);
-        if *refused != version_quota(most) {
+        if *rejected != version_quota(most) {
             return None;
         }
         // This state may be slightly older than the one that rejected the write.

@@ -211,9 +211,9 @@ mod tests {
     fn equality_ignores_block_boundaries() {
         let mut cut: Versions = (0..30).map(entry).collect();
         cut.retain(|entry| entry.version.part % 3 == 0);
-        let made: Versions = (0..30).step_by(3).map(entry).collect();
+        let created: Versions = (0..30).step_by(3).map(entry).collect();
         // Versions compare by content.
-        assert!(cut == made && cut.blocks.len() != made.blocks.len());
-        assert!(made != (0..30).step_by(2).map(entry).collect());
+        assert!(cut == created && cut.blocks.len() != created.blocks.len());
+        assert!(created != (0..30).step_by(2).map(entry).collect());
     }
 }

@@ -23,9 +23,9 @@ pub(crate) type BoxedIter<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
 /// The result of checking a record. The error completes a sentence whose subject is the record.
 pub(crate) type Check = Result<(), &'static str>;
 
-/// Fails with `why` unless `holds` is true.
-pub(crate) const fn ensure(holds: bool, why: &'static str) -> Check {
-    if holds { Ok(()) } else { Err(why) }
+/// Fails with `reason` unless `holds` is true.
+pub(crate) const fn ensure(holds: bool, reason: &'static str) -> Check {
+    if holds { Ok(()) } else { Err(reason) }
 }
 
 /// A type in the `records!` list, which generates the implementation.

@@ -606,8 +606,8 @@ impl World {
                 old.pending_rotation().filter(|_| old.rotation.as_deref().is_some_and(|rotation| !rotation.enabled));
             assert_eq!(old.pending_rotation(), left);
             assert_eq!(new.pending_rotation(), left.or_else(|| Some(&command.token).filter(|_| command.immediately)));
-            let made = new.version(&command.token).filter(|_| command.immediately);
-            assert!(made.is_none_or(|entry| entry.version.value.is_none()));
+            let created = new.version(&command.token).filter(|_| command.immediately);
+            assert!(created.is_none_or(|entry| entry.version.value.is_none()));
             assert_eq!(new.version_with_label(&StagingLabel::Current), old.version_with_label(&StagingLabel::Current));
         }
         let configures = matches!(

@@ -193,11 +193,11 @@ impl RunningChecksum {
 
     /// Returns everything before the first chunk, and adds it to the checksum.
     fn preamble(&mut self, header: &BackupHeader, proof: &[u8]) -> Vec<u8> {
-        let mut front = [MAGIC.as_slice(), &VERSION.to_be_bytes()].concat();
-        self.add(&front);
-        front.extend(self.framed(&header.encode()));
-        front.extend(self.framed(proof));
-        front
+        let mut frontend = [MAGIC.as_slice(), &VERSION.to_be_bytes()].concat();
+        self.add(&frontend);
+        frontend.extend(self.framed(&header.encode()));
+        frontend.extend(self.framed(proof));
+        frontend
     }
 
     /// Returns the trailer, and adds all of it except the hash to the checksum.

@@ -266,8 +266,8 @@ impl<R: Read> Iterator for Rewrapped<R> {
     type Item = Result<Vec<u8>, BackupError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if let Some(front) = self.front.take() {
-            return Some(Ok(front));
+        if let Some(frontend) = self.front.take() {
+            return Some(Ok(frontend));
         }
         if self.has_ended {
             return None;

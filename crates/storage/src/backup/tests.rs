@@ -172,13 +172,13 @@ fn forged_header_is_rejected() {
     check(&with_new_trailer(content), &barrier).unwrap();
 
     let reader = BackupReader::begin(content).unwrap();
-    let (front, header) = (reader.preamble(), reader.header().clone());
-    assert!(content.starts_with(&front));
+    let (frontend, header) = (reader.preamble(), reader.header().clone());
+    assert!(content.starts_with(&frontend));
     let later = BackupHeader { at: AT.next(), ..header.clone() };
     let other = BackupHeader { founding: ClusterEpoch { epoch: 2, ..header.founding }, ..header };
     for forged in [later, other] {
         let forged = RunningChecksum::default().preamble(&forged, &reader.proof);
-        let forged = with_new_trailer(&[&forged, &content[front.len()..]].concat());
+        let forged = with_new_trailer(&[&forged, &content[frontend.len()..]].concat());
         finish(&forged).unwrap();
         assert!(matches!(check(&forged, &barrier), Err(BackupError::Proof(_))));
     }
@@ -188,11 +188,11 @@ fn forged_header_is_rejected() {
 fn chunks_from_another_backup_are_rejected() {
     let cluster = Cluster::new(50);
     let (one, other) = (cluster.backup(), cluster.backup());
-    let front = BackupReader::begin(&one[..]).unwrap().preamble().len();
-    let mixed = with_new_trailer(&[&one[..front], &other[front..other.len() - BACKUP_TRAILER_BYTES]].concat());
+    let frontend = BackupReader::begin(&one[..]).unwrap().preamble().len();
+    let mixed = with_new_trailer(&[&one[..frontend], &other[frontend..other.len() - BACKUP_TRAILER_BYTES]].concat());
     finish(&mixed).unwrap();
-    let refused = check(&mixed, &cluster.opened(&one)).unwrap_err();
-    assert!(matches!(refused, BackupError::Content(crate::SnapshotError::WrongSnapshot)), "{refused}");
+    let rejected = check(&mixed, &cluster.opened(&one)).unwrap_err();
+    assert!(matches!(rejected, BackupError::Content(crate::SnapshotError::WrongSnapshot)), "{rejected}");
 }
 
 #[test]
@@ -213,21 +213,21 @@ fn rewrap_requires_keyring_with_all_terms() {
     let backup = cluster.backup();
     let rewrapped = |keyring: &Keyring| {
         let mut rewrapped = BackupReader::begin(&backup[..]).unwrap().rewrapped(keyring.clone())?;
-        let made = rewrapped.by_ref().collect::<Result<Vec<_>, _>>()?.concat();
-        assert_eq!(rewrapped.written(), Some(finish(&made)?));
-        Ok::<_, BackupError>(made)
+        let created = rewrapped.by_ref().collect::<Result<Vec<_>, _>>()?.concat();
+        assert_eq!(rewrapped.written(), Some(finish(&created)?));
+        Ok::<_, BackupError>(created)
     };
     let keyfile = Keyfile::create(cluster.directory.path().join("new")).unwrap();
     let old = ProviderName::of(&cluster.keyfile);
     cluster.keyring.add_term(&cluster.unsealed.root, AT).unwrap();
     cluster.keyring.add_provider(&cluster.unsealed.root, &keyfile, AT).unwrap();
     cluster.keyring.remove_provider(&old).unwrap();
-    let made = rewrapped(&cluster.keyring).unwrap();
-    let reader = BackupReader::begin(&made[..]).unwrap();
+    let created = rewrapped(&cluster.keyring).unwrap();
+    let reader = BackupReader::begin(&created[..]).unwrap();
     assert!(reader.header().keyring.unseal(&[&cluster.keyfile]).is_err());
     let barrier = Arc::new(reader.header().keyring.unseal(&[&keyfile]).unwrap().barrier);
     reader.ensure_sealed_by(&barrier).unwrap();
-    check(&made, &barrier).unwrap();
+    check(&created, &barrier).unwrap();
 
     cluster.keyring.retire_terms_before(2);
     assert!(matches!(rewrapped(&cluster.keyring), Err(BackupError::Retired(1))));
@@ -256,8 +256,8 @@ fn wrong_magic_and_newer_version_are_reported() {
 
     let header = BackupReader::begin(&backup[..]).unwrap().header().clone();
     let above = BackupHeader { level: Level::NEWEST.next(), ..header };
-    let refused = finish(&RunningChecksum::default().preamble(&above, b"proof")).unwrap_err();
-    assert!(refused.to_string().starts_with("this data has level "), "{refused}");
+    let rejected = finish(&RunningChecksum::default().preamble(&above, b"proof")).unwrap_err();
+    assert!(rejected.to_string().starts_with("this data has level "), "{rejected}");
 }
 
 #[test]

@@ -68,8 +68,8 @@ impl Iterator for BackupWriter {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
-        if let Some(front) = self.front.take() {
-            return Some(front);
+        if let Some(frontend) = self.front.take() {
+            return Some(frontend);
         }
         if let Some(chunk) = self.chunks.as_mut()?.next() {
             return Some(self.tally.framed(&chunk));

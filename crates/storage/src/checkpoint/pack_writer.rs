@@ -149,8 +149,8 @@ mod tests {
             let mut writer = writer();
             writer.push(key(RecordKind::Secret, first), Some(&record(1))).unwrap();
             writer.push(key(RecordKind::Version, 0), None).unwrap();
-            let refused = writer.push(key(RecordKind::Secret, second), None).err();
-            assert!(matches!(refused, Some(StateStoreError::OutOfOrder(key)) if key.id == second), "{refused:?}");
+            let rejected = writer.push(key(RecordKind::Secret, second), None).err();
+            assert!(matches!(rejected, Some(StateStoreError::OutOfOrder(key)) if key.id == second), "{rejected:?}");
         }
     }
 }

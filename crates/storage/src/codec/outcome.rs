@@ -17,8 +17,8 @@ pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
 
 /// Decodes the leader's response to a forwarded proposal.
 pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, DecodeError> {
-    let answer: pb::Answer = decode_versioned(Bytes::copy_from_slice(bytes))?;
-    InSchema::from_schema(answer.outcome, "Answer.outcome")
+    let response: pb::Answer = decode_versioned(Bytes::copy_from_slice(bytes))?;
+    InSchema::from_schema(response.outcome, "Answer.outcome")
 }
 
 impl InSchema<Option<pb::Outcome>> for Outcome {
@@ -39,7 +39,7 @@ impl InSchema<Option<pb::Outcome>> for Outcome {
     }
 
     fn from_schema(form: Option<pb::Outcome>, field: Field) -> Result<Self, DecodeError> {
-        let refusal = match required("Outcome.kind", required(field, form)?.kind)? {
+        let rejection = match required("Outcome.kind", required(field, form)?.kind)? {
             Kind::Conflict(pb::Conflict {}) => Refusal::Conflict,
             Kind::Forgotten(pb::Forgotten {}) => Refusal::Forgotten,
             Kind::ApiError(error) => {
@@ -52,6 +52,6 @@ impl InSchema<Option<pb::Outcome>> for Outcome {
             }
             applied => return InSchema::from_schema(Some(applied), "Outcome.kind").map(Ok),
         };
-        Ok(Err(refusal))
+        Ok(Err(rejection))
     }
 }

@@ -529,8 +529,8 @@ pub(crate) fn outcome() -> impl Strategy<Value = Outcome> {
         (key_id(), grant_id()).prop_map(|(key, grant)| Ok(Applied::Granted { key, grant })),
         any::<u64>().prop_map(|count| Ok(Applied::Rewrapped { count })),
         any::<u64>().prop_map(|revision| Ok(Applied::KeyringSet { revision })),
-        proptest::sample::select(KeyRefusal::ALL).prop_map(|refusal| Err(Refusal::Key(refusal))),
-        proptest::sample::select(IdentityRefusal::ALL).prop_map(|refusal| Err(Refusal::Identity(refusal))),
+        proptest::sample::select(KeyRefusal::ALL).prop_map(|rejection| Err(Refusal::Key(rejection))),
+        proptest::sample::select(IdentityRefusal::ALL).prop_map(|rejection| Err(Refusal::Identity(rejection))),
         (timestamp(), option::of(any::<u32>()))
             .prop_map(|(at, version)| Ok(Applied::Identity(IdentityApplied { at, version }))),
     ];

@@ -91,11 +91,11 @@ pub(super) fn job_in_progress() -> RotationJob {
 
 pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
     let key = |kind, id| RecordKey { kind, id, part: 0 };
-    let under_way = job_in_progress();
-    let ended = RotationJob { ended: Some((at(6), RotationResult::Failed)), ..under_way.clone() };
+    let in_flight = job_in_progress();
+    let ended = RotationJob { ended: Some((at(6), RotationResult::Failed)), ..in_flight.clone() };
     vec![
         ("rotator", key(RecordKind::Rotator, 30), rotator(None)),
-        ("rotation-under-way", key(RecordKind::RotationJob, 9), Record::RotationJob(Arc::new(under_way))),
+        ("rotation-under-way", key(RecordKind::RotationJob, 9), Record::RotationJob(Arc::new(in_flight))),
         ("rotation-ended", key(RecordKind::RotationJob, 9), Record::RotationJob(Arc::new(ended))),
     ]
 }

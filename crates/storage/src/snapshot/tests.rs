@@ -89,14 +89,14 @@ fn dropped_swapped_and_repeated_chunks_are_rejected() {
     for at in 0..chunks.len() {
         let mut dropped = chunks.clone();
         dropped.remove(at);
-        let refused = receive(&barrier, &dropped).unwrap_err();
+        let rejected = receive(&barrier, &dropped).unwrap_err();
         let is_last = at + 1 == chunks.len();
         let fits = if is_last {
-            matches!(refused, SnapshotError::Incomplete(_))
+            matches!(rejected, SnapshotError::Incomplete(_))
         } else {
-            matches!(refused, SnapshotError::OutOfOrder { .. })
+            matches!(rejected, SnapshotError::OutOfOrder { .. })
         };
-        assert!(fits, "without chunk {at}: {refused}");
+        assert!(fits, "without chunk {at}: {rejected}");
 
         let mut repeated = chunks.clone();
         repeated.insert(at, chunks[at].clone());
@@ -115,8 +115,8 @@ fn renumbered_chunk_is_rejected() {
     for number in [1_usize, 2] {
         chunks[number][17..25].copy_from_slice(&(number as u64).to_be_bytes());
     }
-    let refused = receive(&barrier, &chunks).unwrap_err();
-    assert!(matches!(refused, SnapshotError::Open { chunk: 1, .. }), "{refused}");
+    let rejected = receive(&barrier, &chunks).unwrap_err();
+    assert!(matches!(rejected, SnapshotError::Open { chunk: 1, .. }), "{rejected}");
 }
 
 #[test]
@@ -170,8 +170,8 @@ fn oversized_or_newer_chunks_are_rejected() {
 #[test]
 fn snapshot_of_another_cluster_is_rejected() {
     let other = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
-    let refused = receive(&barrier(), &send(&other, &history(1))).unwrap_err();
-    assert!(matches!(refused, SnapshotError::Open { chunk: 0, .. }), "{refused}");
+    let rejected = receive(&barrier(), &send(&other, &history(1))).unwrap_err();
+    assert!(matches!(rejected, SnapshotError::Open { chunk: 0, .. }), "{rejected}");
 }
 
 #[test]
@@ -182,8 +182,8 @@ fn unsupported_level_is_reported_first() {
     header.level = Level::NEWEST.next().0;
     // Simulate a newer format for the rest of the header.
     header.cluster = Bytes::new();
-    let refused = receive(&barrier, &seal(&barrier, frames)).unwrap_err();
-    assert!(matches!(refused, SnapshotError::Level(_)), "{refused}");
+    let rejected = receive(&barrier, &seal(&barrier, frames)).unwrap_err();
+    assert!(matches!(rejected, SnapshotError::Level(_)), "{rejected}");
 
     let directory = tempfile::tempdir().unwrap();
     let mut old =
@@ -191,8 +191,8 @@ fn unsupported_level_is_reported_first() {
     let mut frames = unseal(&barrier, &send(&barrier, &history(50)));
     let Kind::Header(header) = &mut frames[0] else { panic!("no header") };
     header.level = 2;
-    let refused = old.push(&seal(&barrier, frames)[0]).unwrap_err().to_string();
-    assert!(refused.starts_with("this data has level 2: conclave "), "{refused}");
+    let rejected = old.push(&seal(&barrier, frames)[0]).unwrap_err().to_string();
+    assert!(rejected.starts_with("this data has level 2: conclave "), "{rejected}");
 }
 
 #[test]

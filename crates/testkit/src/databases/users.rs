@@ -215,9 +215,9 @@ impl DatabaseServer {
             login.source(ADMIN.to_owned()).build()
         });
         let client = mongodb::Client::with_options(options)?;
-        let answer = client.database(ADMIN).run_command(command).await;
+        let response = client.database(ADMIN).run_command(command).await;
         client.shutdown().await;
-        answer
+        response
     }
 }
 

@@ -143,10 +143,10 @@ fn non_linearizable_histories_fail() {
 
 #[test]
 fn unrelated_rejection_has_no_effect() {
-    let refused = Outcome::Refused("ServiceUnavailable".into());
-    let history = [create(0, 1, "a", Done), put(2, 3, "b", refused.clone()), got(4, 5, "a")];
+    let rejected = Outcome::Refused("ServiceUnavailable".into());
+    let history = [create(0, 1, "a", Done), put(2, 3, "b", rejected.clone()), got(4, 5, "a")];
     assert_eq!(decide(&history), Verdict::Linearizable);
-    let history = [create(0, 1, "a", Done), put(2, 3, "b", refused), got(4, 5, "b")];
+    let history = [create(0, 1, "a", Done), put(2, 3, "b", rejected), got(4, 5, "b")];
     assert_eq!(decide(&history), Verdict::Violated, "it said that nothing was changed");
 }
 

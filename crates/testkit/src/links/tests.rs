@@ -108,12 +108,12 @@ async fn connection_dialled_during_cut_fails() {
     let links = echo_links().await;
     for (from, to) in [(1, 2), (2, 1)] {
         links.cut(from, to);
-        let mut begun = dial(&links, 1, 2).await;
-        begun.write_all(b"x").await.unwrap();
-        assert!(is_silent(&mut begun).await);
+        let mut started = dial(&links, 1, 2).await;
+        started.write_all(b"x").await.unwrap();
+        assert!(is_silent(&mut started).await);
         links.heal(from, to);
         // The connection is closed so that the node dials again, and none of its data has arrived.
-        assert!(!matches!(timeout(WAIT_TIMEOUT, begun.read(&mut [0])).await.unwrap(), Ok(1..)));
+        assert!(!matches!(timeout(WAIT_TIMEOUT, started.read(&mut [0])).await.unwrap(), Ok(1..)));
         assert!(works(&links, 1, 2).await);
     }
 }

@@ -61,7 +61,7 @@ fn release() -> Result<PathBuf> {
 }
 
 fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
-    let folder = match chosen {
+    let dir = match chosen {
         Some(chosen) => absolute(chosen)?,
         None => {
             let usual = target()?.join("dist");
@@ -71,8 +71,8 @@ fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
             usual
         }
     };
-    fs::create_dir(&folder).with_context(|| format!("cannot create the directory {}", folder.display()))?;
-    Ok(folder)
+    fs::create_dir(&dir).with_context(|| format!("cannot create the directory {}", dir.display()))?;
+    Ok(dir)
 }
 
 /// Splits the debug symbols from a binary. Backtraces find them in a file next to it.

@@ -120,8 +120,8 @@ impl<'a> Checks<'a> {
         let mut used = BTreeSet::new();
         let model = self.model;
         names(&body, "", &mut used);
-        let answer = match answered {
-            CallResult::Success(answer) => answer,
+        let response = match answered {
+            CallResult::Success(response) => response,
             CallResult::Rejected { code, message } => {
                 self.report_finding(format!("{operation} {body} is refused: {code} {message}"));
                 return Value::Null;
@@ -130,17 +130,17 @@ impl<'a> Checks<'a> {
         let mut wrong = Vec::new();
         let shape = model.response(operation);
         if shape.is_null() {
-            if answer != Value::Null && answer != json!({}) {
-                wrong.push(format!("answers {answer}, and the model has no answer"));
+            if response != Value::Null && response != json!({}) {
+                wrong.push(format!("answers {response}, and the model has no answer"));
             }
         } else {
-            validate_shape(model, shape, &answer, "", &mut wrong);
+            validate_shape(model, shape, &response, "", &mut wrong);
         }
         wrong.into_iter().for_each(|wrong| self.report_finding(format!("{operation}: {wrong}")));
         let seen = self.seen.entry(operation.to_owned()).or_default();
         seen.used.extend(used);
-        names(&answer, "", &mut seen.shown);
-        answer
+        names(&response, "", &mut seen.shown);
+        response
     }
 
     /// Reports fields that are neither exercised nor listed, and fields that are listed unnecessarily.
@@ -220,14 +220,14 @@ impl<'a> Checks<'a> {
                 self.tables.exceptions.iter().find(|(listed, bound, _)| *listed == at && *bound == case.bound);
             if case.fails.is_empty() {
                 let answered = self.call(operation, &body).await;
-                let refused = match answered {
+                let rejected = match answered {
                     CallResult::Rejected { code, message } => {
                         let about = code == "ValidationException" && message.contains(&format!("at '{path}'"));
                         (about || code == "SerializationException").then_some(message)
                     }
                     CallResult::Success(_) => None,
                 };
-                match (refused, exception) {
+                match (rejected, exception) {
                     (Some(message), None) => {
                         self.report_finding(format!("{at}: a value at its {} is refused: {message}", case.bound));
                     }
@@ -301,14 +301,14 @@ impl<'a> Checks<'a> {
         self.calls += 1;
         let request = self.client.request(operation, &body.to_string());
         let request = self.client.sign(request, std::time::SystemTime::now()).unwrap();
-        let answer = self.connection.send(request).await.unwrap();
-        let json = answer.json().unwrap();
-        if answer.status == StatusCode::OK {
+        let response = self.connection.send(request).await.unwrap();
+        let json = response.json().unwrap();
+        if response.status == StatusCode::OK {
             return CallResult::Success(json);
         }
-        let code = answer.error_code();
-        if answer.status != StatusCode::BAD_REQUEST {
-            self.report_finding(format!("{operation} {body}: {} {code}", answer.status));
+        let code = response.error_code();
+        if response.status != StatusCode::BAD_REQUEST {
+            self.report_finding(format!("{operation} {body}: {} {code}", response.status));
         }
         let modelled = self.model.is_modelled(&code);
         let beyond = self.tables.beyond.iter().any(|(of, error, _)| *of == operation && *error == code);

@@ -33,11 +33,11 @@ async fn create(checks: &mut Checks<'_>) -> Value {
         "Description": "one of a few", "KeyUsage": "ENCRYPT_DECRYPT", "KeySpec": ALGORITHM, "Origin": "AWS_KMS",
         "Tags": [{"TagKey": "team", "TagValue": "blue"}], "MultiRegion": false,
     });
-    let made = checks.call_ok("CreateKey", wanted).await["KeyMetadata"].clone();
+    let created = checks.call_ok("CreateKey", wanted).await["KeyMetadata"].clone();
     checks.call_ok("CreateKey", json!({"CustomerMasterKeySpec": ALGORITHM})).await;
-    let described = json!({"KeyId": text(&made, "KeyId"), "GrantTokens": ["any"]});
+    let described = json!({"KeyId": text(&created, "KeyId"), "GrantTokens": ["any"]});
     checks.call_ok("DescribeKey", described).await;
-    made
+    created
 }
 
 async fn aliases(checks: &mut Checks<'_>, key: &str) {
@@ -102,21 +102,21 @@ async fn policies(checks: &mut Checks<'_>, key: &str) {
 }
 
 async fn grants(checks: &mut Checks<'_>, key: &str, root: &str) {
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for (name, constraint) in [("one", "EncryptionContextSubset"), ("two", "EncryptionContextEquals")] {
         let wanted = json!({
             "KeyId": key, "GranteePrincipal": root, "RetiringPrincipal": root, "Operations": ["Decrypt", "Encrypt"],
             "Constraints": {constraint: {"app": "model"}}, "GrantTokens": ["any"], "Name": name, "DryRun": false,
         });
-        made.push(checks.call_ok("CreateGrant", wanted).await);
+        created.push(checks.call_ok("CreateGrant", wanted).await);
     }
     pages(checks, "ListGrants", json!({"KeyId": key, "Limit": 1})).await;
-    let one = json!({"KeyId": key, "GrantId": made[0]["GrantId"], "GranteePrincipal": root});
+    let one = json!({"KeyId": key, "GrantId": created[0]["GrantId"], "GranteePrincipal": root});
     checks.call_ok("ListGrants", one).await;
     pages(checks, "ListRetirableGrants", json!({"RetiringPrincipal": root, "Limit": 1})).await;
-    let revoked = json!({"KeyId": key, "GrantId": made[0]["GrantId"], "DryRun": false});
+    let revoked = json!({"KeyId": key, "GrantId": created[0]["GrantId"], "DryRun": false});
     checks.call_ok("RevokeGrant", revoked).await;
-    checks.call_ok("RetireGrant", json!({"GrantToken": made[1]["GrantToken"], "DryRun": false})).await;
+    checks.call_ok("RetireGrant", json!({"GrantToken": created[1]["GrantToken"], "DryRun": false})).await;
     let third = json!({"KeyId": key, "GranteePrincipal": root, "Operations": ["Decrypt"], "RetiringPrincipal": root});
     let third = checks.call_ok("CreateGrant", third).await;
     let described = checks.call_ok("DescribeKey", json!({ "KeyId": key })).await;
@@ -158,6 +158,6 @@ async fn pages(checks: &mut Checks<'_>, operation: &str, mut body: Value) {
     checks.call_ok(operation, body).await;
 }
 
-fn text(answer: &Value, member: &str) -> String {
-    answer[member].as_str().unwrap_or_default().to_owned()
+fn text(response: &Value, member: &str) -> String {
+    response[member].as_str().unwrap_or_default().to_owned()
 }

@@ -120,13 +120,13 @@ fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
         let places = model.field_paths(model.request(operation));
         places.iter().map(FieldPath::name).collect::<Vec<_>>()
     };
-    let answers = |operation: &&str| response_field_names(model, operation).into_iter().collect();
+    let responses = |operation: &&str| response_field_names(model, operation).into_iter().collect();
     type Reasons = &'static [(&'static str, &'static str)];
     type Members<'a> = &'a (dyn Fn(&&str) -> Vec<String> + 'a);
     let lists: [(&str, Reasons, Members<'_>); 3] = [
         ("IGNORED", tables.ignored, &requests),
         ("NOT_USED", tables.not_used, &requests),
-        ("NOT_SHOWN", tables.not_shown, &answers),
+        ("NOT_SHOWN", tables.not_shown, &responses),
     ];
     for (list, lines, members) in lists {
         for line in lines {
@@ -158,8 +158,8 @@ fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
 /// Returns the tests that the error table names but that no source file defines.
 fn missing_tests(tables: &Tables) -> Vec<String> {
     let mut sources = String::new();
-    for folder in ["crates", "tests"] {
-        read_sources(&source_root().join(folder), &mut sources);
+    for dir in ["crates", "tests"] {
+        read_sources(&source_root().join(dir), &mut sources);
     }
     let named = tables.errors.iter().filter_map(|(operation, error, how)| match how {
         ErrorTest::Test(test) => Some((operation, error, *test)),
@@ -169,8 +169,8 @@ fn missing_tests(tables: &Tables) -> Vec<String> {
     missing.map(|(operation, error, test)| format!("ERRORS, {operation} {error}: no test is named {test}")).collect()
 }
 
-fn read_sources(folder: &Path, sources: &mut String) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn read_sources(dir: &Path, sources: &mut String) {
+    for entry in fs::read_dir(dir).unwrap() {
         let entry = entry.unwrap();
         if entry.file_type().unwrap().is_dir() {
             read_sources(&entry.path(), sources);

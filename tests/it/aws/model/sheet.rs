@@ -32,10 +32,10 @@ pub(super) fn render(model: &Model, tables: &Tables, seen: &BTreeMap<String, Cov
                         let ignored = reason(tables.ignored, operation, name);
                         ignored.or_else(|| reason(tables.not_used, operation, name))
                     });
-                let answer = displayed_fields(response_field_names(model, operation), |name| {
+                let response = displayed_fields(response_field_names(model, operation), |name| {
                     reason(tables.not_shown, operation, name)
                 });
-                let cells = [reasons.cell(request), reasons.cell(answer), reasons.cell(errors)];
+                let cells = [reasons.cell(request), reasons.cell(response), reasons.cell(errors)];
                 format!("| `{operation}` | {} |\n", cells.join(" | "))
             }
             None => {

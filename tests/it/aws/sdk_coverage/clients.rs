@@ -77,10 +77,10 @@ fn call_over_dialog(
     region: &str,
     body: &Value,
 ) -> Result<Value, ErrorResponse> {
-    let answer = dialog.call(&json!({"operation": operation, "region": region, "input": body})).unwrap();
-    match answer.get("output") {
+    let response = dialog.call(&json!({"operation": operation, "region": region, "input": body})).unwrap();
+    match response.get("output") {
         Some(output) => Ok(output.clone()),
-        None => Err(ErrorResponse { code: text(&answer["code"]), message: text(&answer["message"]) }),
+        None => Err(ErrorResponse { code: text(&response["code"]), message: text(&response["message"]) }),
     }
 }
 

@@ -93,14 +93,14 @@ impl Scenario<'_> {
 
     fn call_ok_in(&mut self, region: &str, operation: &'static str, body: Value) -> Value {
         self.called.insert(operation);
-        let answer = self.client.call(operation, region, &body);
-        answer.unwrap_or_else(|refused| panic!("{operation} {body}: {refused:?}"))
+        let response = self.client.call(operation, region, &body);
+        response.unwrap_or_else(|rejected| panic!("{operation} {body}: {rejected:?}"))
     }
 
     fn expect_error(&mut self, operation: &'static str, body: Value, codes: &[&str], text: &str) {
         self.called.insert(operation);
         match self.client.call(operation, HOME, &body) {
-            Ok(answer) => panic!("{operation} {body} is done, not refused with {codes:?}: {answer}"),
+            Ok(response) => panic!("{operation} {body} is done, not refused with {codes:?}: {response}"),
             Err(ErrorResponse { code, message }) => {
                 assert!(codes.contains(&code.as_str()), "{operation} {body}: {code} {message}, not {codes:?}");
                 assert!(message.contains(text), "{operation} {body}: {message:?} lacks {text:?}");

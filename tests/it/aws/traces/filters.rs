@@ -98,8 +98,8 @@ pub(super) async fn play(side: &mut Transport) -> Vec<String> {
         given.push(json!({"Key": "name", "Values": [prefix]}));
         let body = json!({"Filters": given}).to_string();
         for (operation, entries) in [("ListSecrets", "SecretList"), ("BatchGetSecretValue", "SecretValues")] {
-            let answer = side.send_raw(operation, &body).await.unwrap().0.unwrap();
-            let names = answer[entries].as_array().unwrap().iter().map(|entry| entry["Name"].as_str().unwrap());
+            let response = side.send_raw(operation, &body).await.unwrap().0.unwrap();
+            let names = response[entries].as_array().unwrap().iter().map(|entry| entry["Name"].as_str().unwrap());
             let names: Vec<&str> = names.map(|name| name.strip_prefix(&prefix).unwrap()).collect();
             if names != *expected {
                 wrong.push(format!("{operation} over {}, {filters:?}: {names:?}, not {expected:?}", side.name()));

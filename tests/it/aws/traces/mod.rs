@@ -79,28 +79,28 @@ impl Transport {
 /// Sends an AWS JSON request, and checks the properties that every AWS response must have.
 async fn send_json(client: &SignedClient, operation: &str, body: &str) -> Result<RawResponse, String> {
     let request = client.sign(client.request(operation, body), SystemTime::now()).unwrap();
-    let answer = client.send(request).await.unwrap();
-    let header = |name: &str| answer.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let demand = |holds: bool, what: &str| if holds { Ok(()) } else { Err(format!("{what}: {answer:?}")) };
+    let response = client.send(request).await.unwrap();
+    let header = |name: &str| response.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let demand = |holds: bool, what: &str| if holds { Ok(()) } else { Err(format!("{what}: {response:?}")) };
     demand(Uuid::parse_str(header("x-amzn-requestid")).is_ok(), "no request id that is a UUID")?;
     demand(header("content-type") == "application/x-amz-json-1.1", "another content type")?;
-    demand(answer.headers.contains_key("date"), "no date")?;
-    demand(!answer.body.contains("null"), "a member without a value is not left out")?;
-    let json = answer.json().map_err(|error| error.to_string())?;
-    if answer.status.is_success() {
-        demand(answer.status == 200, "another status")?;
-        demand(!answer.headers.contains_key("x-amzn-errortype"), "an error type with a success")?;
-        return Ok((Ok(json), Some(answer.body)));
+    demand(response.headers.contains_key("date"), "no date")?;
+    demand(!response.body.contains("null"), "a member without a value is not left out")?;
+    let json = response.json().map_err(|error| error.to_string())?;
+    if response.status.is_success() {
+        demand(response.status == 200, "another status")?;
+        demand(!response.headers.contains_key("x-amzn-errortype"), "an error type with a success")?;
+        return Ok((Ok(json), Some(response.body)));
     }
-    demand(answer.status == 400, "another status")?;
-    let code = answer.error_code();
+    demand(response.status == 400, "another status")?;
+    let code = response.error_code();
     demand(header("x-amzn-errortype") == code, "another code in the header")?;
     let spelling = if FRAMEWORK.contains(&code.as_str()) { "message" } else { "Message" };
     let message = json[spelling].as_str().unwrap_or_default().to_owned();
     // The body must match exactly: two fields, in this order.
     let exact = format!("{{\"__type\":\"{code}\",\"{spelling}\":{}}}", Value::from(message.as_str()));
-    demand(answer.body == exact, &format!("the body is not {exact}"))?;
-    Ok((Err(ErrorResponse { code, message }), Some(answer.body)))
+    demand(response.body == exact, &format!("the body is not {exact}"))?;
+    Ok((Err(ErrorResponse { code, message }), Some(response.body)))
 }
 
 /// Error codes from AWS's frontend framework, which uses a lowercase `message` key.
@@ -187,25 +187,25 @@ fn is_exact(expected: &Value) -> bool {
 }
 
 /// Compares a response with a pattern. String lists are unordered. With `whole`, extra fields are not allowed.
-fn match_response(place: &str, expected: &Value, answer: &Value, whole: bool) -> Result<(), String> {
-    let differs = || Err(format!("{place:?} is {answer}, not {expected}"));
-    match (expected, answer) {
-        (Value::String(sign), answer) if sign == "*" => {
-            if answer.is_null() {
+fn match_response(place: &str, expected: &Value, response: &Value, whole: bool) -> Result<(), String> {
+    let differs = || Err(format!("{place:?} is {response}, not {expected}"));
+    match (expected, response) {
+        (Value::String(sign), response) if sign == "*" => {
+            if response.is_null() {
                 differs()
             } else {
                 Ok(())
             }
         }
-        (Value::String(sign), answer) if sign == "*day" => {
-            match answer.as_f64().is_some_and(|seconds| seconds > 0.0 && seconds % 86_400.0 == 0.0) {
+        (Value::String(sign), response) if sign == "*day" => {
+            match response.as_f64().is_some_and(|seconds| seconds > 0.0 && seconds % 86_400.0 == 0.0) {
                 true => Ok(()),
                 false => differs(),
             }
         }
         (Value::Object(expected), Value::Object(given)) => {
             if let Some(other) = given.keys().find(|name| whole && !expected.contains_key(*name)) {
-                return Err(format!("{place:?} has {other}: {answer}"));
+                return Err(format!("{place:?} has {other}: {response}"));
             }
             for (name, member) in expected {
                 match_response(&format!("{place}.{name}"), member, given.get(name).unwrap_or(&Value::Null), whole)?;
@@ -223,7 +223,7 @@ fn match_response(place: &str, expected: &Value, answer: &Value, whole: bool) ->
             }
             Ok(())
         }
-        (expected, answer) if expected == answer => Ok(()),
+        (expected, response) if expected == response => Ok(()),
         _ => differs(),
     }
 }

@@ -27,8 +27,8 @@ pub(super) enum Expected {
     Code(&'static str),
 }
 
-pub(super) const fn returns(operation: &'static str, request: &'static str, answer: &'static str) -> Step {
-    Step { operation, request, expected: Expected::Exact(answer) }
+pub(super) const fn returns(operation: &'static str, request: &'static str, response: &'static str) -> Step {
+    Step { operation, request, expected: Expected::Exact(response) }
 }
 
 pub(super) const fn returns_subset(operation: &'static str, request: &'static str, part: &'static str) -> Step {

@@ -37,8 +37,8 @@ impl Site<'_> {
     /// Runs the manual's commands under `headings` in one shell.
     fn follow(&self, headings: &[&str]) {
         let provision = self.cluster.provision();
-        let folders = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap());
-        let [conclave, python] = folders.map(Path::display);
+        let dirs = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap());
+        let [conclave, python] = dirs.map(Path::display);
         let path = format!("{conclave}:{python}:{}:/usr/bin:/bin", self.programs.display());
         let bash = self.cluster.program("/bin/bash").in_directory(self.cluster.dir());
         let bash = bash.envs([("PATH", path)]).envs([("KUBECONFIG", self.kubectl.config())]);
@@ -60,8 +60,8 @@ impl Site<'_> {
         let node = self.cluster.signed(self.cluster.ids().unwrap()[0]).unwrap();
         let (role, session) = (self.role(role), "pod");
         let parameters = [("RoleArn", role.as_str()), ("RoleSessionName", session), ("WebIdentityToken", token)];
-        let answer = node.sts("AssumeRoleWithWebIdentity", &parameters).await.unwrap();
-        if answer.status.is_success() { String::new() } else { answer.element("Code").unwrap().to_owned() }
+        let response = node.sts("AssumeRoleWithWebIdentity", &parameters).await.unwrap();
+        if response.status.is_success() { String::new() } else { response.element("Code").unwrap().to_owned() }
     }
 }
 
@@ -154,8 +154,8 @@ async fn by_grpc(site: &Site<'_>) -> String {
         policy: None,
         duration_seconds: None,
     };
-    let begun = SessionsClient::new(channel).assume_role_with_web_identity(request).await.unwrap().into_inner();
-    let session = begun.credentials.as_ref().unwrap();
+    let started = SessionsClient::new(channel).assume_role_with_web_identity(request).await.unwrap().into_inner();
+    let session = started.credentials.as_ref().unwrap();
     let client = Client::builder().endpoints([node]).ca_pem(ca);
     let client = client.access_key(
         session.access_key_id.clone(),

@@ -210,8 +210,8 @@ impl Client {
         self.learn(key, &request, &outcome);
         self.is_doubtful |= outcome == Outcome::Unknown;
         let is_definite = !matches!(outcome, Outcome::Unknown | Outcome::Refused(_));
-        if is_definite && let Some(answers) = self.shared.answers.get(&self.node) {
-            answers.fetch_add(1, Ordering::Relaxed);
+        if is_definite && let Some(responses) = self.shared.answers.get(&self.node) {
+            responses.fetch_add(1, Ordering::Relaxed);
         }
         is_definite
     }
@@ -237,18 +237,18 @@ impl Client {
     }
 
     async fn attempt(&mut self, key: &str, request: &Request) -> Outcome {
-        let answer = match &mut self.front {
+        let response = match &mut self.front {
             Transport::Grpc(client) => tokio::time::timeout(ATTEMPT_TIMEOUT, over_grpc(client, key, request)).await,
             Transport::Aws { client, connection } => {
-                let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, over_aws(client, connection, key, request)).await;
-                if !matches!(answer, Ok(AttemptResult::Done(_) | AttemptResult::Rejected { .. })) {
+                let response = tokio::time::timeout(ATTEMPT_TIMEOUT, over_aws(client, connection, key, request)).await;
+                if !matches!(response, Ok(AttemptResult::Done(_) | AttemptResult::Rejected { .. })) {
                     // Drop the connection, because a late response to the abandoned request could still arrive on it.
                     *connection = None;
                 }
-                answer
+                response
             }
         };
-        match answer {
+        match response {
             Ok(AttemptResult::Done(None)) if *request != Request::Get => Outcome::Done,
             Ok(AttemptResult::Done(Some((version, value)))) if value == value_of(&version) => Outcome::Found(version),
             Ok(AttemptResult::Done(found)) => Outcome::Found(format!("{found:?}, which nobody wrote")),
@@ -316,9 +316,9 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, key: &str, request: &Req
             client.update_secret_version_stage(swap).await.map(|_| None)
         }
         Request::Delete => client.delete_secret(requests::force_delete(key)).await.map(|_| None),
-        Request::Get => client.get_secret_value(requests::secret_value(key, None)).await.map(|answer| {
-            let answer = answer.get_ref();
-            Some((answer.version_id.clone(), answer.secret_string.clone().unwrap_or_default()))
+        Request::Get => client.get_secret_value(requests::secret_value(key, None)).await.map(|response| {
+            let response = response.get_ref();
+            Some((response.version_id.clone(), response.secret_string.clone().unwrap_or_default()))
         }),
     };
     match result.map_err(|status| classify_failure(&status)) {
@@ -372,6 +372,6 @@ async fn send_signed(
     if connection.is_none() {
         *connection = Some(client.connect().await?);
     }
-    let answer = connection.as_mut().context("there is a connection")?.send(request).await?;
-    Ok((answer.status.as_u16(), answer.json()?, answer.error_code()))
+    let response = connection.as_mut().context("there is a connection")?.send(request).await?;
+    Ok((response.status.as_u16(), response.json()?, response.error_code()))
 }

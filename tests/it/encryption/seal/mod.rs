@@ -85,11 +85,11 @@ pub(crate) fn restart(cluster: &Cluster, ids: &[u64]) {
 pub(crate) async fn assert_readable(cluster: &Cluster, id: u64) {
     let signed = cluster.signed(id).unwrap();
     until_async(&format!("node {id} to serve"), WAIT_TIMEOUT, async || {
-        let Ok(answer) = signed.call("GetSecretValue", &json!({ "SecretId": NAME })).await else { return Ok(None) };
-        if answer.status != StatusCode::OK {
+        let Ok(response) = signed.call("GetSecretValue", &json!({ "SecretId": NAME })).await else { return Ok(None) };
+        if response.status != StatusCode::OK {
             return Ok(None);
         }
-        assert_eq!(answer.json()?["SecretString"], VALUE);
+        assert_eq!(response.json()?["SecretString"], VALUE);
         Ok(Some(()))
     })
     .await
@@ -152,10 +152,10 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
         assert_eq!(get(&cluster, *id, "/readyz").await, (StatusCode::SERVICE_UNAVAILABLE, "sealed\n".to_owned()));
         assert!(get(&cluster, *id, "/metrics").await.1.contains("\nconclave_sealed 1\n"));
         // Request a different name from the one being searched for, because requests are in memory too.
-        let answer =
+        let response =
             cluster.signed(*id).unwrap().call("GetSecretValue", &json!({ "SecretId": "other" })).await.unwrap();
-        assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-        assert!(answer.body.contains("sealed"), "{}", answer.body);
+        assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+        assert!(response.body.contains("sealed"), "{}", response.body);
         let request = proto::cluster::v1::StatusRequest {};
         let status = cluster.admin(*id).unwrap().status(request).await.unwrap_err();
         assert_eq!((status.code(), status.message()), (tonic::Code::Unavailable, "The node is sealed."));
@@ -170,8 +170,8 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
 
     // Although the keyfile is present, an unprivileged client cannot use it to override an operator's seal.
     let mut nobody = SealClient::new(unbound_channel(&cluster, 1));
-    let refused = nobody.unseal(UnsealRequest { credential: None }).await.unwrap_err();
-    assert_eq!(refused.code(), tonic::Code::PermissionDenied, "{refused:?}");
+    let rejected = nobody.unseal(UnsealRequest { credential: None }).await.unwrap_err();
+    assert_eq!(rejected.code(), tonic::Code::PermissionDenied, "{rejected:?}");
     assert_eq!(seal_statuses(&cluster)[&1]["sealed"], true);
 
     // An unbound client learns no more from a sealed node than the health check reveals, and nothing from an unsealed
@@ -195,8 +195,8 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
         assert_readable(&cluster, *id).await;
     }
     let mut nobody = SealClient::new(unbound_channel(&cluster, 1));
-    let refused = nobody.seal_status(SealStatusRequest {}).await.unwrap_err();
-    assert_eq!(refused.code(), tonic::Code::Unauthenticated, "{refused:?}");
+    let rejected = nobody.seal_status(SealStatusRequest {}).await.unwrap_err();
+    assert_eq!(rejected.code(), tonic::Code::Unauthenticated, "{rejected:?}");
     let told = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
     assert_eq!(told, SealStatusResponse::default());
 

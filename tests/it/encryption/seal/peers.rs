@@ -100,8 +100,9 @@ async fn removed_node_receives_no_keys() {
     cluster.restart(3).unwrap();
     until("the peers to refuse it", WAIT_TIMEOUT, || {
         let seal = seal_statuses(&cluster).remove(&3).unwrap_or_default();
-        let why = seal["why"].as_str().unwrap_or_default();
-        Ok((why.contains("node 1: ") && why.contains("node 2: ") && why.matches("removed").count() >= 2).then_some(()))
+        let reason = seal["why"].as_str().unwrap_or_default();
+        Ok((reason.contains("node 1: ") && reason.contains("node 2: ") && reason.matches("removed").count() >= 2)
+            .then_some(()))
     })
     .unwrap();
     assert_eq!(seal_statuses(&cluster)[&3]["sealed"], true);

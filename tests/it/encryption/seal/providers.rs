@@ -19,19 +19,19 @@ const OTHER_PASSPHRASE: &str = "tr0ub4dor and three more";
 
 /// Creates a three-node cluster with one secret, which an operator has to unseal.
 fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ManualCluster, &Value)) -> (ManualCluster, Value) {
-    let (mut cluster, made) = ManualCluster::init(arguments, lines);
+    let (mut cluster, created) = ManualCluster::init(arguments, lines);
     cluster.issue(&[]);
     // Needing operator input at each start is not a configuration error.
     cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
     let ids = cluster.ids();
     cluster.start(&ids);
     cluster.until_sealed(&ids);
-    unseal(&cluster, &made);
+    unseal(&cluster, &created);
     cluster.join();
     cluster.create(NAME, VALUE);
     cluster.restart(&ids);
     cluster.until_sealed(&ids);
-    (cluster, made)
+    (cluster, created)
 }
 
 fn assert_serves(cluster: &ManualCluster) {
@@ -40,10 +40,10 @@ fn assert_serves(cluster: &ManualCluster) {
     }
 }
 
-fn assert_fails_with(finished: &ProcessOutput, why: &str) {
+fn assert_fails_with(finished: &ProcessOutput, reason: &str) {
     assert_eq!(finished.code, Some(1), "{finished:?}");
     let said = format!("{}{}", finished.stdout, finished.stderr);
-    assert!(said.contains(why), "{why}: {finished:?}");
+    assert!(said.contains(reason), "{reason}: {finished:?}");
 }
 
 fn provider_ids(list: &Value, kind: &str) -> Vec<String> {
@@ -166,19 +166,19 @@ fn mistyped(share: &str) -> String {
 #[test]
 fn shares_unseal_and_bad_ones_are_identified() {
     let arguments = ["--provider", "shamir", "--shares", "5", "--threshold", "3"];
-    let unseal = |cluster: &ManualCluster, made: &Value| {
-        let shares = texts(&made["shares"]);
+    let unseal = |cluster: &ManualCluster, created: &Value| {
+        let shares = texts(&created["shares"]);
         cluster.unseal("--with-shares", &(shares[1..4].join("\n") + "\n")).success().unwrap();
     };
-    let (cluster, made) = attended(&arguments, "", unseal);
-    let (ids, shares) = (cluster.ids(), texts(&made["shares"]));
+    let (cluster, created) = attended(&arguments, "", unseal);
+    let (ids, shares) = (cluster.ids(), texts(&created["shares"]));
     assert_eq!(shares.len(), 5);
     let give = |shares: &[&str]| cluster.unseal("--with-shares", &(shares.join("\n") + "\n"));
 
     assert_fails_with(&give(&[&mistyped(&shares[0])]), "the share is mistyped");
     assert_fails_with(&give(&[&forged(&shares[2])]), "share 3 is not the one that was dealt");
-    let (_, stranger) = ManualCluster::init(&arguments, "");
-    assert_fails_with(&give(&[&texts(&stranger["shares"])[3]]), "and the keyring has no such set");
+    let (_, outsider) = ManualCluster::init(&arguments, "");
+    assert_fails_with(&give(&[&texts(&outsider["shares"])[3]]), "and the keyring has no such set");
     // None of the bad shares displaced or consumed a valid one.
     let two = give(&[&shares[2], &shares[0]]);
     assert_fails_with(&two, "2 of 3 shares given");
@@ -239,8 +239,8 @@ fn confirmed_shares_replace_a_passphrase() {
     let unseal = |cluster: &ManualCluster, _: &Value| {
         cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
     };
-    let (mut cluster, made) = attended(&arguments, PASSPHRASE, unseal);
-    unseal(&cluster, &made);
+    let (mut cluster, created) = attended(&arguments, PASSPHRASE, unseal);
+    unseal(&cluster, &created);
     assert_serves(&cluster);
     let ids = cluster.ids();
 

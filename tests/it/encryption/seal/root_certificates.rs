@@ -70,16 +70,16 @@ async fn sealed_node_tracks_root_certificate_changes() {
     // Only the new certificate can apply an operator's seal to a sealed node and unseal it with its keyfile, including
     // across restarts.
     let seal = |channel| async move { SealClient::new(channel).seal(SealRequest {}).await.map(drop) };
-    let refused = seal(cluster.channel(sealed).unwrap()).await.unwrap_err();
-    assert_eq!(refused.code(), Code::PermissionDenied, "{refused:?}");
+    let rejected = seal(cluster.channel(sealed).unwrap()).await.unwrap_err();
+    assert_eq!(rejected.code(), Code::PermissionDenied, "{rejected:?}");
     seal(cluster.channel_as(sealed, SECOND).unwrap()).await.unwrap();
     stop(&cluster, sealed);
     restore_keyfile(&cluster, sealed);
     cluster.restart(sealed).unwrap();
     assert!(!old(sealed).await && new(sealed).await);
     let unseal = |channel| async move { SealClient::new(channel).unseal(UnsealRequest { credential: None }).await };
-    let refused = unseal(cluster.channel(sealed).unwrap()).await.unwrap_err();
-    assert_eq!(refused.code(), Code::PermissionDenied, "{refused:?}");
+    let rejected = unseal(cluster.channel(sealed).unwrap()).await.unwrap_err();
+    assert_eq!(rejected.code(), Code::PermissionDenied, "{rejected:?}");
     unseal(cluster.channel_as(sealed, SECOND).unwrap()).await.unwrap();
     assert_readable(&cluster, sealed).await;
 }

@@ -32,9 +32,9 @@ fn binary_has_full_relro() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn packages_are_reproducible() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let sums = |name: &str| {
-        let out = folder.path().join(name);
+        let out = dir.path().join(name);
         // A small binary that also succeeds when asked for completions.
         pack(Path::new("/bin/true"), "1700000000", &out);
         fs::read_to_string(out.join("SHA256SUMS")).unwrap()
@@ -49,9 +49,9 @@ fn packages_are_reproducible() {
 fn package_installs_and_removal_keeps_data() {
     let debian = tool("debian").unwrap();
     // Copy to the same file system as the original, which allows device nodes.
-    let folder = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
-    let root = folder.path().join("root");
-    Program::new("/bin/cp", folder.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
+    let dir = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
+    let root = dir.path().join("root");
+    Program::new("/bin/cp", dir.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
     fs::write(root.join("life.sh"), LIFECYCLE_SCRIPT).unwrap();
     let provision = Provision::from_environment().unwrap();
     for (name, date) in [("first", "1700000000"), ("second", "1700000001")] {

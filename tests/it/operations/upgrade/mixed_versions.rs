@@ -22,8 +22,8 @@ pub(super) async fn check_state_converges(cluster: &Cluster, prefix: &str) -> Re
     let nodes = callers.len();
     for round in 0..scaled(ROUNDS) {
         let (name, caller) = (format!("{prefix}-{round}"), &mut callers[round % nodes]);
-        let made = caller.send(&Call::kms("CreateKey", &json!({}))).await?.json()?;
-        let key = made["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();
+        let created = caller.send(&Call::kms("CreateKey", &json!({}))).await?.json()?;
+        let key = created["KeyMetadata"]["KeyId"].as_str().unwrap_or_default();
         for call in secret_calls(&name, key).into_iter().chain(key_calls(&name, key)).chain(user_calls(&name)) {
             caller.send(&call).await?;
         }

@@ -65,8 +65,8 @@ impl Release<'_> {
         let before = files(&data);
         for more in [&["--check"][..], &[]] {
             let server = cluster.program(self.binary).envs(self.settings.iter().copied());
-            let refused = server.args(["server", "--config"]).args([&config]).args(more).run().unwrap();
-            assert!(refused.code == Some(1) && refused.stderr.contains(words), "{refused:?}");
+            let rejected = server.args(["server", "--config"]).args([&config]).args(more).run().unwrap();
+            assert!(rejected.code == Some(1) && rejected.stderr.contains(words), "{rejected:?}");
             assert!(files(&data) == before, "{more:?} has changed the data directory");
         }
     }

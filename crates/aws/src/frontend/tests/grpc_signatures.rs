@@ -18,12 +18,12 @@ fn call() -> UnsignedRequest {
 /// Returns the signature and body that the inner handler receives.
 async fn carried(head: Parts, body: &[u8]) -> (Option<CallSignature>, Bytes) {
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
-    let front = Router::new().fallback(move |request: Request| async move {
+    let frontend = Router::new().fallback(move |request: Request| async move {
         let signature = request.extensions().get::<CallSignature>().cloned();
         sender.send((signature, request.into_body().collect().await.unwrap().to_bytes())).unwrap();
     });
     let request = Request::from_parts(head, Body::from(body.to_vec()));
-    grpc_signatures::wrap(front.into(), Script::new()).oneshot(request).await.unwrap();
+    grpc_signatures::wrap(frontend.into(), Script::new()).oneshot(request).await.unwrap();
     receiver.recv().await.unwrap()
 }
 
@@ -61,6 +61,6 @@ async fn signature_covers_call_and_is_grpc_scoped() {
 
     // The signature covers the body.
     let (signature, _) = carried(call.signed("us-east-1", "conclave"), b"\0\0\0\0\x02\x0a\x01").await;
-    let refused = signature.unwrap().0.unwrap().verify(Some((SECRET.as_bytes(), 1))).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidSignature);
+    let rejected = signature.unwrap().0.unwrap().verify(Some((SECRET.as_bytes(), 1))).unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidSignature);
 }

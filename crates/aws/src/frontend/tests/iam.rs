@@ -183,9 +183,9 @@ async fn errors_match_aws_byte_for_byte() {
         )
     };
     let error = ApiError::new(ErrorCode::NoSuchEntity, "The user with name <anna> cannot be found.");
-    let answer = body(Script::failing(error), draft(&form)).await;
+    let response = body(Script::failing(error), draft(&form)).await;
     let text = refusal("Sender", "NoSuchEntity", "The user with name &lt;anna&gt; cannot be found.");
-    assert_eq!(answer, (StatusCode::NOT_FOUND, text));
+    assert_eq!(response, (StatusCode::NOT_FOUND, text));
 
     for (code, name, status, kind) in [
         (ErrorCode::EntityAlreadyExists, "EntityAlreadyExists", 409, "Sender"),
@@ -199,8 +199,8 @@ async fn errors_match_aws_byte_for_byte() {
         (ErrorCode::InternalService, "ServiceFailure", 500, "Receiver"),
         (ErrorCode::ServiceUnavailable, "ServiceUnavailable", 503, "Receiver"),
     ] {
-        let answer = body(Script::failing(ApiError::new(code, "why")), draft(&form)).await;
-        assert_eq!(answer, (StatusCode::from_u16(status).unwrap(), refusal(kind, name, "why")));
+        let response = body(Script::failing(ApiError::new(code, "why")), draft(&form)).await;
+        assert_eq!(response, (StatusCode::from_u16(status).unwrap(), refusal(kind, name, "why")));
     }
 }
 

@@ -48,9 +48,9 @@ async fn kms_requests_and_responses_match_aws() {
     let body = r#"{"KeyId":"alias/app","Plaintext":"aHVudGVyMg==","EncryptionContext":{"b":"","a":"1"},
         "GrantTokens":["t"],"EncryptionAlgorithm":null,"DryRun":false}"#;
     let got = send(Script::new(), signed_for(&draft("Encrypt", body), "kms")).await;
-    let answer =
+    let response =
         format!(r#"{{"CiphertextBlob":"AAH/","KeyId":"{KEY_ARN}","EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}"#);
-    assert_eq!((got.status, got.body), (StatusCode::OK, answer));
+    assert_eq!((got.status, got.body), (StatusCode::OK, response));
     assert_eq!(got.headers[APPLIED_INDEX_HEADER], "7");
 
     let disable = format!(r#"{{"KeyId":"{KEY_ARN}"}}"#);

@@ -579,8 +579,8 @@ async fn http2_request_needs_no_host_header() {
 #[tokio::test(start_paused = true)]
 async fn stalled_body_times_out() {
     let (head, _) = signed(&UnsignedRequest::typical()).into_parts();
-    let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
-    let body = Body::from_stream(begun.chain(stream::pending()));
+    let started = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
+    let body = Body::from_stream(started.chain(stream::pending()));
     let got = send(Script::new(), Request::from_parts(head, body)).await;
     assert_eq!(got.error(), ("RequestTimeoutException", "The request body did not come in time.".to_owned()));
 }

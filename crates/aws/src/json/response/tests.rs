@@ -130,8 +130,8 @@ fn version_tag_and_password_responses_match_aws() {
     (page.versions, page.next_token) = (Vec::new(), None);
     assert_eq!(text(&page), r#"{"ARN":"<arn>","Name":"prod/db","Versions":[]}"#);
 
-    let made = GetRandomPasswordOutput { random_password: Plaintext::copy_from(br#"a"\b"#) };
-    assert_eq!(text(&made), r#"{"RandomPassword":"a\"\\b"}"#);
+    let created = GetRandomPasswordOutput { random_password: Plaintext::copy_from(br#"a"\b"#) };
+    assert_eq!(text(&created), r#"{"RandomPassword":"a\"\\b"}"#);
 }
 
 #[test]

@@ -161,9 +161,9 @@ async fn work(args: &Args) -> Result<()> {
 
 /// Creates a user whose policy is expensive to evaluate.
 async fn user(root: &SignedClient) -> Result<SignedClient> {
-    let done = |answer: testkit::signed_client::AwsResponse| {
-        ensure!(answer.status.is_success(), "{}", answer.body);
-        Ok(answer)
+    let done = |response: testkit::signed_client::AwsResponse| {
+        ensure!(response.status.is_success(), "{}", response.body);
+        Ok(response)
     };
     done(root.iam("CreateUser", &[("UserName", USER)]).await?)?;
     let policy = expensive_requests::policy().to_string();
@@ -177,7 +177,7 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
     let before = leadership(cluster, leader).await?;
     let pulse = HealthPoller::start(cluster.signed(leader)?);
     let rounds = if args.quick { 1 } else { args.requests.div_ceil(args.costly) };
-    let begun = Instant::now();
+    let started = Instant::now();
     let mut clients = JoinSet::new();
     for _ in 0..args.costly {
         let kind = kind.clone();
@@ -188,9 +188,9 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
                 request.headers_mut().insert("user-agent", HeaderValue::from_str(&kind.user_agent)?);
                 let request = kind.client.sign(request, SystemTime::now())?;
                 let asked = Instant::now();
-                let answer = kind.client.send(request).await?;
+                let response = kind.client.send(request).await?;
                 slowest = slowest.max(asked.elapsed());
-                last = format!("{} {}", answer.status.as_u16(), answer.error_code());
+                last = format!("{} {}", response.status.as_u16(), response.error_code());
             }
             anyhow::Ok((slowest, last))
         });
@@ -201,7 +201,7 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
         slowest = slowest.max(ended.0);
         last = ended.1;
     }
-    let took = begun.elapsed();
+    let took = started.elapsed();
     let health = pulse.stop().await?;
     let after = leadership(cluster, leader).await?;
     let is_good = before == after && health.slowest <= HEALTH_TARGET;
@@ -251,9 +251,9 @@ impl HealthPoller {
             while !stopped.load(Ordering::Relaxed) {
                 let request = Request::get("/healthz").header("host", "localhost").body(Bytes::new())?;
                 let asked = Instant::now();
-                let answer = connection.send(request).await?;
+                let response = connection.send(request).await?;
                 times.push(asked.elapsed());
-                ensure!(answer.status.is_success(), "/healthz: {}", answer.status);
+                ensure!(response.status.is_success(), "/healthz: {}", response.status);
                 tokio::time::sleep(HEALTH_INTERVAL).await;
             }
             Ok(times)
@@ -321,8 +321,8 @@ async fn peak_growth(format: Format, has_quorum: bool, args: &Args) -> Result<us
     let pid = cluster.node(asked)?.pid;
     let before = resident(pid)?;
     let mut sent = JoinSet::new();
-    for stranger in strangers {
-        sent.spawn(stranger.send());
+    for outsider in strangers {
+        sent.spawn(outsider.send());
     }
     let mut most = before;
     while !sent.is_empty() {

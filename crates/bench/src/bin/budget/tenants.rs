@@ -99,7 +99,10 @@ async fn time_alarm(client: &SignedClient, topic: &str, webhook: &Webhook, numbe
     let mut is_created = false;
     while start.elapsed() < ALARM_TIMEOUT {
         is_created = is_created
-            || client.cloudwatch("PutCompositeAlarm", &parameters).await.is_ok_and(|answer| answer.status.is_success());
+            || client
+                .cloudwatch("PutCompositeAlarm", &parameters)
+                .await
+                .is_ok_and(|response| response.status.is_success());
         if let Some(message) = webhook.received(ALARM_PATH).iter().find(|message| message.body.contains(&name)) {
             return Some(message.at - start);
         }

@@ -55,18 +55,18 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
 
     let mut pairs = Vec::new();
     for pair in 0..usize::from(args.pairs) {
-        let mut figures = [(0.0, 0.0); 2];
+        let mut metrics = [(0.0, 0.0); 2];
         // Alternate which cluster goes first.
         for which in [pair % 2, 1 - pair % 2] {
             for _lead_then_measured in 0..2 {
                 let time = StopCondition::During(COUNT_EVERY);
                 let run = driver::drive(&mut contestants[which], Operation::Get, &order(), &value, time).await?;
                 ensure!(run.errors == 0, "a get failed: {:?}", run.first_error);
-                figures[which] = (run.per_second, run.server_cpu_us);
+                metrics[which] = (run.per_second, run.server_cpu_us);
             }
         }
-        progress(format_args!("  without: {:.0}/s, with: {:.0}/s", figures[0].0, figures[1].0))?;
-        pairs.push(figures);
+        progress(format_args!("  without: {:.0}/s, with: {:.0}/s", metrics[0].0, metrics[1].0))?;
+        pairs.push(metrics);
     }
     ensure!(is_alarmed(monitored).await?, "the gets did not trigger any alarm");
 

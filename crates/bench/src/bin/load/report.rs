@@ -158,7 +158,7 @@ fn cell_json(cell: &Cell) -> Value {
 }
 
 fn operation_json(cell: &Cell, measured: &OperationResults) -> Value {
-    let fronts = cell.fronts.iter().enumerate().map(|(number, front)| {
+    let frontends = cell.fronts.iter().enumerate().map(|(number, front)| {
         let runs = || measured.pairs.iter().map(move |pair| &pair.runs[number]);
         let medians = METRICS.iter().map(|(name, of)| ((*name).to_owned(), json!(median(runs().filter_map(of)))));
         json!({
@@ -174,7 +174,7 @@ fn operation_json(cell: &Cell, measured: &OperationResults) -> Value {
     });
     json!({
         "operation": measured.operation.name(),
-        "fronts": fronts.collect::<Vec<_>>(),
+        "fronts": frontends.collect::<Vec<_>>(),
         (if cell.fronts.contains(&Frontend::Etcd) { "ratios_to_etcd" } else { "ratios_to_other_build" }): ratios.collect::<serde_json::Map<_, _>>(),
         "fdatasync_p50_ms": measured.pairs.iter().map(sync_ms).collect::<Vec<_>>(),
         "discarded_pairs": measured.discarded,
@@ -182,22 +182,22 @@ fn operation_json(cell: &Cell, measured: &OperationResults) -> Value {
 }
 
 fn run_json(run: &Run) -> Value {
-    let mut figures: serde_json::Map<String, Value> =
+    let mut metrics: serde_json::Map<String, Value> =
         METRICS.iter().map(|(name, of)| ((*name).to_owned(), json!(of(run)))).collect();
-    figures.insert("requests".to_owned(), json!(run.requests));
-    figures.insert("errors".to_owned(), json!(run.errors));
-    figures.insert("first_error".to_owned(), json!(run.first_error));
-    Value::Object(figures)
+    metrics.insert("requests".to_owned(), json!(run.requests));
+    metrics.insert("errors".to_owned(), json!(run.errors));
+    metrics.insert("first_error".to_owned(), json!(run.first_error));
+    Value::Object(metrics)
 }
 
-/// Returns the index of the baseline for `front`: etcd, or the same frontend of the other build.
-fn baseline_index(cell: &Cell, front: Frontend) -> Option<usize> {
-    let other = match front {
+/// Returns the index of the baseline for `frontend`: etcd, or the same frontend of the other build.
+fn baseline_index(cell: &Cell, frontend: Frontend) -> Option<usize> {
+    let other = match frontend {
         Frontend::Grpc => Frontend::OtherGrpc,
         Frontend::Http => Frontend::OtherHttp,
         Frontend::Session | Frontend::Etcd | Frontend::OtherGrpc | Frontend::OtherHttp => return None,
     };
-    cell.fronts.iter().position(|front| *front == Frontend::Etcd || *front == other)
+    cell.fronts.iter().position(|frontend| *frontend == Frontend::Etcd || *frontend == other)
 }
 
 /// Returns, for each Conclave frontend and metric, the median of the per-pair ratios to its baseline.

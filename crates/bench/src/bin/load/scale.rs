@@ -378,8 +378,8 @@ fn disk_usage(directory: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
-fn print_run(front: Frontend, operation: Operation, run: &Run) -> Result<()> {
-    let (name, rate, p99) = (front.name(), run.per_second, run.p99_ms);
+fn print_run(frontend: Frontend, operation: Operation, run: &Run) -> Result<()> {
+    let (name, rate, p99) = (frontend.name(), run.per_second, run.p99_ms);
     progress(format_args!("  {} {name}: {rate:.0}/s, p99 {p99:.1} ms, {} errors", operation.name(), run.errors))
 }
 

@@ -135,19 +135,19 @@ fn size_json(size: &Size) -> Value {
     })
 }
 
-fn results_json(figures: &SystemResults) -> Value {
+fn results_json(metrics: &SystemResults) -> Value {
     let medians: serde_json::Map<String, Value> =
-        LINES.iter().map(|(name, _, of)| ((*name).to_owned(), json!(of(figures)))).collect();
+        LINES.iter().map(|(name, _, of)| ((*name).to_owned(), json!(of(metrics)))).collect();
     let rates = |runs: &[Run]| runs.iter().map(|run| run.per_second).collect::<Vec<_>>();
-    let gets = figures.gets.iter().map(|(front, runs)| (front.name().to_owned(), json!(rates(runs))));
-    let starts = [figures.start, figures.start_one].map(|time| time.as_secs_f64());
+    let gets = metrics.gets.iter().map(|(front, runs)| (front.name().to_owned(), json!(rates(runs))));
+    let starts = [metrics.start, metrics.start_one].map(|time| time.as_secs_f64());
     json!({
         "medians": medians,
         "gets_per_second": gets.collect::<serde_json::Map<_, _>>(),
-        "puts_per_second": rates(&figures.puts),
-        "resident_bytes": figures.resident,
+        "puts_per_second": rates(&metrics.puts),
+        "resident_bytes": metrics.resident,
         "start_seconds": starts,
-        "errors": errors(Some(figures)),
+        "errors": errors(Some(metrics)),
     })
 }
 
@@ -159,9 +159,9 @@ fn gets_ratios(sizes: &[Size]) -> Vec<(&'static str, f64)> {
     let fewest = sizes.iter().min_by_key(|size| size.secrets);
     let most = sizes.iter().max_by_key(|size| size.secrets);
     let (Some(fewest), Some(most)) = (fewest, most) else { return Vec::new() };
-    let ratio = |front: Frontend| {
-        let of = |size: &Size| rate(&size.conclave, &[front]);
-        Some((front.name(), of(most)? / of(fewest)?))
+    let ratio = |frontend: Frontend| {
+        let of = |size: &Size| rate(&size.conclave, &[frontend]);
+        Some((frontend.name(), of(most)? / of(fewest)?))
     };
     [Frontend::Grpc, Frontend::Http].into_iter().filter_map(ratio).collect()
 }
@@ -181,8 +181,8 @@ fn lookup_costs(sizes: &[Size]) -> impl Iterator<Item = (usize, usize, Operation
 }
 
 /// Returns the median of a metric for a lookup operation.
-fn lookup(figures: &SystemResults, operation: Operation, of: fn(&Run) -> f64) -> Option<f64> {
-    let (_, runs) = figures.lookups.iter().find(|(known, _)| *known == operation)?;
+fn lookup(metrics: &SystemResults, operation: Operation, of: fn(&Run) -> f64) -> Option<f64> {
+    let (_, runs) = metrics.lookups.iter().find(|(known, _)| *known == operation)?;
     median(runs.iter().map(of))
 }
 
@@ -191,13 +191,13 @@ fn start_ratio(sizes: &[Size]) -> Option<f64> {
     Some(most.conclave.start.as_secs_f64() / most.etcd.as_ref()?.start.as_secs_f64())
 }
 
-fn rate(figures: &SystemResults, fronts: &[Frontend]) -> Option<f64> {
-    median_of_gets(figures, fronts, |run| run.per_second)
+fn rate(metrics: &SystemResults, frontends: &[Frontend]) -> Option<f64> {
+    median_of_gets(metrics, frontends, |run| run.per_second)
 }
 
-/// Returns the median of a metric for gets, using the first measured frontend that is in `fronts`.
-fn median_of_gets(figures: &SystemResults, fronts: &[Frontend], of: fn(&Run) -> f64) -> Option<f64> {
-    let (_, runs) = figures.gets.iter().find(|(front, _)| fronts.contains(front))?;
+/// Returns the median of a metric for gets, using the first measured frontend that is in `frontends`.
+fn median_of_gets(metrics: &SystemResults, frontends: &[Frontend], of: fn(&Run) -> f64) -> Option<f64> {
+    let (_, runs) = metrics.gets.iter().find(|(front, _)| frontends.contains(front))?;
     median(runs.iter().map(of))
 }
 
@@ -206,10 +206,10 @@ fn per_secret(size: &Size) -> f64 {
     again.saturating_sub(empty) as f64 / size.secrets as f64
 }
 
-fn errors<'a>(figures: Option<&'a SystemResults>) -> usize {
+fn errors<'a>(metrics: Option<&'a SystemResults>) -> usize {
     let lookups = |f: &'a SystemResults| f.lookups.iter().flat_map(|(_, runs)| runs);
     let runs =
-        figures.into_iter().flat_map(|f| f.gets.iter().flat_map(|(_, runs)| runs).chain(&f.puts).chain(lookups(f)));
+        metrics.into_iter().flat_map(|f| f.gets.iter().flat_map(|(_, runs)| runs).chain(&f.puts).chain(lookups(f)));
     runs.map(|run| run.errors).sum()
 }
 
@@ -240,10 +240,10 @@ mod tests {
     }
 
     fn size(secrets: usize, gets: f64, start: u64) -> Size {
-        let figures = |front, start| SystemResults {
+        let figures = |frontend, start| SystemResults {
             fill: run(1.0),
             first_reads: None,
-            gets: vec![(front, vec![run(gets)])],
+            gets: vec![(frontend, vec![run(gets)])],
             puts: vec![run(2.0)],
             lookups: vec![(Operation::GetByArn, vec![run(gets)])],
             resident: [1_000, 2_000, 3_000, 4_000],

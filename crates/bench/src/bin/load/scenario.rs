@@ -189,8 +189,8 @@ impl Bench<'_> {
     }
 }
 
-fn print_run(front: Frontend, operation: Operation, run: &Run) -> Result<()> {
-    let (name, rate, p99) = (front.name(), run.per_second, run.p99_ms);
+fn print_run(frontend: Frontend, operation: Operation, run: &Run) -> Result<()> {
+    let (name, rate, p99) = (frontend.name(), run.per_second, run.p99_ms);
     let failed = run.first_error.as_ref().map_or_else(String::new, |e| format!(", {} errors, first: {e}", run.errors));
     progress(format_args!("  {} {name}: {rate:.0}/s, p99 {p99:.1} ms{failed}", operation.name()))
 }

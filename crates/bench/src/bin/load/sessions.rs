@@ -71,7 +71,7 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
             ratios.push(session / long_term);
         }
     }
-    let median = |figures: Vec<f64>| report::median(figures.into_iter()).context("no pairs were measured");
+    let median = |metrics: Vec<f64>| report::median(metrics.into_iter()).context("no pairs were measured");
     let [long_term, session] = cpu;
     scale_report::show(&format!(
         "get throughput with a session, relative to a long-term key: {:.1} % (median of pairs)\nmedian server CPU \

@@ -85,9 +85,9 @@ impl Contestant {
 
     /// Creates HTTP clients with session credentials obtained with the root access key.
     pub(crate) async fn session(cluster: &Cluster, pids: Vec<u32>, clients: usize) -> Result<Self> {
-        let begun = cluster.signed(cluster.ids()?[0])?.sts("GetSessionToken", &[]).await?;
-        let (id, secret) = (begun.element("AccessKeyId")?, begun.element("SecretAccessKey")?);
-        let token = begun.element("SessionToken")?;
+        let started = cluster.signed(cluster.ids()?[0])?.sts("GetSessionToken", &[]).await?;
+        let (id, secret) = (started.element("AccessKeyId")?, started.element("SecretAccessKey")?);
+        let token = started.element("SessionToken")?;
         let mut contestant = Self::http(cluster, pids, clients).await?;
         for way in &mut contestant.ways {
             if let LoadClient::Http(way) = way {
@@ -253,9 +253,9 @@ impl HttpLoadClient {
             Some(connection) => connection,
             None => self.signer.connect().await?,
         };
-        let answer = connection.send(request).await?;
+        let response = connection.send(request).await?;
         self.connection = Some(connection);
-        ensure!(answer.status.is_success(), "{}: {}", answer.status, answer.body);
+        ensure!(response.status.is_success(), "{}: {}", response.status, response.body);
         Ok(())
     }
 }

@@ -201,14 +201,14 @@ async fn poll_readiness(address: &str, authority: &Path, time: Duration) -> Resu
 async fn show_changes(channel: Channel) -> Result<()> {
     let mut before = None;
     loop {
-        let answer = tokio::time::timeout(PROBE_TIMEOUT, testkit::http_get(channel.clone(), "/readyz")).await;
-        let answer = match answer {
+        let response = tokio::time::timeout(PROBE_TIMEOUT, testkit::http_get(channel.clone(), "/readyz")).await;
+        let response = match response {
             Ok(Ok((status, body))) => format!("{} {}", status.as_u16(), body.trim_end()),
             Ok(Err(_)) | Err(_) => "no response".to_owned(),
         };
-        if before.as_ref() != Some(&answer) {
-            show(format_args!("{} {answer}", now_ms()?))?;
-            before = Some(answer);
+        if before.as_ref() != Some(&response) {
+            show(format_args!("{} {response}", now_ms()?))?;
+            before = Some(response);
         }
         tokio::time::sleep(PROBE_INTERVAL).await;
     }

@@ -243,8 +243,8 @@ fn ms(time: Duration) -> f64 {
 }
 
 /// Returns the nearest-rank percentile `hundredths`.
-fn quantile(mut figures: Vec<f64>, hundredths: usize) -> f64 {
-    figures.sort_unstable_by(f64::total_cmp);
-    let at = (figures.len() * hundredths).div_ceil(100).saturating_sub(1);
-    figures.get(at).copied().unwrap_or_default()
+fn quantile(mut metrics: Vec<f64>, hundredths: usize) -> f64 {
+    metrics.sort_unstable_by(f64::total_cmp);
+    let at = (metrics.len() * hundredths).div_ceil(100).saturating_sub(1);
+    metrics.get(at).copied().unwrap_or_default()
 }

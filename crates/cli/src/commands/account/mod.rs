@@ -27,17 +27,17 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
                 if !yes && prompt::is_interactive() {
                     confirm_duplicate_name(&name, &accounts).await?;
                 }
-                let made = accounts.create_account(CreateAccountRequest { name, account_id }).await?;
+                let created = accounts.create_account(CreateAccountRequest { name, account_id }).await?;
                 let json = json!({
-                    "account_id": made.account_id,
-                    "access_key_id": made.access_key_id,
-                    "secret_access_key": made.secret_access_key,
+                    "account_id": created.account_id,
+                    "access_key_id": created.access_key_id,
+                    "secret_access_key": created.secret_access_key,
                 });
                 output.print(&json, |out| {
-                    writeln!(out, "account {}", made.account_id)?;
+                    writeln!(out, "account {}", created.account_id)?;
                     writeln!(out, "root access key (shown only once):")?;
-                    writeln!(out, "  AWS_ACCESS_KEY_ID={}", made.access_key_id)?;
-                    writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", made.secret_access_key)
+                    writeln!(out, "  AWS_ACCESS_KEY_ID={}", created.access_key_id)?;
+                    writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", created.secret_access_key)
                 })
             }
             AccountCommand::List { connection } => {

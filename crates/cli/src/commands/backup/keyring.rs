@@ -49,8 +49,8 @@ impl BackupUnsealArgs {
             let typed = (0..self.attended.with_passphrase).map(|_| prompt::passphrase());
             let candidates = Candidates::from(typed.collect::<anyhow::Result<Vec<_>>>()?);
             for name in keyring.providers().filter(|name| name.kind == ProviderKind::Passphrase) {
-                let made = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default())?;
-                providers.push(Box::new(made));
+                let created = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default())?;
+                providers.push(Box::new(created));
             }
         }
         if self.attended.with_shares {

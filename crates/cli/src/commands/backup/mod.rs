@@ -75,18 +75,18 @@ async fn create(client: &Client, place: Option<BackupDestination>, output: Outpu
     let backup = client.create_backup().await?;
     let secrets = backup.secrets();
     let Some(place) = place else {
-        let made = to_stdout(backup, &progress).await?;
+        let created = to_stdout(backup, &progress).await?;
         drop(progress);
-        let text = made.lines(secrets, began.elapsed(), "fully written").join("\n");
+        let text = created.lines(secrets, began.elapsed(), "fully written").join("\n");
         // Stdout carries the backup, so report on stderr.
         note(&text);
         return Ok(());
     };
     let StoredBackup { name, header, sum } = place.put(with_progress(chunk_stream(backup), &progress), None).await?;
     drop(progress);
-    let (made, took) = (CreatedBackup { name, header, bytes: sum.bytes }, began.elapsed());
-    output.print(&made.json(secrets, took), |out| {
-        made.lines(secrets, took, "verified").iter().try_for_each(|line| writeln!(out, "{line}"))
+    let (created, took) = (CreatedBackup { name, header, bytes: sum.bytes }, began.elapsed());
+    output.print(&created.json(secrets, took), |out| {
+        created.lines(secrets, took, "verified").iter().try_for_each(|line| writeln!(out, "{line}"))
     })
 }
 
@@ -282,8 +282,8 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let opened = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, opened));
     let backup = backup.with_context(|| file.display().to_string())?;
-    let answer = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.preamble() }).await?;
-    let keyring = Keyring::decode(&answer.keyring).context("cannot decode the cluster's keyring")?;
+    let response = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.preamble() }).await?;
+    let keyring = Keyring::decode(&response.keyring).context("cannot decode the cluster's keyring")?;
     let (day, opens_with) = (format_date(backup.header().at), describe_providers(&keyring));
     let pieces = backup.rewrapped(keyring)?.map(|piece| piece.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();

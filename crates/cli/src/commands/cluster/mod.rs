@@ -82,9 +82,9 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
 ///
 /// The client only knows how its last attempt ended, on an arbitrary node, so this asks the cluster whether it has a
 /// quorum.
-async fn diagnose_failure<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
-    let error = match answer {
-        Ok(answer) => return Ok(answer),
+async fn diagnose_failure<T>(response: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
+    let error = match response {
+        Ok(response) => return Ok(response),
         Err(error) => error,
     };
     if error.is_outcome_unknown() {
@@ -93,9 +93,9 @@ async fn diagnose_failure<T>(answer: Result<T, client::Error>, client: &Client) 
     }
     if matches!(error, client::Error::Unavailable(_))
         && let Ok(ClusterHealth { status, without_quorum, .. }) = client.cluster_health().await
-        && let Some(why) = no_quorum(&status.nodes, &without_quorum)
+        && let Some(reason) = no_quorum(&status.nodes, &without_quorum)
     {
-        anyhow::bail!("{why}. Nothing was changed");
+        anyhow::bail!("{reason}. Nothing was changed");
     }
     Err(error.into())
 }
@@ -127,22 +127,22 @@ fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
 /// Fails if a different node or service responds.
 async fn check_client_address(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
     let deadline = Instant::now() + STARTUP_TIMEOUT;
-    let mut answer = seal::node_at(address, connection).await?;
-    while answer.as_ref().is_err_and(|why| !why.contains(UNKNOWN_ISSUER)) && Instant::now() < deadline {
+    let mut response = seal::node_at(address, connection).await?;
+    while response.as_ref().is_err_and(|reason| !reason.contains(UNKNOWN_ISSUER)) && Instant::now() < deadline {
         tokio::time::sleep(PROBE_INTERVAL).await;
-        answer = seal::node_at(address, connection).await?;
+        response = seal::node_at(address, connection).await?;
     }
-    match answer {
+    match response {
         Ok(Some(other)) if other != id => {
             anyhow::bail!("--client-addr {address} belongs to node {other}, not node {id}. Nothing was changed")
         }
         Ok(_) => Ok(()),
-        Err(why) if why.contains(UNKNOWN_ISSUER) => anyhow::bail!(
+        Err(reason) if reason.contains(UNKNOWN_ISSUER) => anyhow::bail!(
             "--client-addr {address} does not present a server certificate from this cluster: is it the peer port? \
              Nothing was changed"
         ),
-        Err(why) => {
-            let text = format!("cannot reach node {id} at --client-addr {address} from here: {why}");
+        Err(reason) => {
+            let text = format!("cannot reach node {id} at --client-addr {address} from here: {reason}");
             if prompt::is_interactive() {
                 return prompt::confirm(&format!("{text}. A member's addresses cannot be changed later."), "add");
             }
@@ -395,8 +395,8 @@ mod tests {
     fn no_quorum_error_names_unavailable_nodes() {
         let node = |id, facts| NodeStatus { id, address: format!("n{id}:7401"), facts };
         let open = |id| node(id, Some(facts(false)));
-        let why = no_quorum(&[open(1), node(2, None), node(3, Some(facts(true)))], &[1]).unwrap();
-        assert!(why.contains("node 2 at n2:7401 does not answer, node 3 is sealed"), "{why}");
+        let reason = no_quorum(&[open(1), node(2, None), node(3, Some(facts(true)))], &[1]).unwrap();
+        assert!(reason.contains("node 2 at n2:7401 does not answer, node 3 is sealed"), "{reason}");
         assert!(no_quorum(&[open(1), open(2), node(3, None)], &[1, 2]).unwrap().contains("no leader"));
         assert_eq!(no_quorum(&[open(1), open(2), node(3, None)], &[]), None);
     }

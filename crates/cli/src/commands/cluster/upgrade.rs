@@ -60,7 +60,7 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
     let status = client.upgrade_status().await?;
     // A previous revert may be unfinished.
     let level = if with_files_above(&status).next().is_some() { status.level + 1 } else { status.level };
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let status = client.revert_upgrade(level).await?;
         let is_done = with_files_above(&status).next().is_none() && status.nodes.iter().all(|node| node.result.is_ok());
@@ -68,7 +68,7 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
             return Ok(status);
         }
         anyhow::ensure!(
-            begun.elapsed() < REWRITE_TIMEOUT,
+            started.elapsed() < REWRITE_TIMEOUT,
             "level {level} was reverted, but some nodes have not finished rewriting their files. Run the command \
              again"
         );
@@ -151,8 +151,8 @@ fn releases(status: &UpgradeStatus) -> Vec<String> {
                 format!("{version} (level {newest})")
             }
             Ok(KnownLevels { version, oldest, newest, .. }) => format!("{version} (levels {oldest}-{newest})"),
-            Err(why) => {
-                silent.push(why.clone());
+            Err(reason) => {
+                silent.push(reason.clone());
                 continue;
             }
         };

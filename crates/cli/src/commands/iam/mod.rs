@@ -42,17 +42,17 @@ use crate::output::{Output, stdio};
 use crate::parser::values::parse_key_value;
 
 pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
-    let answer = block_on(Box::pin(execute(command)))?;
-    print(&answer, output)
+    let response = block_on(Box::pin(execute(command)))?;
+    print(&response, output)
 }
 
 /// Prints a response as tables for human readers, and as JSON otherwise.
-fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
+fn print(response: &Value, output: Output) -> anyhow::Result<()> {
     let is_for_a_person = output.is_human_readable();
-    output.print(answer, |out| match answer {
+    output.print(response, |out| match response {
         Value::Object(members) if members.is_empty() => Ok(()),
-        _ if is_for_a_person => tables::write(out, answer),
-        _ => stdio::write_document(out, &format!("{answer:#}")),
+        _ if is_for_a_person => tables::write(out, response),
+        _ => stdio::write_document(out, &format!("{response:#}")),
     })
 }
 
@@ -87,8 +87,8 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListUsersRequest { path_prefix, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_users(ListUsersRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_users(ListUsersRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -112,8 +112,8 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListUserTagsRequest { user_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_user_tags(ListUserTagsRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_user_tags(ListUserTagsRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -125,8 +125,8 @@ async fn users(command: UserCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListAccessKeysRequest { user_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_access_keys(ListAccessKeysRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_access_keys(ListAccessKeysRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -155,8 +155,8 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = GetGroupRequest { group_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.get_group(GetGroupRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.get_group(GetGroupRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -164,8 +164,8 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListGroupsRequest { path_prefix, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_groups(ListGroupsRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_groups(ListGroupsRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -189,9 +189,9 @@ async fn groups(command: GroupCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListGroupsForUserRequest { user_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer =
+                let response =
                     identity.list_groups_for_user(ListGroupsForUserRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -229,8 +229,8 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListRolesRequest { path_prefix, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_roles(ListRolesRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_roles(ListRolesRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -263,8 +263,8 @@ async fn roles(command: RoleCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListRoleTagsRequest { role_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_role_tags(ListRoleTagsRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_role_tags(ListRoleTagsRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -290,8 +290,9 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             let identity = identity(&connection)?;
             let request = ListUserPoliciesRequest { user_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_user_policies(ListUserPoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response =
+                    identity.list_user_policies(ListUserPoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -312,9 +313,9 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             let identity = identity(&connection)?;
             let request = ListGroupPoliciesRequest { group_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer =
+                let response =
                     identity.list_group_policies(ListGroupPoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -335,8 +336,9 @@ async fn inline_policies(command: InlinePolicyCommand) -> anyhow::Result<Value> 
             let identity = identity(&connection)?;
             let request = ListRolePoliciesRequest { role_name, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_role_policies(ListRolePoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response =
+                    identity.list_role_policies(ListRolePoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -370,8 +372,8 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 marker: None,
             };
             collect_pages(async |marker| {
-                let answer = identity.list_policies(ListPoliciesRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_policies(ListPoliciesRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -392,9 +394,9 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             let identity = identity(&connection)?;
             let request = ListPolicyVersionsRequest { policy_arn, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer =
+                let response =
                     identity.list_policy_versions(ListPolicyVersionsRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -418,8 +420,8 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
             let identity = identity(&connection)?;
             let request = ListPolicyTagsRequest { policy_arn, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity.list_policy_tags(ListPolicyTagsRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_policy_tags(ListPolicyTagsRequest { marker, ..request.clone() }).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -440,10 +442,10 @@ async fn managed_policies(command: ManagedPolicyCommand) -> anyhow::Result<Value
                 marker: None,
             };
             collect_pages(async |marker| {
-                let answer = identity
+                let response = identity
                     .list_entities_for_policy(ListEntitiesForPolicyRequest { marker, ..request.clone() })
                     .await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -464,10 +466,10 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListAttachedUserPoliciesRequest { user_name, path_prefix, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity
+                let response = identity
                     .list_attached_user_policies(ListAttachedUserPoliciesRequest { marker, ..request.clone() })
                     .await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -483,10 +485,10 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListAttachedGroupPoliciesRequest { group_name, path_prefix, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity
+                let response = identity
                     .list_attached_group_policies(ListAttachedGroupPoliciesRequest { marker, ..request.clone() })
                     .await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -502,10 +504,10 @@ async fn attachments(command: AttachmentCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             let request = ListAttachedRolePoliciesRequest { role_name, path_prefix, max_items: None, marker: None };
             collect_pages(async |marker| {
-                let answer = identity
+                let response = identity
                     .list_attached_role_policies(ListAttachedRolePoliciesRequest { marker, ..request.clone() })
                     .await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -547,8 +549,8 @@ async fn certificates(command: CertificateCommand) -> anyhow::Result<Value> {
             let identity = identity(&connection)?;
             collect_pages(async |marker| {
                 let request = ListCertificateBindingsRequest { max_items: None, marker };
-                let answer = identity.list_certificate_bindings(request).await?;
-                Ok((answer.json(), answer.marker))
+                let response = identity.list_certificate_bindings(request).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -582,9 +584,9 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
                 marker: None,
             };
             collect_pages(async |marker| {
-                let answer =
+                let response =
                     identity.simulate_custom_policy(SimulateCustomPolicyRequest { marker, ..request.clone() }).await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }
@@ -615,10 +617,10 @@ async fn account(command: IamAccountCommand) -> anyhow::Result<Value> {
                 marker: None,
             };
             collect_pages(async |marker| {
-                let answer = identity
+                let response = identity
                     .simulate_principal_policy(SimulatePrincipalPolicyRequest { marker, ..request.clone() })
                     .await?;
-                Ok((answer.json(), answer.marker))
+                Ok((response.json(), response.marker))
             })
             .await?
         }

@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 
 use crate::output::{Table, stdio};
 
-pub(super) fn write(out: &mut dyn Write, answer: &Value) -> io::Result<()> {
-    let Value::Object(members) = answer else { return stdio::write_document(out, &format!("{answer:#}")) };
+pub(super) fn write(out: &mut dyn Write, response: &Value) -> io::Result<()> {
+    let Value::Object(members) = response else { return stdio::write_document(out, &format!("{response:#}")) };
     let mut single: Vec<(&str, String)> = Vec::new();
     let mut lists = Vec::new();
     for (name, member) in in_order(members) {
@@ -78,9 +78,9 @@ mod tests {
 
     use super::*;
 
-    fn written(answer: &Value) -> String {
+    fn written(response: &Value) -> String {
         let mut out = Vec::new();
-        write(&mut out, answer).unwrap();
+        write(&mut out, response).unwrap();
         String::from_utf8(out).unwrap()
     }
 

@@ -609,8 +609,8 @@ mod tests {
 
     #[test]
     fn ciphertext_input_is_bounded_base64() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("blob");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("blob");
         let read = |text: &str| {
             std::fs::write(&path, text).unwrap();
             read_ciphertext(&CiphertextArgs { from_file: Some(path.clone()) })

@@ -93,7 +93,7 @@ fn node_json(node: &NodeRemains) -> Value {
             "snapshot": snapshot,
             "set_aside": set_aside,
         }),
-        Err(why) => json!({ "id": node.id, "gone": null, "unknown": why }),
+        Err(reason) => json!({ "id": node.id, "gone": null, "unknown": reason }),
     }
 }
 

@@ -160,7 +160,7 @@ fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Res
         wanted;
     let token_code = serial_number.as_ref().map(|serial| prompt_mfa_code(&format!("MFA code for {serial} (hidden): ")));
     let token_code = token_code.transpose()?;
-    let begun = block_on(async {
+    let started = block_on(async {
         let sessions = connect_in(None, connection, |builder| builder)?.sessions();
         let credentials = match role_arn {
             Some(role_arn) => {
@@ -182,7 +182,7 @@ fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Res
         };
         credentials.context("the response contains no credentials")
     })?;
-    Session::from_credentials(&begun)
+    Session::from_credentials(&started)
 }
 
 /// Deletes the saved session, and the saved cluster if one is named. Copies of the session's credentials remain valid
@@ -212,7 +212,7 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
     let caller = block_on(async { Ok(connect(connection)?.sessions().get_caller_identity(request).await?) })?;
     let until = Session::load(connection)?.map(|session| session.expiration.clone());
     let (endpoints, _) = connection.endpoints_and_ca()?;
-    let mut answer = json!({
+    let mut response = json!({
         "UserId": caller.user_id,
         "Account": caller.account,
         "Arn": caller.arn,
@@ -221,9 +221,9 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
         "Endpoints": endpoints.split(',').collect::<Vec<_>>(),
     });
     if let Some(until) = &until {
-        answer["Expiration"] = json!(until);
+        response["Expiration"] = json!(until);
     }
-    output.print(&answer, |out| match &until {
+    output.print(&response, |out| match &until {
         Some(until) => writeln!(out, "{} until {until}", caller.arn),
         None => writeln!(out, "{}", caller.arn),
     })?;
@@ -276,8 +276,8 @@ mod tests {
             assert!(first.ca.is_absolute() && first.access_key_id.is_none());
             saved_clusters::save_cluster("prod", &first, environment).unwrap();
 
-            let why = resolve_named_cluster("prod", options(None), environment).unwrap_err().to_string();
-            assert!(why.contains("logout --cluster prod"), "{why}");
+            let reason = resolve_named_cluster("prod", options(None), environment).unwrap_err().to_string();
+            assert!(reason.contains("logout --cluster prod"), "{reason}");
             let other = ConnectionOptions { cert: Some("other".into()), ..options(None) };
             assert!(resolve_named_cluster("prod", other, environment).is_ok());
             let moved = resolve_named_cluster("prod", options(Some("prod:2")), environment).unwrap();

@@ -80,11 +80,11 @@ impl Authorities {
         if certificate.exists() {
             return authority(&certificate, &key);
         }
-        let made = self.generate(role, now)?;
-        let (certificate_pem, key_pem) = made.to_pem();
+        let created = self.generate(role, now)?;
+        let (certificate_pem, key_pem) = created.to_pem();
         files::replace(&key, Access::Private, key_pem.expose_secret().as_bytes())?;
         files::replace(&certificate, Access::Public, certificate_pem.as_bytes())?;
-        Ok(made)
+        Ok(created)
     }
 
     fn generate(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {

@@ -264,14 +264,14 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = OperatorDir(temp.path().join("operator"));
         let provider = InitProvider::Shamir { shares: 5, threshold: 3 };
-        let made = init(&dir, InitOptions { provider, ..options() }).unwrap();
-        assert_eq!(made.shares.len(), 5);
+        let created = init(&dir, InitOptions { provider, ..options() }).unwrap();
+        assert_eq!(created.shares.len(), 5);
         assert!(!dir.keyfile().exists());
         let keyring = Keyring::load(&dir.keyring()).unwrap();
         let open =
             |shares: &[Zeroizing<String>]| Shamir::from_texts(shares, None).map(|it| keyring.unseal(&[&it]).is_ok());
-        assert!(open(&made.shares[1..4]).unwrap());
-        assert!(open(&made.shares[..2]).is_err());
+        assert!(open(&created.shares[1..4]).unwrap());
+        assert!(open(&created.shares[..2]).is_err());
     }
 
     #[test]

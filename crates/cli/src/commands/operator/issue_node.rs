@@ -123,7 +123,7 @@ pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> 
     let certificates = Certificates::issue(operator, cluster, options.id, &options.hosts)?;
     reserve_node_id(operator, options)?;
     let was_there = out.exists();
-    let made = write_node_files(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice()))
+    let created = write_node_files(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice()))
         .inspect_err(|_| {
             // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
             discard(out, was_there);
@@ -131,7 +131,7 @@ pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> 
         })?;
     // The bootstrap files must be used only once.
     beginnings.iter().try_for_each(|(name, _)| files::remove(&operator.0.join(name)))?;
-    Ok(made)
+    Ok(created)
 }
 
 fn write_node_files(
@@ -182,27 +182,27 @@ pub struct RestoredFiles<'a> {
 }
 
 /// Writes a restored node's files to its install directory, the configuration last. Never overwrites a file.
-pub fn write_restored(options: &NodeOptions, made: &RestoredFiles<'_>) -> anyhow::Result<()> {
+pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> anyhow::Result<()> {
     let out = &options.install_dir;
     let tls = out.join("tls");
     files::private_dir(&tls)?;
-    write_issued(&tls, "node", made.node)?;
-    write_issued(&tls, "server", made.server)?;
-    files::create(&tls.join("node-ca.pem"), Access::Public, made.node_ca.as_bytes())?;
-    files::create(&tls.join("client-ca.pem"), Access::Public, made.client_ca.as_bytes())?;
-    let pin_file = made.token.map(|token| token.pin_file.as_path());
-    for (name, from) in [("root.keyfile", made.keyfile), (PIN_FILE, pin_file)] {
+    write_issued(&tls, "node", created.node)?;
+    write_issued(&tls, "server", created.server)?;
+    files::create(&tls.join("node-ca.pem"), Access::Public, created.node_ca.as_bytes())?;
+    files::create(&tls.join("client-ca.pem"), Access::Public, created.client_ca.as_bytes())?;
+    let pin_file = created.token.map(|token| token.pin_file.as_path());
+    for (name, from) in [("root.keyfile", created.keyfile), (PIN_FILE, pin_file)] {
         let Some(from) = from else { continue };
         let secret = std::fs::read(from).with_context(|| format!("cannot read {}", from.display()))?;
         files::create(&out.join(name), Access::Private, &zeroize::Zeroizing::new(secret))?;
     }
     let cluster = super::ClusterFile {
-        cluster_id: made.cluster.to_string(),
+        cluster_id: created.cluster.to_string(),
         account_id: String::new(),
-        regions: made.regions.clone(),
+        regions: created.regions.clone(),
     };
-    let token = made.token.map(IssuedToken::of);
-    let text = render_config(&cluster, options, made.keyfile.is_some(), token.as_ref())?;
+    let token = created.token.map(IssuedToken::of);
+    let text = render_config(&cluster, options, created.keyfile.is_some(), token.as_ref())?;
     files::create(&out.join("conclave.toml"), Access::Private, text.as_bytes())
 }
 
@@ -486,8 +486,8 @@ pub(super) mod tests {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
-        let refused = issue_node(&operator, &temp.path().join("b"), &options(2, "/d")).unwrap_err();
-        assert!(refused.is::<Usage>() && refused.to_string().contains("--reissue"), "{refused}");
+        let rejected = issue_node(&operator, &temp.path().join("b"), &options(2, "/d")).unwrap_err();
+        assert!(rejected.is::<Usage>() && rejected.to_string().contains("--reissue"), "{rejected}");
         assert!(!temp.path().join("b").exists());
         issue_node(&operator, &temp.path().join("c"), &options(3, "/d")).unwrap();
     }
@@ -505,11 +505,11 @@ pub(super) mod tests {
         }
         for id in [2, 3] {
             let out = temp.path().join("again");
-            let refused = issue_node(&operator, &out, &options(id, "/d")).unwrap_err();
+            let rejected = issue_node(&operator, &out, &options(id, "/d")).unwrap_err();
             let reissued = reissue_node(&operator, &out, NodeId(id), Vec::new()).unwrap_err();
-            for refused in [refused, reissued] {
-                let text = refused.to_string();
-                assert!(refused.is::<Usage>() && text.contains(&format!("the id {id} was removed")), "{text}");
+            for rejected in [rejected, reissued] {
+                let text = rejected.to_string();
+                assert!(rejected.is::<Usage>() && text.contains(&format!("the id {id} was removed")), "{text}");
             }
             assert!(!out.exists());
         }
@@ -566,8 +566,8 @@ pub(super) mod tests {
         for name in ["bootstrap", AUTHORITIES_FILE] {
             assert!(temp.path().join("a").join(name).exists() && !operator.0.join(name).exists(), "{name}");
         }
-        let refused = issue_node(&operator, &temp.path().join("b"), &first(1)).unwrap_err().to_string();
-        assert!(refused.contains("--reissue --host") && refused.contains("operator init"), "{refused}");
+        let rejected = issue_node(&operator, &temp.path().join("b"), &first(1)).unwrap_err().to_string();
+        assert!(rejected.contains("--reissue --host") && rejected.contains("operator init"), "{rejected}");
     }
 
     #[test]

@@ -117,15 +117,15 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             };
             let options = InitOptions { account, regions, credentials: Credentials::generate(), provider };
             let operator = OperatorDir(args.dir);
-            let made = init(&operator, options)?;
-            env::write(&operator, Some(&made.credentials))?;
-            output.print(&made.for_output(), |out| {
-                writeln!(out, "created cluster {} in {}", made.cluster, made.dir.display())?;
+            let created = init(&operator, options)?;
+            env::write(&operator, Some(&created.credentials))?;
+            output.print(&created.for_output(), |out| {
+                writeln!(out, "created cluster {} in {}", created.cluster, created.dir.display())?;
                 writeln!(out, "root access key (also saved in {}):", operator.env().display())?;
-                writeln!(out, "  AWS_ACCESS_KEY_ID={}", made.credentials.access_key_id.as_str())?;
-                writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", made.credentials.secret_access_key.as_str())?;
-                write_shares(out, &made.shares.iter().map(|share| share.as_str()).collect::<Vec<_>>())?;
-                writeln!(out, "keep {} offline; next: conclave operator issue-node --first ...", made.dir.display())
+                writeln!(out, "  AWS_ACCESS_KEY_ID={}", created.credentials.access_key_id.as_str())?;
+                writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", created.credentials.secret_access_key.as_str())?;
+                write_shares(out, &created.shares.iter().map(|share| share.as_str()).collect::<Vec<_>>())?;
+                writeln!(out, "keep {} offline; next: conclave operator issue-node --first ...", created.dir.display())
             })
         }
         OperatorCommand::IssueNode(args) if args.reissue => {
@@ -155,9 +155,9 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             let (install, data) = match (args.install_dir, args.data_dir) {
                 (Some(install), data) => (install, data.unwrap_or_else(|| PathBuf::from(SYSTEM_DATA_DIR))),
                 (None, data) => {
-                    let made = std::path::absolute(&args.out)?;
-                    let data = data.unwrap_or_else(|| made.join("data"));
-                    (made, data)
+                    let created = std::path::absolute(&args.out)?;
+                    let data = data.unwrap_or_else(|| created.join("data"));
+                    (created, data)
                 }
             };
             for (option, path) in [("--install-dir", &install), ("--data-dir", &data)] {
@@ -183,18 +183,18 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             let operator = OperatorDir(args.dir);
             let IssuedNode { config, pin_file } = issue_node(&operator, &args.out, &options)?;
             env::write(&operator, None)?;
-            let (made, data) = (args.out.join("data"), &options.data_dir);
+            let (created, data) = (args.out.join("data"), &options.data_dir);
             let mut json = serde_json::json!({ "id": args.id, "dir": args.out, "config": config, "data_dir": data });
             if let Some(pin_file) = &pin_file {
                 json["pin_file"] = pin_file.display().to_string().into();
             }
             output.print(&json, |out| {
                 writeln!(out, "wrote node {} to {}", args.id, args.out.display())?;
-                if data.is_absolute() && std::path::absolute(&made)? != *data {
+                if data.is_absolute() && std::path::absolute(&created)? != *data {
                     writeln!(
                         out,
                         "copy the contents of {} to {} on the node's machine",
-                        made.display(),
+                        created.display(),
                         data.display()
                     )?;
                 }

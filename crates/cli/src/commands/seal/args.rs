@@ -166,8 +166,8 @@ pub(crate) struct PassphraseArgs {
 
 fn memory_mib(text: &str) -> Result<u32, String> {
     let bounds = PassphraseCost::MEMORY_MIB;
-    let refusal = || format!("expected a number from {} to {}", bounds.start(), bounds.end());
-    text.parse().ok().filter(|memory_mib| bounds.contains(memory_mib)).ok_or_else(refusal)
+    let rejection = || format!("expected a number from {} to {}", bounds.start(), bounds.end());
+    text.parse().ok().filter(|memory_mib| bounds.contains(memory_mib)).ok_or_else(rejection)
 }
 
 /// Options for a PKCS#11 token that unwraps the root key.

@@ -95,8 +95,8 @@ pub(super) fn write_status(out: &mut dyn Write, address: &str, status: &pb::Seal
     if *shares_given > 0 {
         return writeln!(out, "{address}: node {node} is sealed, {shares_given} of {shares_needed} shares entered");
     }
-    let why = if status.why.is_empty() { String::new() } else { format!(": {}", status.why) };
-    writeln!(out, "{address}: node {node} is sealed{why}")
+    let reason = if status.why.is_empty() { String::new() } else { format!(": {}", status.why) };
+    writeln!(out, "{address}: node {node} is sealed{reason}")
 }
 
 pub(super) fn status_json(address: &str, status: Result<&pb::SealStatusResponse, &Status>) -> Value {

@@ -160,10 +160,10 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
         });
     }
     if sealed.len() < told.len() || sealed.is_empty() {
-        let answer = nodes.any(|mut node| async move { node.seal(pb::SealRequest {}).await }).await?;
+        let response = nodes.any(|mut node| async move { node.seal(pb::SealRequest {}).await }).await?;
         // A serving node reports on all members. Its results replace those of the direct requests that failed.
         sealed.retain(|one| one.id.is_some() && one.error.is_empty());
-        let others = answer.nodes.into_iter().filter(|node| sealed.iter().all(|one| one.id != Some(node.id)));
+        let others = response.nodes.into_iter().filter(|node| sealed.iter().all(|one| one.id != Some(node.id)));
         let others: Vec<SealOutcome> = others.map(SealOutcome::from_unsealed).collect();
         sealed.extend(others);
         sealed.sort_by_key(|one| one.id);
@@ -208,9 +208,9 @@ impl SealOutcome {
         Self { id: Some(node.id), address: None, was_sealed: false, error: node.error }
     }
 
-    fn from_sealed(address: &str, id: u64, answer: Result<pb::SealResponse, Status>) -> Self {
-        let error = match answer {
-            Ok(answer) => answer.nodes.into_iter().map(|node| node.error).collect(),
+    fn from_sealed(address: &str, id: u64, response: Result<pb::SealResponse, Status>) -> Self {
+        let error = match response {
+            Ok(response) => response.nodes.into_iter().map(|node| node.error).collect(),
             Err(status) => status.message().to_owned(),
         };
         Self { id: Some(id), address: Some(address.to_owned()), was_sealed: true, error }
@@ -298,8 +298,8 @@ async fn rekey(
         Some(error) => anyhow::bail!("the new shares cannot unwrap the root key ({error}); {} was kept", old.id),
         None => anyhow::bail!("provider {} no longer exists", new.id),
     }
-    let under_way = "the old shares may have been removed: check with `conclave operator provider list`";
-    prompt::set_interrupt_message(Some(under_way.to_owned()));
+    let in_flight = "the old shares may have been removed: check with `conclave operator provider list`";
+    prompt::set_interrupt_message(Some(in_flight.to_owned()));
     let changed = nodes.change(Change::RemoveProvider(old), given()).await?;
     prompt::set_interrupt_message(None);
     display::changed(&changed, output)

@@ -168,8 +168,8 @@ impl Nodes {
     pub(super) async fn sealed_members(&self) -> BTreeSet<u64> {
         for node in &self.nodes {
             let mut client = ClusterClient::new(node.channel.clone());
-            if let Ok(answer) = with_timeout(STATUS_TIMEOUT, client.status(pb::StatusRequest {})).await {
-                let nodes = answer.into_inner().nodes.into_iter();
+            if let Ok(response) = with_timeout(STATUS_TIMEOUT, client.status(pb::StatusRequest {})).await {
+                let nodes = response.into_inner().nodes.into_iter();
                 let sealed = nodes.filter(|node| node.facts.as_ref().is_some_and(|facts| facts.sealed));
                 return sealed.map(|node| node.id).collect();
             }
@@ -215,7 +215,7 @@ impl Nodes {
         let (mut last, mut is_word) = ("no endpoints were specified".to_owned(), false);
         for node in &self.nodes {
             match with_timeout(REQUEST_TIMEOUT, ask(node.client())).await {
-                Ok(answer) => return Ok(answer.into_inner()),
+                Ok(response) => return Ok(response.into_inner()),
                 Err(status) if status.code() == Code::Unavailable => {
                     let speaks = status.source().is_none();
                     if speaks || !is_word {
@@ -266,9 +266,9 @@ fn root_cause(status: &Status) -> String {
     causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string)
 }
 
-async fn with_timeout<T>(limit: Duration, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+async fn with_timeout<T>(limit: Duration, response: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
     let timed_out = |_| Err(Status::deadline_exceeded("request timed out"));
-    tokio::time::timeout(limit, answer).await.unwrap_or_else(timed_out)
+    tokio::time::timeout(limit, response).await.unwrap_or_else(timed_out)
 }
 
 #[cfg(test)]

@@ -110,33 +110,33 @@ impl Unsealing<'_> {
 
     /// Submits a credential to one node. Returns whether the node is now unsealed.
     async fn submit_to(&mut self, address: &str, credential: Option<pb::Credential>) -> anyhow::Result<bool> {
-        let answer = self.nodes.unseal(address, credential).await.map_err(|error| error.message().to_owned());
+        let response = self.nodes.unseal(address, credential).await.map_err(|error| error.message().to_owned());
         if self.output != Output::Json {
             let mut out = stdio::stdout();
-            match &answer {
+            match &response {
                 Ok(status) => display::write_status(&mut out, address, status)?,
                 Err(error) => writeln!(out, "{address}: {error}")?,
             }
             out.flush()?;
         }
-        let is_open = answer.as_ref().is_ok_and(|status| !status.sealed);
+        let is_open = response.as_ref().is_ok_and(|status| !status.sealed);
         if is_open {
             self.opened.insert(address.to_owned());
         }
-        self.answers.push((address.to_owned(), answer));
+        self.answers.push((address.to_owned(), response));
         Ok(is_open)
     }
 
     /// Waits for an unsealed node to report its cluster. While switching from sealed mode to serving, a node is briefly
     /// unreachable or does not yet know its cluster.
     async fn wait_for_unsealed_node(&mut self) -> Vec<NodeSealStatus> {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let told = self.nodes.discover().await;
             let is_open = |told: &NodeSealStatus| !told.is_sealed() && !told.is_unreachable();
             let is_alone = |told: &NodeSealStatus| told.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
             let is_settled = told.iter().any(|told| is_open(told) && !is_alone(told));
-            let has_time = begun.elapsed() < if told.iter().any(is_open) { JOIN_TIMEOUT } else { UNSEAL_TIMEOUT };
+            let has_time = started.elapsed() < if told.iter().any(is_open) { JOIN_TIMEOUT } else { UNSEAL_TIMEOUT };
             if is_settled || !has_time {
                 return told;
             }
@@ -152,11 +152,11 @@ impl Unsealing<'_> {
     async fn end(self, told: &[NodeSealStatus]) -> anyhow::Result<()> {
         if self.output == Output::Json {
             let mut last: Vec<&(String, Result<pb::SealStatusResponse, String>)> = Vec::new();
-            for answer in &self.answers {
-                last.retain(|(address, _)| *address != answer.0);
-                last.push(answer);
+            for response in &self.answers {
+                last.retain(|(address, _)| *address != response.0);
+                last.push(response);
             }
-            let node = |(address, answer): &(String, Result<pb::SealStatusResponse, String>)| match answer {
+            let node = |(address, response): &(String, Result<pb::SealStatusResponse, String>)| match response {
                 Ok(status) => display::status_json(address, Ok(status)),
                 Err(error) => json!({ "endpoint": address, "error": error }),
             };

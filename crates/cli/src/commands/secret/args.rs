@@ -536,8 +536,8 @@ mod tests {
         assert_eq!(asked(&["--consistency", "stale"]), stale(None));
         assert_eq!(asked(&["--consistency", "stale", "--max-age", "5s"]), stale(Some(5)));
         assert_eq!(asked(&["--consistency", "stale", "--max-age", "60"]), stale(Some(60)));
-        for refused in ["-1", "5m", "", "s", "1.5s"] {
-            assert_eq!(asked(&["--consistency", "stale", &format!("--max-age={refused}")]), None, "{refused}");
+        for rejected in ["-1", "5m", "", "s", "1.5s"] {
+            assert_eq!(asked(&["--consistency", "stale", &format!("--max-age={rejected}")]), None, "{rejected}");
         }
         assert_eq!(asked(&["--max-age", "5s"]), None);
         assert_eq!(asked(&["--consistency", "eventual"]), None);

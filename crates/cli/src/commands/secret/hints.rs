@@ -69,8 +69,8 @@ async fn similar_names(typed: &str, client: &Client) -> Vec<String> {
 /// Returns prefixes that are likely to be spelled correctly: the first half of the name, then its path or first letter.
 fn prefixes(typed: &str) -> impl Iterator<Item = &str> {
     let half = typed.char_indices().nth(typed.chars().count() / 2).map_or(0, |(place, _)| place);
-    let folder = typed.rfind('/').map_or(1, |place| place + 1);
-    [typed.get(..half), typed.get(..folder)].into_iter().flatten().filter(|prefix| !prefix.is_empty())
+    let dir = typed.rfind('/').map_or(1, |place| place + 1);
+    [typed.get(..half), typed.get(..dir)].into_iter().flatten().filter(|prefix| !prefix.is_empty())
 }
 
 fn nearest(typed: &str, names: impl Iterator<Item = String>) -> Vec<String> {

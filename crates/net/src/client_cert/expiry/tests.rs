@@ -96,9 +96,9 @@ fn resumed_session_expires_with_its_certificate() {
     assert!(anonymous.put(b"three".to_vec(), b"session".to_vec()));
     assert!(connection(Duration::from_hours(2)).take(b"three").is_some());
 
-    let refused = connection(NOTICE);
-    refused.end.disable_resumption();
-    assert!(!refused.put(b"four".to_vec(), b"session".to_vec()));
+    let rejected = connection(NOTICE);
+    rejected.end.disable_resumption();
+    assert!(!rejected.put(b"four".to_vec(), b"session".to_vec()));
 }
 
 /// Returns a CA that is old enough to have issued certificates that expire today.
@@ -131,12 +131,12 @@ async fn start(tls: ServerTls, limits: ListenerLimits) -> SocketAddr {
 
 async fn call(channel: Channel) -> Result<String, String> {
     let request = Request::post("/who").header(CONTENT_TYPE, "application/grpc").body(tonic::body::Body::empty());
-    let answer = timeout(EVENT_TIMEOUT, channel.oneshot(request.unwrap())).await.unwrap();
-    let answer = answer.map_err(|error| format!("{error:?}"))?;
-    if let Some(status) = tonic::Status::from_header_map(answer.headers()) {
+    let response = timeout(EVENT_TIMEOUT, channel.oneshot(request.unwrap())).await.unwrap();
+    let response = response.map_err(|error| format!("{error:?}"))?;
+    if let Some(status) = tonic::Status::from_header_map(response.headers()) {
         return Err(status.to_string());
     }
-    Ok(String::from_utf8(answer.into_body().collect().await.unwrap().to_bytes().to_vec()).unwrap())
+    Ok(String::from_utf8(response.into_body().collect().await.unwrap().to_bytes().to_vec()).unwrap())
 }
 
 /// Retries until the call is sent. A call that races with the connection closing is not sent; gRPC libraries and the
@@ -191,7 +191,7 @@ async fn expiry_closes_connection_and_rejects_reconnect() {
     let tls = client_config(authority.to_pem().0, Some((&own.certificate, &own.key))).unwrap();
     let channel = client_channel(&format!("localhost:{}", address.port()), tls.clone()).unwrap();
     assert_eq!(call(channel.clone()).await.unwrap(), "spiffe://corp/old");
-    let refused = async {
+    let rejected = async {
         loop {
             // A call that races with the connection closing is not sent.
             match call(channel.clone()).await {
@@ -200,7 +200,7 @@ async fn expiry_closes_connection_and_rejects_reconnect() {
             }
         }
     };
-    timeout(EVENT_TIMEOUT, refused).await.unwrap();
+    timeout(EVENT_TIMEOUT, rejected).await.unwrap();
 }
 
 #[tokio::test]
@@ -222,9 +222,9 @@ async fn session_near_expiry_is_not_resumed() {
             // Session tickets arrive before the response.
             let request = b"POST /who HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
             tokio::io::AsyncWriteExt::write_all(&mut stream, request).await.unwrap();
-            let mut answer = String::new();
-            _ = timeout(EVENT_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap();
-            assert!(answer.ends_with("spiffe://corp/billing"), "{answer}");
+            let mut response = String::new();
+            _ = timeout(EVENT_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap();
+            assert!(response.ends_with("spiffe://corp/billing"), "{response}");
         }
         // With post-quantum key exchange, a full handshake may take an extra round trip.
         let is_resumed = kinds[1] == HandshakeKind::Resumed;

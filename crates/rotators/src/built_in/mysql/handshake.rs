@@ -59,11 +59,11 @@ pub(crate) async fn proxy_login(
         return Err(io::Error::other("the server has no TLS"));
     }
     greeting.write(driver).await?;
-    let mut answer = Packet::read(driver).await?;
+    let mut response = Packet::read(driver).await?;
     let is_encrypted = has_tls && way.tls.mode != TlsMode::Disable;
     let mut may_see_passwords = false;
     if is_encrypted {
-        let request = answer.request_tls()?;
+        let request = response.request_tls()?;
         request.write(&mut server).await?;
         let (encrypted, acquaintance) = way.start_tls(server).await?;
         findings.record_trust(Some(&acquaintance));
@@ -71,7 +71,7 @@ pub(crate) async fn proxy_login(
         server = encrypted;
     }
     let shift = u8::from(is_encrypted);
-    answer.renumbered(shift).write(&mut server).await?;
+    response.renumbered(shift).write(&mut server).await?;
     for _ in 0..MAX_PACKETS {
         let said = Packet::read(&mut server).await?;
         let next = said.next(may_see_passwords)?;
@@ -181,8 +181,8 @@ impl Packet {
     }
 }
 
-fn refusal(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, why)
+fn refusal(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, reason)
 }
 
 fn protocol_error() -> io::Error {
@@ -223,10 +223,10 @@ mod tests {
         assert!(!greeting.take_tls().unwrap());
         assert!(packet(0, b"\x0a11.8").take_tls().is_err());
 
-        let mut answer = packet(1, &[[0; REQUEST_BYTES], [7; REQUEST_BYTES]].concat());
-        let request = answer.request_tls().unwrap();
+        let mut response = packet(1, &[[0; REQUEST_BYTES], [7; REQUEST_BYTES]].concat());
+        let request = response.request_tls().unwrap();
         assert_eq!(request.0[..6], [32, 0, 0, 1, 0, CLIENT_SSL]);
-        assert_eq!((request.0.len(), answer.0[5]), (HEADER_BYTES + REQUEST_BYTES, CLIENT_SSL));
+        assert_eq!((request.0.len(), response.0[5]), (HEADER_BYTES + REQUEST_BYTES, CLIENT_SSL));
         assert!(packet(1, b"short").request_tls().is_err());
     }
 }

@@ -46,9 +46,9 @@ impl PostgresSession {
         }
         if is_new {
             let (user, like) = (escape_identifier(user), escape_identifier(like));
-            let made =
+            let created =
                 self.client.batch_execute(&format!("CREATE ROLE {user} WITH LOGIN; GRANT {like} TO {user}")).await;
-            made.map_err(|error| failure_with_privilege_hint("the other user was not made", &error))?;
+            created.map_err(|error| failure_with_privilege_hint("the other user was not made", &error))?;
         }
         self.copy_attributes(user, like).await?;
         self.copy_settings(user, like).await

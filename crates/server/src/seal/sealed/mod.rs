@@ -75,8 +75,8 @@ pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result
     if keyring::marker(&config.node.data_dir).exists() {
         return Ok(Err(SEALED_BY_OPERATOR.to_owned()));
     }
-    if let Some(why) = replaces {
-        return Ok(Err(why));
+    if let Some(reason) = replaces {
+        return Ok(Err(reason));
     }
     Ok(unattended(config).await)
 }
@@ -159,16 +159,16 @@ async fn auto_unseal(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
         }
         let attempt = match keyring::peers_should_replace(&config.keys) {
             None => match unattended(config).await {
-                Err(why) if config.keys.peer_unseal => {
-                    from_peers(config, dialer).await.map_err(|from_peers| format!("{why}; {from_peers}"))
+                Err(reason) if config.keys.peer_unseal => {
+                    from_peers(config, dialer).await.map_err(|from_peers| format!("{reason}; {from_peers}"))
                 }
                 attempt => attempt,
             },
             // Ask the peers first: a local provider might unseal the stale keyring, but that cannot decrypt newer data.
-            Some(why) => match from_peers(config, dialer).await {
+            Some(reason) => match from_peers(config, dialer).await {
                 Err(from_peers) => {
                     let attempt = unattended(config).await;
-                    attempt.map_err(|unattended| format!("{why}; {from_peers}; {unattended}"))
+                    attempt.map_err(|unattended| format!("{reason}; {from_peers}; {unattended}"))
                 }
                 attempt => attempt,
             },
@@ -177,7 +177,7 @@ async fn auto_unseal(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
             // An operator may have sealed the node in the meantime.
             Ok(_) if keyring::marker(&config.node.data_dir).exists() => {}
             Ok(barrier) => return barrier,
-            Err(why) => node.set_reason(why),
+            Err(reason) => node.set_reason(reason),
         }
     }
 }
@@ -197,12 +197,12 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
                 Ok(unsealed.barrier)
             }
             Err(error) => {
-                let why = providers::explain_unseal_failure(&keyring, &error, &at_hand.failures);
+                let reason = providers::explain_unseal_failure(&keyring, &error, &at_hand.failures);
                 let path = &config.keys.keyring;
                 Err(if keyring::is_stale_copy(path, &keyring) {
-                    format!("{why}. {}", stale_keyring_advice(path))
+                    format!("{reason}. {}", stale_keyring_advice(path))
                 } else {
-                    why
+                    reason
                 })
             }
         }
@@ -303,7 +303,7 @@ impl SealedNode {
         attempt: Attempt,
         credential: Option<pb::credential::Credential>,
     ) -> Result<bool, String> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let tried = self.try_credential(&attempt, credential).await;
         let taken = tried.and_then(|barrier| match barrier {
             Some(barrier) => {
@@ -315,7 +315,7 @@ impl SealedNode {
             None => Ok(false),
         });
         if taken.is_err() {
-            tokio::time::sleep(MIN_FAILURE_DURATION.saturating_sub(begun.elapsed())).await;
+            tokio::time::sleep(MIN_FAILURE_DURATION.saturating_sub(started.elapsed())).await;
         }
         taken
     }
@@ -362,9 +362,9 @@ impl SealedNode {
         }
     }
 
-    fn deny_non_root(&self, client: &ClientIdentity, why: &'static str) -> Status {
-        self.warn_of_refusal(client, why);
-        failed(&ApiError::new(ErrorCode::AccessDenied, why))
+    fn deny_non_root(&self, client: &ClientIdentity, reason: &'static str) -> Status {
+        self.warn_of_refusal(client, reason);
+        failed(&ApiError::new(ErrorCode::AccessDenied, reason))
     }
 
     async fn open(&self, given: Vec<Given>) -> Result<Barrier, String> {
@@ -444,7 +444,7 @@ impl Seal for SealedService {
         if credential.is_none() && !self.0.is_root(&client) {
             return Err(self.0.deny_non_root(&client, "without a passphrase or shares, only root may unseal a node"));
         }
-        let refused = |why: String| failed(&ApiError::new(ErrorCode::InvalidRequest, why));
+        let refused = |reason: String| failed(&ApiError::new(ErrorCode::InvalidRequest, reason));
         let attempt = self.0.attempts.begin(&client).map_err(refused)?;
         // Spawned so that the attempt keeps its slot and its failure delay even if the client disconnects.
         let node = self.0.clone();
@@ -456,9 +456,9 @@ impl Seal for SealedService {
                 }
                 Ok(Response::new(self.0.status(&client, !unsealed)))
             }
-            Err(why) => {
-                self.0.warn_of_refusal(&client, &why);
-                Err(refused(why))
+            Err(reason) => {
+                self.0.warn_of_refusal(&client, &reason);
+                Err(refused(reason))
             }
         }
     }
@@ -568,8 +568,8 @@ mod tests {
 
         /// Starts an unseal attempt and disconnects.
         async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
-            let (front, request) = (SealedService(self.front.0.clone()), by(client, asked(credential)));
-            let left = tokio::spawn(async move { front.unseal(request).await });
+            let (frontend, request) = (SealedService(self.front.0.clone()), by(client, asked(credential)));
+            let left = tokio::spawn(async move { frontend.unseal(request).await });
             tokio::task::yield_now().await;
             left.abort();
             assert!(left.await.unwrap_err().is_cancelled());
@@ -613,16 +613,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn abandoned_attempt_keeps_slot_and_delay() {
         let mut world = fixture_with_passphrase();
-        let begun = Instant::now();
+        let started = Instant::now();
         world.unseal_and_leave(&nobody(), passphrase(b"incorrect horse")).await;
-        let refused = world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap_err();
-        assert!(refused.message().contains("another attempt of this client is under way"), "{refused:?}");
+        let rejected = world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap_err();
+        assert!(rejected.message().contains("another attempt of this client is under way"), "{rejected:?}");
         let attempts = world.front.0.attempts.clone();
         while attempts.begin(&nobody()).is_err() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         // The clock is virtual and does not advance while the passphrase is being tried.
-        assert!(begun.elapsed() >= MIN_FAILURE_DURATION, "{:?}", begun.elapsed());
+        assert!(started.elapsed() >= MIN_FAILURE_DURATION, "{:?}", started.elapsed());
         // Other clients are not blocked.
         let opened = world.unseal(&world.root(), passphrase(PASSPHRASE)).await.unwrap();
         assert!(!opened.sealed && world.opened.try_recv().is_ok());
@@ -643,8 +643,8 @@ mod tests {
         let given = |status: pb::SealStatusResponse| (status.sealed, status.shares_given, status.shares_needed);
         assert_eq!(given(world.unseal(&world.root(), share(&shares[0])).await.unwrap()), (true, 1, 3));
         for foreign in &foreign {
-            let refused = world.unseal(&nobody(), share(foreign)).await.unwrap_err();
-            assert!(refused.message().contains("and the keyring has no such set"), "{refused:?}");
+            let rejected = world.unseal(&nobody(), share(foreign)).await.unwrap_err();
+            assert!(rejected.message().contains("and the keyring has no such set"), "{rejected:?}");
         }
         let again = world.unseal(&nobody(), share(&shares[0])).await.unwrap_err();
         assert!(again.message().contains("share 1 was given already"), "{again:?}");
@@ -671,11 +671,11 @@ mod tests {
         assert_eq!(status(&other_cluster).await, expected);
 
         let marker = keyring::marker(&world.front.0.config.node.data_dir);
-        let refused = world.front.seal(by(&nobody(), pb::SealRequest {})).await.unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::PermissionDenied);
+        let rejected = world.front.seal(by(&nobody(), pb::SealRequest {})).await.unwrap_err();
+        assert_eq!(rejected.code(), tonic::Code::PermissionDenied);
         assert!(!marker.exists());
-        let refused = world.unseal(&nobody(), None).await.unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::PermissionDenied);
+        let rejected = world.unseal(&nobody(), None).await.unwrap_err();
+        assert_eq!(rejected.code(), tonic::Code::PermissionDenied);
         let sealed = world.front.seal(by(&world.root(), pb::SealRequest {})).await.unwrap().into_inner();
         assert_eq!(sealed.nodes, [pb::NodeSealed { id: 1, error: String::new() }]);
         assert!(marker.exists());

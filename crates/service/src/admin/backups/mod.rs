@@ -95,8 +95,8 @@ impl Service {
     /// Authentication and authorization errors; ServiceUnavailable without a quorum or while other backups are running.
     pub async fn create_backup(&self, caller: Caller) -> Result<BackupDownload, ApiError> {
         let mut record = self.pipeline.open_record(Action::CreateBackup, &caller).for_administration();
-        let begun = self.begin_backup(&caller, &mut record).await;
-        record.end(begun).await
+        let started = self.begin_backup(&caller, &mut record).await;
+        record.end(started).await
     }
 
     async fn begin_backup(&self, caller: &Caller, record: &mut OpenRecord<'_>) -> Result<BackupDownload, ApiError> {
@@ -264,7 +264,7 @@ impl Administration for ListBackups {
         service: &Service,
         _: &Principal,
     ) -> Result<ListBackupsOutput, ApiError> {
-        let failed = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
+        let failed = |reason: String| ApiError::new(ErrorCode::InvalidRequest, reason);
         let schedule = service.replica().local_state().state.backup_schedule().cloned();
         let schedule = schedule.ok_or_else(|| failed("No backup schedule is configured.".to_owned()))?;
         let place = destination::open_destination(&service.pipeline, &schedule.terms).await.map_err(failed)?;
@@ -299,7 +299,7 @@ impl Administration for RewrapBackup {
         service: &Service,
         _: &Principal,
     ) -> Result<RewrapBackupOutput, ApiError> {
-        let refused = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
+        let refused = |reason: String| ApiError::new(ErrorCode::InvalidRequest, reason);
         let backup = BackupReader::begin(&request.front[..]);
         let backup = backup.map_err(|error| refused(format!("{NOT_READABLE}: {error}.")))?;
         // Another keyring of the same cluster could have different barrier keys under the same term numbers.
@@ -397,7 +397,7 @@ fn parse_schedule(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
         keep_seconds: number(input.keep_seconds),
         extended_cron: false,
     };
-    let refused = |why: &str| Err(ApiError::validation(why));
+    let refused = |reason: &str| Err(ApiError::validation(reason));
     let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
     if texts.into_iter().flatten().any(|text| text.chars().count() > MAX_DESTINATION_CHARS) {
         return refused("schedule: a field is too long");
@@ -423,8 +423,8 @@ fn check_destination(terms: &BackupTerms) -> Result<(), ApiError> {
             return Err(ApiError::validation("virtual_hosted: applies only to s3://bucket/prefix"));
         }
         let is_whole = terms.to.starts_with('/') && terms.endpoint.is_none() && terms.authorities.is_none();
-        let why = "place: must be an absolute directory path on the nodes, or s3://bucket/prefix";
-        return if is_whole { Ok(()) } else { Err(ApiError::validation(why)) };
+        let reason = "place: must be an absolute directory path on the nodes, or s3://bucket/prefix";
+        return if is_whole { Ok(()) } else { Err(ApiError::validation(reason)) };
     }
     if let Some(authorities) = &terms.authorities {
         let is_usable = authorities.len() <= AUTHORITIES_BYTES && net::tls::client_config(authorities, None).is_ok();

@@ -86,8 +86,8 @@ async fn run_backup(
     let began = Instant::now();
     let progress = match Box::pin(create_and_verify(pipeline, schedule, &before, full, copier, now)).await {
         Ok(progress) => {
-            let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
-            let (name, bytes) = made.unwrap_or_default();
+            let created = progress.last.as_ref().map(|created| (&*created.name, created.bytes));
+            let (name, bytes) = created.unwrap_or_default();
             tracing::info!(name, bytes, took = ?began.elapsed(), "scheduled backup stored and verified");
             progress
         }
@@ -134,12 +134,12 @@ async fn create_and_verify(
         failure(&format!("the backup succeeded, but retention failed: {error}"), now)
     });
     let left = left.ok();
-    let made = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
+    let created = MadeBackup { name: name.to_string().into(), index: name.index, at: now, secrets, bytes: sum.bytes };
     let kept = retained_groups(&before.kept, left.as_deref(), name.index, &header.keyring);
     let (term, oldest) = (header.keyring.terms().max(), left.and_then(|left| left.into_iter().min()));
     let copied = Box::pin(copy_audit(pipeline, &place, copier, term.unwrap_or(u32::MAX), oldest)).await;
     Ok(BackupProgress {
-        last: Some(made),
+        last: Some(created),
         failure: audit_failure(copied, copier, now).or(retention_failure),
         verified,
         kept,
@@ -222,11 +222,11 @@ async fn apply_retention(
 
 /// Updates the groups of retained backups, one per set of unseal providers, after a new backup under `keyring`. Backups
 /// that predate the schedule are not counted. `left` is `None` if the destination could not be listed.
-fn retained_groups(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyring) -> Vec<KeptBackups> {
+fn retained_groups(before: &[KeptBackups], left: Option<&[u64]>, created: u64, keyring: &Keyring) -> Vec<KeptBackups> {
     let mut groups = before.to_vec();
     let providers: Vec<Arc<str>> = keyring.providers().map(|name| provider_id(name).into()).collect();
     if groups.last().is_none_or(|last| last.providers != providers) {
-        groups.push(KeptBackups { from: made, count: 0, providers, opens_with: describe_providers(keyring).into() });
+        groups.push(KeptBackups { from: created, count: 0, providers, opens_with: describe_providers(keyring).into() });
     }
     if let Some(left) = left {
         let ends: Vec<u64> = groups.iter().skip(1).map(|group| group.from).chain([u64::MAX]).collect();

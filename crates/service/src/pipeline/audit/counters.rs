@@ -129,7 +129,7 @@ mod tests {
         let others =
             [ErrorCode::InvalidSignature, ErrorCode::ExpiredToken, ErrorCode::AccessDenied, ErrorCode::NotFound];
         failed.into_iter().chain(others).for_each(|code| counts.record_rejected(("kms", "Decrypt"), code));
-        counts.collectors().into_iter().for_each(|figures| registry.register(figures).unwrap());
+        counts.collectors().into_iter().for_each(|metrics| registry.register(metrics).unwrap());
         let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
         let unknown = r#"total{code="OutcomeUnknown",operation="Decrypt",service="kms"} 1"#;
         for line in ["failed_total 3", "unauthenticated_total 2", "denied_total 1", unknown] {

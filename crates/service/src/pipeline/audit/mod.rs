@@ -473,8 +473,8 @@ impl<'a> OpenRecord<'a> {
         let RecordedResponse { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
         // The full ARN of a newly created resource appears only in the response.
-        let made = arn.filter(|_| name.starts_with("Create")).map(issued_resource);
-        let resource = made.or_else(|| decision.as_mut()?.resource.take());
+        let created = arn.filter(|_| name.starts_with("Create")).map(issued_resource);
+        let resource = created.or_else(|| decision.as_mut()?.resource.take());
         let account = self.principal.as_ref().and_then(Principal::account);
         let account = account.or_else(|| resource.as_ref()?.account);
         record.account = account.or_else(|| self.recording.unauthenticated_account(caller));
@@ -552,12 +552,12 @@ fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
 
 /// Builds a resource from a full ARN issued by this cluster, which for a secret includes the suffix.
 fn issued_resource(arn: String) -> Resource {
-    let mut made = Resource::from_arn(arn);
-    if made.kind == SECRET {
+    let mut created = Resource::from_arn(arn);
+    if created.kind == SECRET {
         // Strip the random suffix from the name.
-        made.name = made.name.and_then(|name| Some(name.rsplit_once('-')?.0.to_owned()));
+        created.name = created.name.and_then(|name| Some(name.rsplit_once('-')?.0.to_owned()));
     }
-    made
+    created
 }
 
 /// Builds a failure with CloudTrail's error code, which for denials is shorter than on the wire.

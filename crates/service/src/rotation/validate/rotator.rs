@@ -111,13 +111,13 @@ mod tests {
         let kind = Kind::Lambda { url: "http://f:8080".to_owned() };
         let config = Config { kind, ca: None, timeout: limits::DEFAULT_ROTATION_STEP, at_once: 1 };
         assert_eq!(rotator(lambda()).unwrap(), config);
-        let refused = [
+        let rejected = [
             RotatorInput::default(),
             RotatorInput { grpc_url: url(), ..lambda() },
             RotatorInput { lambda_url: url(), ..postgres() },
             RotatorInput { tls_mode: Some("require".to_owned()), ..lambda() },
         ];
-        for input in refused {
+        for input in rejected {
             assert_eq!(rotator(input).unwrap_err().code, ErrorCode::InvalidParameter);
         }
     }

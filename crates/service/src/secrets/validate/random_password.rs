@@ -108,8 +108,8 @@ mod tests {
             exclude_characters: Some(excluded.to_owned()),
             ..GetRandomPasswordInput::default()
         };
-        let refused = get_random_password(input(32, "0123456789")).unwrap_err();
-        assert_eq!((refused.code, &*refused.message), (ErrorCode::InvalidParameter, EMPTY_TYPE));
+        let rejected = get_random_password(input(32, "0123456789")).unwrap_err();
+        assert_eq!((rejected.code, &*rejected.message), (ErrorCode::InvalidParameter, EMPTY_TYPE));
         let any = GetRandomPasswordInput { require_each_included_type: Some(false), ..input(3, "0123456789") };
         assert_eq!(shown(any)[2], PUNCTUATION);
         assert_eq!(

@@ -153,8 +153,8 @@ impl<R: Replicated + 'static> Watch<R> {
     ) -> Result<Self, ApiError> {
         let action = if input.name_prefixes.is_empty() { Action::DescribeSecret } else { Action::ListSecrets };
         let mut record = pipeline.open_record(action, &caller);
-        let begun = prepare(&pipeline, &caller, input, &mut record).await;
-        let PreparedWatch { request, place, begun_at, history, stage, known_through } = record.end(begun).await?;
+        let started = prepare(&pipeline, &caller, input, &mut record).await;
+        let PreparedWatch { request, place, begun_at, history, stage, known_through } = record.end(started).await?;
         Ok(Self {
             pipeline,
             caller,

@@ -160,7 +160,7 @@ impl<'t> Token<'t> {
             return Err(ApiError::new(ErrorCode::ExpiredIdentityToken, text));
         }
         if body.nbf.is_some_and(|from| from > now + NOT_BEFORE_LEEWAY_SECS)
-            || body.iat.is_some_and(|made| made > now + LEEWAY_SECS)
+            || body.iat.is_some_and(|created| created > now + LEEWAY_SECS)
         {
             let text = "The token is not valid yet: its nbf or iat claim is in the future.";
             return Err(ApiError::new(ErrorCode::IdentityProviderRejectedClaim, text));

@@ -77,8 +77,8 @@ impl<R: Replicated> Pipeline<R> {
         let mut record = self.open_record(Action::AssumeRoleWithWebIdentity, caller);
         input.show(&mut record);
         let result = self.assume_recorded(caller, input, &mut record).await;
-        if let Ok(answer) = &result {
-            record.capture_response(&answer.output, answer.applied_index);
+        if let Ok(response) = &result {
+            record.capture_response(&response.output, response.applied_index);
         }
         record.end(result).await
     }
@@ -123,23 +123,23 @@ impl<R: Replicated> Pipeline<R> {
         let seat = WaiterSlot::new();
         let vouch = |provider| Box::pin(self.verify_with_provider(provider, request, &token, &before.state, &seat));
         let mut vouching: FuturesUnordered<_> = providers.map(vouch).collect();
-        let mut refusal = None;
+        let mut rejection = None;
         while let Some(vouched) = vouching.next().await {
-            let begun = match vouched {
+            let started = match vouched {
                 Ok((provider, vouched)) => {
                     self.issue_verified_session(caller, request, &provider, &token, vouched, record).await
                 }
                 Err(error) => Err(error),
             };
-            match begun {
-                Ok(answer) => return Ok(answer),
-                Err(error) if refusal.as_ref().is_none_or(|known| error_rank(&error) >= error_rank(known)) => {
-                    refusal = Some(error)
+            match started {
+                Ok(response) => return Ok(response),
+                Err(error) if rejection.as_ref().is_none_or(|known| error_rank(&error) >= error_rank(known)) => {
+                    rejection = Some(error)
                 }
                 Err(_) => {}
             }
         }
-        Err(refusal.unwrap_or_else(|| no_provider(token.issuer())))
+        Err(rejection.unwrap_or_else(|| no_provider(token.issuer())))
     }
 
     /// Verifies a token against one provider: with its keys, and with its Kubernetes API server if token review is

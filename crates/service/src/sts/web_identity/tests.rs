@@ -121,15 +121,15 @@ fn rsa_integers_may_have_leading_zeros() {
 fn key_determines_the_algorithm() {
     let provider = Provider::new();
     let keys = provider.keys();
-    let refused = Err(ErrorCode::InvalidIdentityToken);
+    let rejected = Err(ErrorCode::InvalidIdentityToken);
     // Valid signatures under the wrong algorithm name, and keys meant for other algorithms.
     for (algorithm, key) in
         [("none", "rsa"), ("HS256", "rsa"), ("RS512", "rsa"), ("ES256", "rsa"), ("EdDSA", "ec"), ("rs256", "rsa")]
     {
-        assert_eq!(verify(&keys, &provider.token(algorithm, key, &claims())), refused, "{algorithm} {key}");
+        assert_eq!(verify(&keys, &provider.token(algorithm, key, &claims())), rejected, "{algorithm} {key}");
     }
     for key in ["nobody", "mac"] {
-        assert_eq!(verify(&keys, &provider.token("RS256", key, &claims())), refused, "{key}");
+        assert_eq!(verify(&keys, &provider.token("RS256", key, &claims())), rejected, "{key}");
     }
 
     // A MAC keyed with the public key, and no signature at all.
@@ -142,15 +142,15 @@ fn key_determines_the_algorithm() {
         for secret in [jwks["keys"][1]["n"].as_str().unwrap().as_bytes(), b"secret"] {
             let message = signed("HS256");
             let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), message.as_bytes());
-            assert_eq!(verify(&keys, &format!("{message}.{}", encoded(mac))), refused);
+            assert_eq!(verify(&keys, &format!("{message}.{}", encoded(mac))), rejected);
         }
-        assert_eq!(verify(&keys, &format!("{}.", signed("none"))), refused);
+        assert_eq!(verify(&keys, &format!("{}.", signed("none"))), rejected);
     }
     // Critical header extensions are not supported.
     let header = json!({"alg": "ES256", "kid": "ec", "crit": ["exp"], "exp": 1}).to_string();
     let signed = format!("{}.{}", encoded(header), encoded(claims().to_string()));
     let signature = encoded(provider.sign("ec", signed.as_bytes()));
-    assert_eq!(verify(&keys, &format!("{signed}.{signature}")), refused);
+    assert_eq!(verify(&keys, &format!("{signed}.{signature}")), rejected);
 }
 
 #[test]

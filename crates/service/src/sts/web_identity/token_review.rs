@@ -39,18 +39,18 @@ impl Reviews {
     }
 
     fn cached_result(&self, name: &[u8; 32]) -> Option<bool> {
-        let answers = self.lock_results();
-        answers.get(name).filter(|(at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE).map(|(_, answer)| *answer)
+        let responses = self.lock_results();
+        responses.get(name).filter(|(at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE).map(|(_, answer)| *answer)
     }
 
-    fn store_result(&self, name: [u8; 32], answer: bool) {
-        let mut answers = self.lock_results();
-        if answers.len() >= limits::IDENTITY_REVIEWS {
-            answers.retain(|_, (at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE);
+    fn store_result(&self, name: [u8; 32], response: bool) {
+        let mut responses = self.lock_results();
+        if responses.len() >= limits::IDENTITY_REVIEWS {
+            responses.retain(|_, (at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE);
         }
         // If the cache is still full, drop the result. The token will be reviewed again.
-        if answers.len() < limits::IDENTITY_REVIEWS {
-            answers.insert(name, (Instant::now(), answer));
+        if responses.len() < limits::IDENTITY_REVIEWS {
+            responses.insert(name, (Instant::now(), response));
         }
     }
 }
@@ -72,15 +72,15 @@ impl IdentityProviders {
             return Ok(());
         }
         let name = review_cache_key(provider, token);
-        let answer = match self.reviews.cached_result(&name) {
-            Some(answer) => answer,
+        let response = match self.reviews.cached_result(&name) {
+            Some(response) => response,
             None => {
-                let answer = self.request_review(provider, token, vouched, may_be_here, seat).await?;
-                self.reviews.store_result(name, answer);
-                answer
+                let response = self.request_review(provider, token, vouched, may_be_here, seat).await?;
+                self.reviews.store_result(name, response);
+                response
             }
         };
-        if answer { Ok(()) } else { Err(invalid(REFUSED)) }
+        if response { Ok(()) } else { Err(invalid(REFUSED)) }
     }
 
     async fn request_review(
@@ -95,11 +95,11 @@ impl IdentityProviders {
         let place = self.provider_entry(provider.uid);
         let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(no_answer)?;
         let reach = self.egress_policy();
-        let answer = match ApiServer::open(provider, &self.barrier) {
+        let response = match ApiServer::open(provider, &self.barrier) {
             Ok(server) => server.accepts(token, vouched, &ProviderClient::new(&reach, may_be_here).await).await,
             Err(error) => Err(error),
         };
-        answer.map_err(|error| {
+        response.map_err(|error| {
             if place.should_log_failure(FAILURE_LOG_INTERVAL) {
                 let url = &*provider.facts.url;
                 tracing::warn!(provider = url, error, "token review failed for identity provider");
@@ -198,10 +198,10 @@ impl<'a> ApiServer<'a> {
         serde_json::to_writer(&mut *text, &message).map_err(|error| error.to_string())?;
         let message = Plaintext::copy_from(&text);
         // The response echoes the token.
-        let answer =
+        let response =
             Zeroizing::new(self.call(calls, "/apis/authentication.k8s.io/v1/tokenreviews", Some(&message)).await?);
         let ReviewResponse { status } =
-            serde_json::from_slice(&answer).map_err(|_| "the response is not a valid TokenReview")?;
+            serde_json::from_slice(&response).map_err(|_| "the response is not a valid TokenReview")?;
         let is_same = status.user.username == vouched.subject && status.audiences.contains(&vouched.audience);
         Ok(status.authenticated && is_same)
     }

@@ -224,9 +224,9 @@ impl Leader {
 /// Creates an identity provider with an encrypted credential.
 async fn review_tokens(world: &World) {
     let provider = CreateOpenIDConnectProviderInput { url: text("https://idp.example"), ..Default::default() };
-    let made = world.write::<CreateOpenIDConnectProvider>(provider).await.unwrap();
+    let created = world.write::<CreateOpenIDConnectProvider>(provider).await.unwrap();
     let review = UpdateOpenIDConnectProviderTokenReviewInput {
-        open_id_connect_provider_arn: Some(made.open_id_connect_provider_arn),
+        open_id_connect_provider_arn: Some(created.open_id_connect_provider_arn),
         server: text("https://k8s.example:6443"),
         server_credential: bytes("credential"),
         authorities: None,

@@ -123,8 +123,8 @@ async fn deleted_key_cannot_decrypt_backup() {
     let mut ctx = other.pipeline.system_view(&other.caller, other.cluster.local_state(), home());
     ctx.principal = types::Principal::Root(home().account);
     let saved = SavedSecret::new("db", seen.secret.unwrap(), None, seen.current).unwrap();
-    let refused = decrypt_backup_value(&authorize(&ctx, Action::GetSecretValue, &saved, &mut None).unwrap(), &ctx);
-    assert_eq!(refused.unwrap_err().code, ErrorCode::DecryptionFailure);
+    let rejected = decrypt_backup_value(&authorize(&ctx, Action::GetSecretValue, &saved, &mut None).unwrap(), &ctx);
+    assert_eq!(rejected.unwrap_err().code, ErrorCode::DecryptionFailure);
 
     let nobody = Arc::downgrade(&Arc::new(()));
     assert!(find(open(&backup), &world.barrier, named("db"), &nobody).unwrap().secret.is_none());

@@ -73,9 +73,9 @@ async fn suggested_bind_command_is_shell_quoted() {
     let people = People::new();
     let nobody = caller(certificate("spiffe://corp/app?of='a'&b"), "us-east-1");
     let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
-    let refused = people.world.pipeline.read::<GetSecretValue>(&nobody, input).await.unwrap_err();
+    let rejected = people.world.pipeline.read::<GetSecretValue>(&nobody, input).await.unwrap_err();
     let option = r"--certificate-uri 'spiffe://corp/app?of='\''a'\''&b' --user-name";
-    assert!(refused.message.contains(option), "{refused}");
+    assert!(rejected.message.contains(option), "{rejected}");
 }
 
 #[tokio::test]
@@ -86,15 +86,15 @@ async fn unbinding_revokes_sessions_on_both_apis() {
     people.change(put(people.role, READ)).unwrap();
     people.write::<BindCertificate>(to_user(APP, "ann")).await.unwrap();
     let app = caller(certificate(APP), "us-east-1");
-    let begun = people.world.pipeline.write::<GetSessionToken>(&app, GetSessionTokenInput::default()).await.unwrap();
-    let signer = signer(&begun.output.credentials);
+    let started = people.world.pipeline.write::<GetSessionToken>(&app, GetSessionTokenInput::default()).await.unwrap();
+    let signer = signer(&started.output.credentials);
     let role = AssumeRoleInput {
         role_arn: text("arn:aws:iam::123456789012:role/app"),
         role_session_name: text("night"),
         ..AssumeRoleInput::default()
     };
     let assumed = people.world.pipeline.write::<AssumeRole>(&signer, role).await.unwrap();
-    let token = begun.output.credentials.session_token;
+    let token = started.output.credentials.session_token;
     let with_certificate = caller(Credential::CertificateWithSession { uri: APP.to_owned(), token }, "us-east-1");
     let callers = [with_certificate, signer, self::signer(&assumed.output.credentials)];
     let refusals = async || {

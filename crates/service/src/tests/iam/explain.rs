@@ -37,7 +37,7 @@ async fn explanation_matches_real_decision() {
     }
     let deny =
         format!(r#"{{"Effect":"Deny","Principal":{{"AWS":"{ANN}"}},"Action":"secretsmanager:*","Resource":"*"}}"#);
-    let (mut served, mut refused) = (0, 0);
+    let (mut served, mut rejected) = (0, 0);
     for denies in [false, true] {
         if denies {
             people.secret_policy("prod/db", &deny).await.unwrap();
@@ -56,11 +56,11 @@ async fn explanation_matches_real_decision() {
                 let is_denied = denied(people.get(name).await).is_some();
                 assert_eq!(told.decision != "allowed", is_denied, "{statements} {name} {told:?}");
                 assert_eq!(told.needed.is_empty(), !is_denied);
-                if is_denied { refused += 1 } else { served += 1 }
+                if is_denied { rejected += 1 } else { served += 1 }
             }
         }
     }
-    assert!(served > 5 && refused > 5, "{served} {refused}");
+    assert!(served > 5 && rejected > 5, "{served} {rejected}");
 }
 
 #[tokio::test]
@@ -109,8 +109,8 @@ async fn explanation_requires_access_to_policies() {
     let question = || ask(ANN, GET, Some("db"));
     assert!(denied(people.read::<ExplainDecision>(question()).await).is_some());
     people.allow("iam:SimulatePrincipalPolicy", ANN);
-    let refused = denied(people.read::<ExplainDecision>(question()).await).unwrap();
-    assert!(refused.contains("secretsmanager:GetResourcePolicy"), "{refused}");
+    let rejected = denied(people.read::<ExplainDecision>(question()).await).unwrap();
+    assert!(rejected.contains("secretsmanager:GetResourcePolicy"), "{rejected}");
     people.allow_all(
         r#"{"Effect":"Allow","Action":["iam:SimulatePrincipalPolicy","secretsmanager:GetResourcePolicy"],"Resource":"*"}"#,
     );
@@ -126,8 +126,8 @@ async fn cross_account_resources_are_not_explained() {
         ("iam:GetUser", "arn:aws:iam::210987654321:user/ann"),
         ("sts:AssumeRole", "arn:aws:iam::210987654321:role/app"),
     ] {
-        let refused = people.world.read::<ExplainDecision>(ask(ANN, action, Some(resource))).await.unwrap_err();
-        assert!(refused.message.contains("another account"), "{refused:?}");
+        let rejected = people.world.read::<ExplainDecision>(ask(ANN, action, Some(resource))).await.unwrap_err();
+        assert!(rejected.message.contains("another account"), "{rejected:?}");
     }
 }
 
@@ -183,9 +183,9 @@ async fn large_simulation_yields_and_paginates() {
     };
     let (mut seen, mut marker) = (Vec::new(), None);
     loop {
-        let answer = people.world.read::<SimulateCustomPolicy>(input(marker)).await.unwrap();
-        seen.extend(answer.evaluation_results);
-        marker = answer.marker;
+        let response = people.world.read::<SimulateCustomPolicy>(input(marker)).await.unwrap();
+        seen.extend(response.evaluation_results);
+        marker = response.marker;
         if marker.is_none() {
             break;
         }

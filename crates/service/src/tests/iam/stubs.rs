@@ -163,12 +163,12 @@ async fn policies_track_renamed_and_deleted_principals() {
     };
     let trusting =
         |principal: &str| UpdateAssumeRolePolicyInput { role_name: text("named"), policy_document: trust(principal) };
-    let refused = [
+    let rejected = [
         world.write::<PutResourcePolicy>(put(&id)).await.unwrap_err().code,
         world.write::<PutKeyPolicy>(policy(&id)).await.unwrap_err().code,
         world.write::<UpdateAssumeRolePolicy>(trusting(&id)).await.unwrap_err().code,
     ];
-    assert_eq!(refused, [ErrorCode::MalformedPolicyDocument; 3]);
+    assert_eq!(rejected, [ErrorCode::MalformedPolicyDocument; 3]);
     let id = namesake.user_id.to_string();
     world.write::<PutResourcePolicy>(put(&id)).await.unwrap();
     world.write::<PutKeyPolicy>(policy(&namesake.arn)).await.unwrap();

@@ -59,10 +59,10 @@ async fn data_key_matches_its_ciphertext() {
             number_of_bytes: bytes,
             ..Default::default()
         };
-        let made = world.read::<GenerateDataKey>(input).await.unwrap();
-        assert_eq!(made.plaintext.len(), length);
-        let opened = decrypt(&world, None, &made.ciphertext_blob, &[]).await.unwrap();
-        assert_eq!(opened.plaintext.expose_secret(), made.plaintext.expose_secret());
+        let created = world.read::<GenerateDataKey>(input).await.unwrap();
+        assert_eq!(created.plaintext.len(), length);
+        let opened = decrypt(&world, None, &created.ciphertext_blob, &[]).await.unwrap();
+        assert_eq!(opened.plaintext.expose_secret(), created.plaintext.expose_secret());
     }
     let random = GenerateRandomInput { number_of_bytes: Some(64), ..Default::default() };
     let one = world.read::<GenerateRandom>(random).await.unwrap().plaintext;

@@ -49,9 +49,9 @@ async fn grants_filter_by_grantee_and_id() {
         };
         world.write::<CreateGrant>(input).await.unwrap().grant_id
     };
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for number in 0..6 {
-        made.push(of(number).await);
+        created.push(of(number).await);
     }
     let list = async |grantee: Option<&str>, id: Option<&str>| {
         let (mut listed, mut marker) = (Vec::new(), None);
@@ -74,18 +74,18 @@ async fn grants_filter_by_grantee_and_id() {
         }
     };
     let odd = "arn:aws:iam::210987654321:role/r1";
-    assert_eq!(list(None, None).await, made);
-    assert_eq!(list(Some(odd), None).await, [made[1].clone(), made[3].clone(), made[5].clone()]);
+    assert_eq!(list(None, None).await, created);
+    assert_eq!(list(Some(odd), None).await, [created[1].clone(), created[3].clone(), created[5].clone()]);
     assert_eq!(list(Some("arn:aws:iam::210987654321:role/none"), None).await, Vec::<String>::new());
-    assert_eq!(list(None, Some(&made[2])).await, [made[2].clone()]);
-    assert_eq!(list(Some(odd), Some(&made[2])).await, Vec::<String>::new());
+    assert_eq!(list(None, Some(&created[2])).await, [created[2].clone()]);
+    assert_eq!(list(Some(odd), Some(&created[2])).await, Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn retirable_grants_are_listed_per_region() {
     let mut world = World::new();
     let key = new_key(&world).await.key_id;
-    let made = grant(&world, &key, None, false).await.unwrap().1;
+    let created = grant(&world, &key, None, false).await.unwrap().1;
     world.caller.region = region("eu-central-1");
     let abroad = new_key(&world).await.key_id;
     let other = grant(&world, &abroad, None, false).await.unwrap().1;
@@ -97,7 +97,7 @@ async fn retirable_grants_are_listed_per_region() {
     };
     assert_eq!(list(&world).await, [other]);
     world.caller.region = region("us-east-1");
-    assert_eq!(list(&world).await, [made]);
+    assert_eq!(list(&world).await, [created]);
 }
 
 #[tokio::test]

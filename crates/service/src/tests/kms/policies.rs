@@ -57,8 +57,8 @@ async fn key_policy_overrides_identity_policies() {
         plaintext: crate::tests::support::world::bytes("x"),
         ..Default::default()
     };
-    let refused = denied(people.read::<Encrypt>(encrypt()).await).unwrap();
-    assert!(refused.ends_with("because no resource-based policy allows the kms:Encrypt action"), "{refused}");
+    let rejected = denied(people.read::<Encrypt>(encrypt()).await).unwrap();
+    assert!(rejected.ends_with("because no resource-based policy allows the kms:Encrypt action"), "{rejected}");
     // The policy does not allow the account root either.
     assert!(denied(people.world.read::<Encrypt>(encrypt()).await).is_some());
 }

@@ -31,8 +31,12 @@ async fn replicate(world: &World, name: &str, to: &str, key: Option<&str>) -> Re
         add_replica_regions: Some(vec![to]),
         ..Default::default()
     };
-    let answer = world.write::<ReplicateSecretToRegions>(input).await?;
-    assert!(answer.replication_status.iter().all(|there| there.status == "InSync"), "{:?}", answer.replication_status);
+    let response = world.write::<ReplicateSecretToRegions>(input).await?;
+    assert!(
+        response.replication_status.iter().all(|there| there.status == "InSync"),
+        "{:?}",
+        response.replication_status
+    );
     Ok(())
 }
 
@@ -207,9 +211,9 @@ async fn promoted_replica_never_depends_on_primary_key() {
     disable(&world, &here.key_id).await.unwrap();
     switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
-    let refused = promote(&world, "s").await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidRequest);
-    assert!(refused.message.contains("key of the primary secret"), "{}", refused.message);
+    let rejected = promote(&world, "s").await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidRequest);
+    assert!(rejected.message.contains("key of the primary secret"), "{}", rejected.message);
     assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
 
     // Once the version has lost its labels, promotion leaves it behind.
@@ -261,9 +265,9 @@ async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages
         add_replica_regions: Some(vec![to]),
         ..Default::default()
     };
-    let mut answer = world.write::<ReplicateSecretToRegions>(input).await.unwrap().replication_status;
-    assert_eq!(answer.len(), 1);
-    answer.remove(0)
+    let mut response = world.write::<ReplicateSecretToRegions>(input).await.unwrap().replication_status;
+    assert_eq!(response.len(), 1);
+    response.remove(0)
 }
 
 /// Everything except the key comes from the primary.
@@ -310,8 +314,8 @@ async fn replica_key_change_never_loses_readable_versions() {
     let (mut world, here, there) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
     disable(&world, &here.key_id).await.unwrap();
-    let refused = replicate(&world, "s", ABROAD, Some(&other.arn)).await;
-    assert_eq!(code(refused), Some(ErrorCode::DecryptionFailure));
+    let rejected = replicate(&world, "s", ABROAD, Some(&other.arn)).await;
+    assert_eq!(code(rejected), Some(ErrorCode::DecryptionFailure));
     switch_region(&mut world, ABROAD);
     assert_eq!(code(change_secret_key(&world, "s", &other.key_id).await), Some(ErrorCode::DecryptionFailure));
     assert_eq!(reads(&mut world, ABROAD).await[..3], [None; 3]);

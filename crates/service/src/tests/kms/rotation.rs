@@ -74,9 +74,9 @@ async fn rewrap_after_rotation_is_resumable() {
         state.rewrap_job(key).unwrap().as_ref().clone()
     };
     assert_eq!(run_key_maintenance(&world).await, Turn::Step);
-    let begun = job(&world);
-    let id = begun.key;
-    assert!((1..SECRETS as u64).contains(&begun.rewrapped) && begun.finished.is_none(), "{begun:?}");
+    let started = job(&world);
+    let id = started.key;
+    assert!((1..SECRETS as u64).contains(&started.rewrapped) && started.finished.is_none(), "{started:?}");
     // A step that was planned against an older state is not applied.
     world.before_next_proposal(move |replication| {
         let policy =
@@ -85,7 +85,7 @@ async fn rewrap_after_rotation_is_resumable() {
         replication.commit(state::Command::ChangeKey(state::ChangeKey { key: id, change })).unwrap();
     });
     assert_eq!(run_key_maintenance(&world).await, Turn::Failed);
-    assert_eq!(job(&world), begun);
+    assert_eq!(job(&world), started);
     disable(&world, &key.key_id).await.unwrap();
     assert_eq!(run_key_maintenance(&world).await, Turn::Nothing);
     enable(&world, &key.key_id).await.unwrap();

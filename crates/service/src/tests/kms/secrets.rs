@@ -40,14 +40,14 @@ async fn secret_access_follows_key_state() {
         assert_eq!(keys_of_versions(&world, &name).await, [vec![key.arn.clone()]]);
     }
     assert_eq!(code(create_secret_with_key(&world, "none", "alias/none").await), Some(ErrorCode::InvalidParameter));
-    for refused in [ErrorCode::InvalidParameter, ErrorCode::PreconditionNotMet] {
-        match refused {
+    for rejected in [ErrorCode::InvalidParameter, ErrorCode::PreconditionNotMet] {
+        match rejected {
             ErrorCode::InvalidParameter => disable(&world, &key.key_id).await.unwrap(),
             _ => schedule(&world, &key.key_id).await.unwrap(),
         }
         assert_eq!(code(value(&world, "s0").await), Some(ErrorCode::DecryptionFailure));
         assert_eq!(code(world.put("s0", &token("v2"), "two", &[]).await), Some(ErrorCode::EncryptionFailure));
-        assert_eq!(code(create_secret_with_key(&world, "new", &key.key_id).await), Some(refused));
+        assert_eq!(code(create_secret_with_key(&world, "new", &key.key_id).await), Some(rejected));
         let batch = BatchGetSecretValueInput {
             secret_id_list: Some(vec!["other".to_owned(), "s0".to_owned()]),
             ..Default::default()
@@ -205,8 +205,8 @@ async fn first_secret_creates_default_key() {
     });
     assert_eq!(code(metadata(&world, "alias/aws/secretsmanager").await), Some(ErrorCode::NotFound));
     world.create("s", Some("one")).await.unwrap();
-    let made = metadata(&world, "alias/aws/secretsmanager").await.unwrap();
-    assert_eq!((made.key_manager, made.key_state), ("AWS", "Enabled"));
+    let created = metadata(&world, "alias/aws/secretsmanager").await.unwrap();
+    assert_eq!((created.key_manager, created.key_state), ("AWS", "Enabled"));
     assert_eq!(keys_of_versions(&world, "s").await, [["DefaultEncryptionKey"]]);
     world.create("t", Some("two")).await.unwrap();
     assert_eq!(value(&world, "s").await.unwrap(), "one");

@@ -10,28 +10,28 @@ async fn created_key_has_requested_metadata() {
         tags: Some(vec![TagInput { key: text("b"), value: text("2") }, TagInput { key: text("a"), value: text("1") }]),
         ..Default::default()
     };
-    let made = world.write::<CreateKey>(input).await.unwrap().key_metadata;
-    assert_eq!(made.arn, format!("arn:aws:kms:us-east-1:123456789012:key/{}", made.key_id));
-    assert_eq!((made.enabled, made.key_state, made.key_manager), (true, "Enabled", "CUSTOMER"));
-    assert_eq!(made.current_key_material_id.as_ref().unwrap().len(), 64);
-    create_alias(&world, ALIAS, &made.key_id).await.unwrap();
-    for form in [&made.key_id, &made.arn, ALIAS, "arn:aws:kms:us-east-1:123456789012:alias/app"] {
-        assert_eq!(metadata(&world, form).await.unwrap(), made, "{form}");
+    let created = world.write::<CreateKey>(input).await.unwrap().key_metadata;
+    assert_eq!(created.arn, format!("arn:aws:kms:us-east-1:123456789012:key/{}", created.key_id));
+    assert_eq!((created.enabled, created.key_state, created.key_manager), (true, "Enabled", "CUSTOMER"));
+    assert_eq!(created.current_key_material_id.as_ref().unwrap().len(), 64);
+    create_alias(&world, ALIAS, &created.key_id).await.unwrap();
+    for form in [&created.key_id, &created.arn, ALIAS, "arn:aws:kms:us-east-1:123456789012:alias/app"] {
+        assert_eq!(metadata(&world, form).await.unwrap(), created, "{form}");
     }
     let list = async |limit, marker| {
-        let input = ListResourceTagsInput { key_id: text(&made.key_id), limit, marker };
+        let input = ListResourceTagsInput { key_id: text(&created.key_id), limit, marker };
         world.read::<ListResourceTags>(input).await
     };
     let first = list(Some(1), None).await.unwrap();
     assert_eq!(first.tags[0].key.as_ref(), "a");
     let second = list(Some(1), first.next_marker).await.unwrap();
     assert_eq!((second.tags[0].key.as_ref(), second.next_marker), ("b", None));
-    let untag = UntagResourceInput { key_id: text(&made.key_id), tag_keys: Some(vec!["a".to_owned()]) };
+    let untag = UntagResourceInput { key_id: text(&created.key_id), tag_keys: Some(vec!["a".to_owned()]) };
     world.write::<UntagKey>(untag).await.unwrap();
     assert_eq!(list(None, None).await.unwrap().tags.len(), 1);
-    let described = UpdateKeyDescriptionInput { key_id: text(&made.key_id), description: text("") };
+    let described = UpdateKeyDescriptionInput { key_id: text(&created.key_id), description: text("") };
     world.write::<UpdateKeyDescription>(described).await.unwrap();
-    assert_eq!(metadata(&world, &made.key_id).await.unwrap().description, "");
+    assert_eq!(metadata(&world, &created.key_id).await.unwrap().description, "");
     let missing = "00000000-0000-4000-8000-000000000000";
     let error = metadata(&world, missing).await.unwrap_err();
     let message = format!("Key 'arn:aws:kms:us-east-1:123456789012:key/{missing}' does not exist");
@@ -215,8 +215,8 @@ async fn lockout_policy_requires_bypass_flag() {
     let names = ListKeyPoliciesInput { key_id: text(&key), ..Default::default() };
     assert_eq!(world.read::<ListKeyPolicies>(names).await.unwrap().policy_names, ["default"]);
     let allows_others = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::210987654321:root"},"Action":"kms:*","Resource":"*"}}"#;
-    let refused = policy(&world, &key, allows_others).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::MalformedPolicyDocument);
+    let rejected = policy(&world, &key, allows_others).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::MalformedPolicyDocument);
     let input = CreateKeyInput { policy: text(allows_others), ..Default::default() };
     assert_eq!(code(world.write::<CreateKey>(input).await), Some(ErrorCode::MalformedPolicyDocument));
     let input = PutKeyPolicyInput {

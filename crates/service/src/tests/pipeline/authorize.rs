@@ -67,8 +67,8 @@ async fn rename_requires_permission_on_new_arn() {
     for (name, path, becomes) in [(Some("root"), None, "/root"), (None, Some("/admins/"), "/admins/")] {
         let refusals =
             [people.write::<UpdateUser>(user(name, path)).await, people.write::<UpdateGroup>(group(name, path)).await];
-        for refusal in refusals {
-            assert!(denied(refusal).unwrap().contains(becomes), "{becomes}");
+        for rejection in refusals {
+            assert!(denied(rejection).unwrap().contains(becomes), "{becomes}");
         }
     }
     people.write::<UpdateUser>(user(None, Some("/dev/"))).await.unwrap();
@@ -119,13 +119,13 @@ async fn authorized_resource_is_the_one_accessed() {
         &other.replace("other", "app/a"),
         suffix,
     ] {
-        let answer = people.get(id).await;
+        let response = people.get(id).await;
         assert!(
             matches!(
-                answer.as_ref().unwrap_err().code,
+                response.as_ref().unwrap_err().code,
                 ErrorCode::AccessDenied | ErrorCode::Validation | ErrorCode::ResourceNotFound
             ),
-            "{id:?} {answer:?}"
+            "{id:?} {response:?}"
         );
     }
 }
@@ -135,8 +135,8 @@ async fn listing_requires_wildcard_resource() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("secretsmanager:*", "arn:aws:secretsmanager:us-east-1:123456789012:secret:*");
-    let refused = denied(people.read::<ListSecrets>(ListSecretsInput::default()).await).unwrap();
-    assert!(refused.contains("perform: secretsmanager:ListSecrets because"), "{refused}");
+    let rejected = denied(people.read::<ListSecrets>(ListSecretsInput::default()).await).unwrap();
+    assert!(rejected.contains("perform: secretsmanager:ListSecrets because"), "{rejected}");
     assert!(denied(people.read::<GetRandomPassword>(GetRandomPasswordInput::default()).await).is_some());
     people.allow("secretsmanager:*", "*");
     people.read::<ListSecrets>(ListSecretsInput::default()).await.unwrap();
@@ -355,8 +355,8 @@ async fn resource_policy_combines_with_identity_policy() {
     people.allow("secretsmanager:*", "*");
     people.get("db").await.unwrap();
     people.secret_policy("db", &statement("Deny", ann)).await.unwrap();
-    let refused = denied(people.get("db").await).unwrap();
-    assert!(refused.ends_with("with an explicit deny in a resource-based policy"), "{refused}");
+    let rejected = denied(people.get("db").await).unwrap();
+    assert!(rejected.ends_with("with an explicit deny in a resource-based policy"), "{rejected}");
 
     // A new user with the same name is a different principal.
     people.secret_policy("db", &statement("Allow", ann)).await.unwrap();
@@ -377,9 +377,9 @@ async fn self_lockout_resource_policy_is_rejected() {
     people.allow("secretsmanager:*", "*");
     let deny = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"secretsmanager:PutResourcePolicy","Resource":"*"}]}"#;
     let input = PutResourcePolicyInput { secret_id: text("db"), resource_policy: text(deny), ..Default::default() };
-    let refused = people.write::<PutResourcePolicy>(input).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidParameter);
-    assert!(refused.message.contains("lock you out"), "{}", refused.message);
+    let rejected = people.write::<PutResourcePolicy>(input).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidParameter);
+    assert!(rejected.message.contains("lock you out"), "{}", rejected.message);
 }
 
 #[tokio::test]
@@ -389,10 +389,10 @@ async fn permissions_boundary_limits_but_never_grants() {
     people.allow("secretsmanager:*", "*");
     let boundary = |name| PolicyRef::BuiltIn(state::BuiltInPolicy::named(name).unwrap());
     people.change(IdentityChange::SetBoundary { of: people.user, policy: boundary("IAMFullAccess") }).unwrap();
-    let refused = denied(people.get("db").await).unwrap();
+    let rejected = denied(people.get("db").await).unwrap();
     assert!(
-        refused.ends_with("because no permissions boundary allows the secretsmanager:GetSecretValue action"),
-        "{refused}"
+        rejected.ends_with("because no permissions boundary allows the secretsmanager:GetSecretValue action"),
+        "{rejected}"
     );
     people.change(IdentityChange::SetBoundary { of: people.user, policy: boundary("AdministratorAccess") }).unwrap();
     people.get("db").await.unwrap();
@@ -422,8 +422,11 @@ async fn write_fails_after_concurrent_revocation() {
         people.world.before_next_proposal(move |cluster| {
             cluster.commit(command(take)).unwrap();
         });
-        let refused = people.put_value("db", &format!("{what}-after")).await.unwrap_err();
-        assert!(matches!(refused.code, ErrorCode::AccessDenied | ErrorCode::UnrecognizedClient), "{what}: {refused:?}");
+        let rejected = people.put_value("db", &format!("{what}-after")).await.unwrap_err();
+        assert!(
+            matches!(rejected.code, ErrorCode::AccessDenied | ErrorCode::UnrecognizedClient),
+            "{what}: {rejected:?}"
+        );
         let count = |state: &state::State| state.secret_count();
         assert_eq!(count(&versions), count(&people.world.state()));
         let version = types::VersionId::parse(&token(&format!("{what}-after"))).unwrap();
@@ -458,8 +461,8 @@ async fn batch_filters_require_list_permission() {
     let input = || BatchGetSecretValueInput { filters: Some(vec![filter.clone()]), ..Default::default() };
     let both = r#"{"Effect":"Allow","Action":["secretsmanager:BatchGetSecretValue","secretsmanager:GetSecretValue"],"Resource":"*"}"#;
     people.allow_all(both);
-    let refused = denied(people.read::<BatchGetSecretValue>(input()).await).unwrap();
-    assert!(refused.contains("secretsmanager:ListSecrets"), "{refused}");
+    let rejected = denied(people.read::<BatchGetSecretValue>(input()).await).unwrap();
+    assert!(rejected.contains("secretsmanager:ListSecrets"), "{rejected}");
     people.allow("secretsmanager:*", "*");
     assert_eq!(people.read::<BatchGetSecretValue>(input()).await.unwrap().secret_values.len(), 1);
 }
@@ -485,8 +488,8 @@ async fn certificate_acts_as_bound_role() {
     let get = || GetSecretValueInput { secret_id: text("db"), ..Default::default() };
     people.world.pipeline.read::<GetSecretValue>(&app, get()).await.unwrap();
     let delete = DeleteSecretInput { secret_id: text("db"), ..Default::default() };
-    let refused = denied(people.world.pipeline.write::<DeleteSecret>(&app, delete).await).unwrap();
-    assert!(refused.starts_with("User: arn:aws:sts::123456789012:assumed-role/app/pod-1 is not"), "{refused}");
+    let rejected = denied(people.world.pipeline.write::<DeleteSecret>(&app, delete).await).unwrap();
+    assert!(rejected.starts_with("User: arn:aws:sts::123456789012:assumed-role/app/pod-1 is not"), "{rejected}");
     people.change(IdentityChange::UnbindCertificate(name)).unwrap();
     let unbound = people.world.pipeline.read::<GetSecretValue>(&app, get()).await.unwrap_err();
     assert_eq!(unbound.code, ErrorCode::UnrecognizedClient);
@@ -560,8 +563,8 @@ async fn create_with_tags_requires_tag_permission() {
         r#"{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":["secretsmanager:Tag*","iam:Tag*","kms:Tag*"],"Resource":"*"}"#,
     );
     assert_eq!(made(&people, None).await, [const { None }; 5]);
-    for refusal in made(&people, tags()).await {
-        assert!(refusal.unwrap().contains(":Tag"));
+    for rejection in made(&people, tags()).await {
+        assert!(rejection.unwrap().contains(":Tag"));
     }
     people.allow("*", "*");
     assert_eq!(made(&people, tags()).await, [const { None }; 5]);
@@ -573,8 +576,8 @@ async fn create_with_tags_requires_tag_permission() {
     );
     people.write::<CreateKey>(CreateKeyInput { tags: tags(), ..CreateKeyInput::default() }).await.unwrap();
     let other = Some(vec![TagInput { key: text("stage"), value: text("dev") }]);
-    let refused = people.write::<CreateKey>(CreateKeyInput { tags: other, ..CreateKeyInput::default() }).await;
-    assert!(denied(refused).unwrap().contains("kms:TagResource"));
+    let rejected = people.write::<CreateKey>(CreateKeyInput { tags: other, ..CreateKeyInput::default() }).await;
+    assert!(denied(rejected).unwrap().contains("kms:TagResource"));
 }
 
 #[tokio::test]
@@ -600,8 +603,8 @@ async fn create_with_replicas_is_authorized_per_region() {
             r#"{{"Effect":"Allow","Action":"*","Resource":"*"}},
             {{"Effect":"Deny","Action":"secretsmanager:{denies}","Resource":"*","Condition":{condition}}}"#
         ));
-        let refusal = denied(create(&people).await).unwrap();
-        assert!(refusal.contains(denies) && !refusal.contains("secret:db"), "{refusal}");
+        let rejection = denied(create(&people).await).unwrap();
+        assert!(rejection.contains(denies) && !rejection.contains("secret:db"), "{rejection}");
     }
     people.allow("*", "*");
     // The request is authorized again if the policy changes concurrently.

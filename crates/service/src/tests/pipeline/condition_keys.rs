@@ -78,8 +78,8 @@ async fn stale_read_respects_resource_policy_deny() {
     assert_eq!(people.read::<BatchGetSecretValue>(batch()).await.unwrap().secret_values.len(), 1);
     people.world.lag();
     people.world.cluster.lock().commit(tag("red")).unwrap();
-    let refused = people.read::<BatchGetSecretValue>(batch()).await.unwrap().errors;
-    assert_eq!(refused[0].error.code, ErrorCode::AccessDenied);
+    let rejected = people.read::<BatchGetSecretValue>(batch()).await.unwrap().errors;
+    assert_eq!(rejected[0].error.code, ErrorCode::AccessDenied);
 }
 
 /// Key aliases are tracked for conditions in the same way as tags.

@@ -41,13 +41,13 @@ fn secret_id() -> Option<String> {
 
 async fn value(world: &World) -> Result<(Vec<u8>, Option<Duration>), ApiError> {
     let input = GetSecretValueInput { secret_id: secret_id(), ..GetSecretValueInput::default() };
-    let answer = read_with_age::<GetSecretValue>(world, input).await?;
-    let bytes = match answer.output.value {
+    let response = read_with_age::<GetSecretValue>(world, input).await?;
+    let bytes = match response.output.value {
         crate::pipeline::vault::SecretValue::String(value) | crate::pipeline::vault::SecretValue::Binary(value) => {
             value
         }
     };
-    Ok((bytes.expose_secret().to_vec(), answer.age))
+    Ok((bytes.expose_secret().to_vec(), response.age))
 }
 
 #[tokio::test]

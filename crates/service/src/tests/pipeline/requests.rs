@@ -418,17 +418,17 @@ fn use_case_futures_are_send() {
 async fn request_errors_require_authentication() {
     let mut world = World::new();
     let wrong = || ApiError::from(ErrorCode::Serialization);
-    let refused = world
+    let rejected = world
         .pipeline
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
         .await;
-    assert_eq!(refused.unwrap_err().code, ErrorCode::Serialization);
+    assert_eq!(rejected.unwrap_err().code, ErrorCode::Serialization);
     world.caller = caller(signed(ACCESS_KEY, b"wrong"), "us-east-1");
-    let refused = world
+    let rejected = world
         .pipeline
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, wrong())
         .await;
-    assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidSignature);
+    assert_eq!(rejected.unwrap_err().code, ErrorCode::InvalidSignature);
     let endings: Vec<RequestOutcome> = world.seen().iter().map(|seen| seen.ending).collect();
     assert_eq!(
         endings,

@@ -47,11 +47,11 @@ async fn throttled_request_is_audited_and_has_no_effect() {
     assert_eq!(world.get("s").await.unwrap_err(), ErrorCode::Throttling.into());
     assert_eq!(world.put("s", &token("v2"), "two", &[]).await.unwrap_err().code, ErrorCode::Throttling);
     let malformed = ApiError::from(ErrorCode::Serialization);
-    let refused = world
+    let rejected = world
         .pipeline
         .refuse::<()>(operation::<GetSecretValueInput>(), Action::GetSecretValue, &world.caller, malformed)
         .await;
-    assert_eq!(refused.unwrap_err().code, ErrorCode::Throttling);
+    assert_eq!(rejected.unwrap_err().code, ErrorCode::Throttling);
     assert_eq!(world.cluster.lock().proposals, proposals);
     let throttled =
         world.seen().into_iter().filter(|seen| seen.ending == RequestOutcome::Failed(ErrorCode::Throttling));

@@ -71,11 +71,11 @@ async fn failed_step_retries_with_same_value() {
     assert_eq!(&*failed.last_failure.unwrap().reason, "told to fail");
     // AWSCURRENT is unchanged, and the new value is still pending.
     assert_eq!(stage.value().await, b"v1");
-    let made = stage.world.get_version("a", None, Some("AWSPENDING")).await.unwrap().value;
+    let created = stage.world.get_version("a", None, Some("AWSPENDING")).await.unwrap().value;
     stage.world.pass_days(1);
     let again = stage.wait_until_finished_with(RotationResult::Succeeded).await;
     assert_eq!(Some(again.token), token);
-    assert_eq!(stage.value().await, made.plaintext().expose_secret());
+    assert_eq!(stage.value().await, created.plaintext().expose_secret());
     stage.assert_consistent(2).await;
     let events = stage.events.0.lock().unwrap().clone();
     assert!(events.contains(&"RotationFailed") && events.contains(&"TestRotationSucceeded"), "{events:?}");

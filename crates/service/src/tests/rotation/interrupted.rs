@@ -291,8 +291,8 @@ async fn revert_during_cancelled_rotation_is_kept() {
     stage.cancel().await;
     stage.move_stage("AWSCURRENT", Some("one"), Some("first")).await;
     // The database must first be reset to the password that applications have.
-    let refused = stage.world.write::<RotateSecret>(RotationFixture::input("three")).await.unwrap_err();
-    assert!(refused.message.starts_with("A previous rotation isn't complete."), "{refused:?}");
+    let rejected = stage.world.write::<RotateSecret>(RotationFixture::input("three")).await.unwrap_err();
+    assert!(rejected.message.starts_with("A previous rotation isn't complete."), "{rejected:?}");
     stage.wait_until_finished_with(RotationResult::RolledBack).await;
     stage.assert_value_and_password(b"v1").await;
 }

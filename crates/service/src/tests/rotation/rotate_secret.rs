@@ -118,9 +118,9 @@ async fn unknown_function_is_rejected_without_effect() {
 #[tokio::test]
 async fn rotation_turns_placeholder_into_current_version() {
     let world = world().await;
-    let begun = world.write::<RotateSecret>(input("r1", Some(days(30)))).await.unwrap();
+    let started = world.write::<RotateSecret>(input("r1", Some(days(30)))).await.unwrap();
     let version = token("r1");
-    assert_eq!(begun.version_id.as_ref().map(types::VersionId::as_str), Some(version.as_str()));
+    assert_eq!(started.version_id.as_ref().map(types::VersionId::as_str), Some(version.as_str()));
     let description = world.describe("a").await.unwrap();
     let configured = RotationDescription {
         enabled: true,
@@ -142,7 +142,7 @@ async fn rotation_turns_placeholder_into_current_version() {
     assert_eq!(world.get("a").await.unwrap().version_id.as_str(), token("first"));
 
     let again = world.write::<RotateSecret>(input("r1", Some(days(30)))).await.unwrap();
-    assert_eq!(again.version_id, begun.version_id);
+    assert_eq!(again.version_id, started.version_id);
     let busy = "A previous rotation isn't complete. That rotation will be reattempted.".to_owned();
     let other = world.write::<RotateSecret>(input("r2", Some(days(7)))).await;
     assert_eq!(refused(other), (ErrorCode::InvalidRequest, busy));
@@ -190,8 +190,8 @@ async fn rules_are_echoed_with_derived_days() {
     );
     let both = RotationRulesInput { automatically_after_days: Some(7), ..expression("rate(7 days)", None) };
     let message = "You cannot specify both rotation frequency and schedule expression together.".to_owned();
-    let refusal = refused(world.write::<RotateSecret>(input("r", Some(both))).await);
-    assert_eq!(refusal, (ErrorCode::InvalidParameter, message));
+    let rejection = refused(world.write::<RotateSecret>(input("r", Some(both))).await);
+    assert_eq!(rejection, (ErrorCode::InvalidParameter, message));
 }
 
 /// The expected dates come from a Python script that checks every hour in turn.
@@ -317,13 +317,13 @@ async fn replica_rotates_only_through_primary() {
     world.caller.region = region("eu-central-1");
     let not_here =
         "Operation not permitted on a replica secret. Call must be made in primary secret's region.".to_owned();
-    let refusal = (ErrorCode::InvalidParameter, not_here);
+    let rejection = (ErrorCode::InvalidParameter, not_here);
     // This holds even with the token of the rotation in progress, and with a function from another region.
     for token in ["r1", "r2"] {
-        assert_eq!(refused(world.write::<RotateSecret>(input(token, Some(days(7)))).await), refusal);
+        assert_eq!(refused(world.write::<RotateSecret>(input(token, Some(days(7)))).await), rejection);
     }
     let cancel = CancelRotateSecretInput { secret_id: text("a") };
-    assert_eq!(refused(world.write::<CancelRotateSecret>(cancel).await), refusal);
+    assert_eq!(refused(world.write::<CancelRotateSecret>(cancel).await), rejection);
     // The replica shows the rotation's pending version, but not the rotation itself.
     let pending = world.get_version("a", Some(&token("r1")), Some("AWSPENDING")).await.unwrap();
     assert_eq!(pending.value.plaintext().expose_secret(), b"v2");

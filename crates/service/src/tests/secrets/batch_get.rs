@@ -83,8 +83,8 @@ async fn token_from_another_listing_is_rejected() {
     let token = world.read::<BatchGetSecretValue>(input).await.unwrap().next_token;
     let mut other = named("test/");
     other.next_token = token;
-    let refused = world.read::<BatchGetSecretValue>(other).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidNextToken);
+    let rejected = world.read::<BatchGetSecretValue>(other).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidNextToken);
 }
 
 #[tokio::test]
@@ -102,8 +102,8 @@ async fn invalid_requests_get_aws_messages() {
         ),
         (named("a#"), "Invalid filter values format: a#"),
     ] {
-        let refused = world.read::<BatchGetSecretValue>(input).await.unwrap_err();
-        assert_eq!((refused.code, refused.message.as_ref()), (ErrorCode::InvalidParameter, message));
+        let rejected = world.read::<BatchGetSecretValue>(input).await.unwrap_err();
+        assert_eq!((rejected.code, rejected.message.as_ref()), (ErrorCode::InvalidParameter, message));
     }
     let page = |max_results| BatchGetSecretValueInput { max_results: Some(max_results), ..named("a") };
     for input in [of(&[]), of(&[""]), page(0)] {
@@ -116,7 +116,7 @@ async fn invalid_requests_get_aws_messages() {
             "Duplicate secret ID encountered: a. You cannot enter duplicate secrets in the secret ID list.",
         ),
     ] {
-        let refused = world.read::<BatchGetSecretValue>(input).await.unwrap_err();
-        assert_eq!((refused.code, refused.message.as_ref()), (ErrorCode::InvalidRequest, message));
+        let rejected = world.read::<BatchGetSecretValue>(input).await.unwrap_err();
+        assert_eq!((rejected.code, rejected.message.as_ref()), (ErrorCode::InvalidRequest, message));
     }
 }

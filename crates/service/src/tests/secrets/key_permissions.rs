@@ -51,8 +51,8 @@ async fn master_secret_requires_key_access() {
     people.secret_under("master", &key).await;
     let master = arn_of_secret(&people, "master").await;
     people.allow_all(WITHOUT_KEYS);
-    let refused = people.write::<CreateRotator>(built_in("pg", vec![master.clone()])).await;
-    assert_eq!(denied(refused).as_deref(), Some(NO_KEY));
+    let rejected = people.write::<CreateRotator>(built_in("pg", vec![master.clone()])).await;
+    assert_eq!(denied(rejected).as_deref(), Some(NO_KEY));
     people.write::<CreateRotator>(built_in("no-master", Vec::new())).await.unwrap();
     people.allow_all(WITH_KEYS);
     people.write::<CreateRotator>(built_in("pg", vec![master])).await.unwrap();
@@ -67,13 +67,13 @@ async fn master_secret_is_authorized_across_regions() {
     let master = arn_of_secret(&people, "master").await;
     let deny = r#"{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::123456789012:user/ann"},"Action":"secretsmanager:GetSecretValue","Resource":"*"}"#;
     people.allow_all(WITHOUT_KEYS);
-    let refused = people.write::<CreateRotator>(built_in("pg", vec![master.clone()])).await;
-    assert_eq!(denied(refused).as_deref(), Some(NO_KEY));
+    let rejected = people.write::<CreateRotator>(built_in("pg", vec![master.clone()])).await;
+    assert_eq!(denied(rejected).as_deref(), Some(NO_KEY));
     people.secret_policy("master", deny).await.unwrap();
     people.world.caller.region = here;
     people.allow_all(WITH_KEYS);
-    let refused = denied(people.write::<CreateRotator>(built_in("pg", vec![master])).await).unwrap();
-    assert!(refused.contains("secretsmanager:GetSecretValue"), "{refused}");
+    let rejected = denied(people.write::<CreateRotator>(built_in("pg", vec![master])).await).unwrap();
+    assert!(rejected.contains("secretsmanager:GetSecretValue"), "{rejected}");
 }
 
 #[tokio::test]

@@ -277,8 +277,8 @@ async fn regions_removed_per_request_are_bounded() {
     let proposals = world.cluster.lock().proposals;
     // Regions that the cluster does not serve are rejected, however few there are.
     for past in [1, most + 1, limits::REQUEST_BODY_BYTES / 10] {
-        let refused = world.write::<RemoveRegionsFromReplication>(remove(past)).await;
-        assert_rejected(refused, ErrorCode::InvalidParameter);
+        let rejected = world.write::<RemoveRegionsFromReplication>(remove(past)).await;
+        assert_rejected(rejected, ErrorCode::InvalidParameter);
     }
     assert_eq!(world.cluster.lock().proposals, proposals);
 }

@@ -165,8 +165,8 @@ async fn replica_rejects_every_write() {
         world.read::<AssociateCrossAccountReplica>(associate()).await.map(drop),
         world.read::<DisassociateCrossAccountReplica>(disassociate).await.map(drop),
     ];
-    for (number, refused) in refusals.into_iter().enumerate() {
-        let error = refused.unwrap_err();
+    for (number, rejected) in refusals.into_iter().enumerate() {
+        let error = rejected.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA), "{number}");
     }
     assert_eq!((stored_in(&world, HERE), stored_in(&world, ABROAD), world.cluster.lock().proposals), before);
@@ -175,12 +175,12 @@ async fn replica_rejects_every_write() {
     let list = ListResourcePoliciesInput { secret_id: id(), ..Default::default() };
     world.read::<ListResourcePolicies>(list).await.unwrap();
     // `apply` decides whether these two are allowed.
-    for refused in [
+    for rejected in [
         world.delete("s", None).await.map(drop),
         world.force_delete("s").await.map(drop),
         world.write::<RestoreSecret>(RestoreSecretInput { secret_id: id() }).await.map(drop),
     ] {
-        let error = refused.unwrap_err();
+        let error = rejected.unwrap_err();
         assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, NOT_ON_A_REPLICA));
     }
     assert_eq!((stored_in(&world, HERE), stored_in(&world, ABROAD)), (before.0, before.1));
@@ -252,12 +252,12 @@ async fn replicas_and_pending_deletion_are_mutually_exclusive() {
     assert_eq!((error.code, error.message.as_ref()), (ErrorCode::InvalidParameter, message.as_str()));
     assert!(remove(&world, "s", ABROAD).await.unwrap().replication_status.is_empty());
     world.delete("s", None).await.unwrap();
-    for refused in [
+    for rejected in [
         replicate(&world, ABROAD).await.map(drop),
         remove(&world, "s", ABROAD).await.map(drop),
         stop(&world, "s").await.map(drop),
     ] {
-        assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidRequest);
+        assert_eq!(rejected.unwrap_err().code, ErrorCode::InvalidRequest);
     }
     switch_region(&mut world, ABROAD);
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::ResourceNotFound);

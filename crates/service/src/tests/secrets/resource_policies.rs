@@ -83,8 +83,8 @@ async fn policy_is_returned_verbatim() {
     let arn = world.describe("s").await.unwrap().arn;
     let mut changed = world.describe("s").await.unwrap().last_changed_date;
     for text in [NARROW, BROAD, DENIES_ALL] {
-        let answer = put(&world, "s", text).await.unwrap();
-        assert_eq!((&answer.arn, answer.name.as_str()), (&arn, "s"));
+        let response = put(&world, "s", text).await.unwrap();
+        assert_eq!((&response.arn, response.name.as_str()), (&arn, "s"));
         assert_eq!(policy(&world).await.as_deref(), Some(text));
         assert_eq!(list(&world, "s").await.unwrap(), ["default"]);
         let now = world.describe("s").await.unwrap().last_changed_date;
@@ -114,8 +114,8 @@ async fn only_default_policy_name_is_accepted() {
     let delete = |name: &str| DeleteResourcePolicyInput { secret_id: text("s"), policy_name: text(name) };
 
     assert_eq!(world.write::<PutResourcePolicy>(named("Default")).await.unwrap_err().code, ErrorCode::InvalidParameter);
-    let refused = world.write::<DeleteResourcePolicy>(delete("other")).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::InvalidParameter);
+    let rejected = world.write::<DeleteResourcePolicy>(delete("other")).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::InvalidParameter);
     assert_eq!(world.read::<GetResourcePolicy>(get("other")).await.unwrap_err().code, ErrorCode::ResourceNotFound);
     assert_eq!(policy(&world).await.as_deref(), Some(NARROW));
     world.write::<DeleteResourcePolicy>(delete("default")).await.unwrap();
@@ -159,9 +159,9 @@ async fn malformed_policy_error_has_aws_text_and_position() {
 async fn block_public_policy_rejects_public_access() {
     let world = world().await;
     let blocked = |policy| PutResourcePolicyInput { block_public_policy: Some(true), ..put_input("s", policy) };
-    let refused = world.write::<PutResourcePolicy>(blocked(BROAD)).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::PublicPolicy);
-    assert_eq!(refused.message, "You can not attach a resource policy that grants Public access to your secret.");
+    let rejected = world.write::<PutResourcePolicy>(blocked(BROAD)).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::PublicPolicy);
+    assert_eq!(rejected.message, "You can not attach a resource policy that grants Public access to your secret.");
     assert_eq!(policy(&world).await, None);
     for narrow in [NARROW, DENIES_ALL] {
         world.write::<PutResourcePolicy>(blocked(narrow)).await.unwrap();

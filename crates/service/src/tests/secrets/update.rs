@@ -247,6 +247,6 @@ async fn random_password_is_authenticated_and_audited() {
         crate::pipeline::caller::Credential::Certificate("urn:nobody".to_owned()),
         "us-east-1",
     );
-    let refused = world.read::<GetRandomPassword>(GetRandomPasswordInput::default()).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::UnrecognizedClient);
+    let rejected = world.read::<GetRandomPassword>(GetRandomPasswordInput::default()).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::UnrecognizedClient);
 }

@@ -115,11 +115,11 @@ impl People {
     }
 
     async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.pipeline.read::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.read::<U>(caller, input).await.map(|response| response.output)
     }
 
     async fn write<U: Write>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.pipeline.write::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.write::<U>(caller, input).await.map(|response| response.output)
     }
 
     async fn assume(&self, caller: &Caller, input: AssumeRoleInput) -> Result<Caller, ApiError> {
@@ -142,11 +142,11 @@ impl People {
     /// Creates an MFA device for the user and enables it with the current codes.
     async fn device(&self) -> Device {
         let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text("phone"), ..Default::default() };
-        let made = self.write::<CreateVirtualMFADevice>(&self.ann, input).await.unwrap();
-        let seed = String::from_utf8(made.base32_string_seed.expose_secret().to_vec()).unwrap();
+        let created = self.write::<CreateVirtualMFADevice>(&self.ann, input).await.unwrap();
+        let seed = String::from_utf8(created.base32_string_seed.expose_secret().to_vec()).unwrap();
         let seed = Secret::Encoded(seed).to_bytes().unwrap();
         let codes = TOTP::new(totp_rs::Algorithm::SHA1, 6, 0, 30, seed).unwrap();
-        let device = Device { serial: made.serial_number, codes };
+        let device = Device { serial: created.serial_number, codes };
         let input = |first, second| EnableMFADeviceInput {
             user_name: text("ann"),
             serial_number: text(&device.serial),
@@ -273,10 +273,10 @@ async fn tampered_or_foreign_session_token_is_rejected() {
         let mut damaged = token.to_vec();
         // Flip one bit, keeping the token valid text.
         damaged[place] ^= 1;
-        let refused = call(&people, &access_key_id, secret, &damaged).await;
-        assert_eq!(refused, Some(ErrorCode::UnrecognizedClient), "character {place}");
-        let refused = call(&people, &access_key_id, secret, &token[..place]).await;
-        assert_eq!(refused, Some(ErrorCode::UnrecognizedClient), "cut at {place}");
+        let rejected = call(&people, &access_key_id, secret, &damaged).await;
+        assert_eq!(rejected, Some(ErrorCode::UnrecognizedClient), "character {place}");
+        let rejected = call(&people, &access_key_id, secret, &token[..place]).await;
+        assert_eq!(rejected, Some(ErrorCode::UnrecognizedClient), "cut at {place}");
     }
     let other = AccessKeyId::parse(USER_KEY).unwrap();
     assert_eq!(call(&people, &other, secret, token).await, Some(ErrorCode::UnrecognizedClient));
@@ -289,8 +289,8 @@ async fn tampered_or_foreign_session_token_is_rejected() {
     let barrier = Arc::new(key_service::Barrier::ephemeral(ClusterId([2; 16])));
     let world = World::with_barrier(crate::pipeline::throttle::ServiceLimits::default(), barrier);
     let elsewhere = with(access_key_id.clone(), secret, String::from_utf8(token.to_vec()).unwrap());
-    let refused = world.pipeline.read::<GetCallerIdentity>(&elsewhere, GetCallerIdentityInput {}).await;
-    assert_eq!(code_of(refused), Some(ErrorCode::UnrecognizedClient));
+    let rejected = world.pipeline.read::<GetCallerIdentity>(&elsewhere, GetCallerIdentityInput {}).await;
+    assert_eq!(code_of(rejected), Some(ErrorCode::UnrecognizedClient));
 
     people.world.pass_hours(1);
     assert_eq!(call(&people, &access_key_id, secret, token).await, Some(ErrorCode::ExpiredToken));
@@ -362,8 +362,8 @@ async fn write_fails_after_concurrent_session_revocation() {
         client_request_token: text(&token("late")),
         ..Default::default()
     };
-    let refused = people.write::<crate::secrets::CreateSecret>(&app, input).await;
-    assert_eq!(code_of(refused), Some(ErrorCode::UnrecognizedClient));
+    let rejected = people.write::<crate::secrets::CreateSecret>(&app, input).await;
+    assert_eq!(code_of(rejected), Some(ErrorCode::UnrecognizedClient));
     assert_eq!(code_of(people.world.describe("late").await), Some(ErrorCode::ResourceNotFound));
 }
 

@@ -89,11 +89,11 @@ impl People {
     }
 
     pub(crate) async fn read<U: Read>(&self, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.pipeline.read::<U>(&self.ann, input).await.map(|answer| answer.output)
+        self.world.pipeline.read::<U>(&self.ann, input).await.map(|response| response.output)
     }
 
     pub(crate) async fn write<U: Write>(&self, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.pipeline.write::<U>(&self.ann, input).await.map(|answer| answer.output)
+        self.world.pipeline.write::<U>(&self.ann, input).await.map(|response| response.output)
     }
 
     pub(crate) async fn get(&self, id: &str) -> Result<(), ApiError> {

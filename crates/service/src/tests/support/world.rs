@@ -426,11 +426,11 @@ impl World {
     }
 
     pub(crate) async fn read<U: Read>(&self, input: U::Input) -> Result<U::Output, ApiError> {
-        self.pipeline.read::<U>(&self.caller, input).await.map(|answer| answer.output)
+        self.pipeline.read::<U>(&self.caller, input).await.map(|response| response.output)
     }
 
     pub(crate) async fn write<U: Write>(&self, input: U::Input) -> Result<U::Output, ApiError> {
-        self.pipeline.write::<U>(&self.caller, input).await.map(|answer| answer.output)
+        self.pipeline.write::<U>(&self.caller, input).await.map(|response| response.output)
     }
 
     pub(crate) async fn create(&self, name: &str, value: Option<&str>) -> Result<CreateSecretOutput, ApiError> {

@@ -34,8 +34,8 @@ fn set(node: &mut Node, terms: Option<BackupTerms>) {
 }
 
 fn note(node: &mut Node, since: u64) -> Outcome {
-    let made = MadeBackup { name: "a".into(), index: node.index, at: node.now, secrets: 0, bytes: 1 };
-    let progress = BackupProgress { last: Some(made), ..BackupProgress::default() };
+    let created = MadeBackup { name: "a".into(), index: node.index, at: node.now, secrets: 0, bytes: 1 };
+    let progress = BackupProgress { last: Some(created), ..BackupProgress::default() };
     node.run(Command::NoteBackup(NoteBackup { since, progress }))
 }
 
@@ -43,8 +43,8 @@ fn note(node: &mut Node, since: u64) -> Outcome {
 fn virtual_hosted_bucket_needs_level_3() {
     let terms = || Some(BackupTerms { virtual_hosted: true, ..terms("s3://backup") });
     let mut node = node();
-    let refused = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
-    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 3")));
+    let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 3")));
 
     node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
     set(&mut node, terms());
@@ -75,14 +75,14 @@ fn progress_belongs_to_current_schedule() {
 #[test]
 fn schedule_needs_level_2_and_blocks_downgrade() {
     let terms = || Some(terms("/backup"));
-    let refused = Node::new().run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
-    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 2")));
+    let rejected = Node::new().run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
+    assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 2")));
 
     let mut node = node();
     set(&mut node, terms());
     let fall = SetLevel { from: Level(2), to: Level::FIRST, held: true };
-    let refused = node.run(Command::SetLevel(fall)).unwrap_err();
-    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("backup schedule")));
+    let rejected = node.run(Command::SetLevel(fall)).unwrap_err();
+    assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("backup schedule")));
     set(&mut node, None);
     assert_eq!(node.run(Command::SetLevel(fall)), Ok(Applied::BootNoted));
 }
@@ -91,14 +91,14 @@ fn schedule_needs_level_2_and_blocks_downgrade() {
 fn extended_cron_expression_needs_level_3() {
     let extended = || Some(BackupTerms { full: Some("30 2 * * *".into()), extended_cron: true, ..terms("/backup") });
     let mut node = node();
-    let refused = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: extended() })).unwrap_err();
-    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 3")));
+    let rejected = node.run(Command::SetBackupSchedule(SetBackupSchedule { terms: extended() })).unwrap_err();
+    assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("needs level 3")));
 
     node.run(Command::SetLevel(SetLevel { from: Level(2), to: Level(3), held: false })).unwrap();
     set(&mut node, extended());
     let downgrade = SetLevel { from: Level(3), to: Level(2), held: true };
-    let refused = node.run(Command::SetLevel(downgrade)).unwrap_err();
-    assert!(matches!(refused, Refusal::Api(error) if error.message.contains("backup schedule")));
+    let rejected = node.run(Command::SetLevel(downgrade)).unwrap_err();
+    assert!(matches!(rejected, Refusal::Api(error) if error.message.contains("backup schedule")));
     set(&mut node, Some(terms("/backup")));
     assert_eq!(node.run(Command::SetLevel(downgrade)), Ok(Applied::BootNoted));
 }

@@ -50,8 +50,8 @@ fn writes_before_bootstrap_conflict() {
 fn command_from_unknown_account_conflicts() {
     let mut node = Node::new();
     let create = Command::CreateSecret(node.create_command("a", "1", None));
-    let stranger = Principal::Root("999999999999".parse().unwrap());
-    let proposal = Proposal { principal: stranger, ..node.proposal(create) };
+    let outsider = Principal::Root("999999999999".parse().unwrap());
+    let proposal = Proposal { principal: outsider, ..node.proposal(create) };
     assert_eq!(node.apply(proposal), Err(Refusal::Conflict));
 }
 

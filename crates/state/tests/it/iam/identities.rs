@@ -256,8 +256,8 @@ fn missing_entities_get_specific_errors() {
     assert_eq!(refusal(&node.change_identity(I::SetBoundary { of: group, policy: BUILT_IN })), R::WrongKind);
     assert_eq!(refusal(&node.change_identity(I::Tag { of: group, tags: vec![tag("a", "b")] })), R::WrongKind);
     assert_eq!(refusal(&node.put_inline(anna, "a", "{}".into())), R::MalformedPolicyDocument);
-    let stranger = trust("arn:aws:iam::123456789012:user/nobody");
-    let create = NewRole { trust: stranger, ..new_role(id(IdentityKind::Role, 99), "r") };
+    let outsider = trust("arn:aws:iam::123456789012:user/nobody");
+    let create = NewRole { trust: outsider, ..new_role(id(IdentityKind::Role, 99), "r") };
     assert_eq!(refusal(&node.change_identity(I::CreateRole(create))), R::InvalidPrincipal);
     for uri in ["", &"u".repeat(limits::CERTIFICATE_NAME_BYTES + 1)] {
         assert_eq!(refusal(&node.bind(uri, Holder::User(anna))), R::BadCertificateName);

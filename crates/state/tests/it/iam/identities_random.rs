@@ -114,8 +114,8 @@ enum Refused {
 
 type Predicted = Result<Option<u32>, Refused>;
 
-fn must(holds: bool, refusal: R) -> Result<(), Refused> {
-    if holds { Ok(()) } else { Err(Refused::Because(refusal)) }
+fn must(holds: bool, rejection: R) -> Result<(), Refused> {
+    if holds { Ok(()) } else { Err(Refused::Because(rejection)) }
 }
 
 fn length(text: &str) -> usize {

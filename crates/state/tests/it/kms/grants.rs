@@ -32,8 +32,8 @@ fn grants_are_listed_in_creation_order() {
     assert_eq!(retirable("owner", None), [8, 7].map(grant_id));
     assert_eq!(retirable("owner", node.state.grant(&other, &grant_id(8)).map(|grant| grant.uid)), [grant_id(7)]);
     assert_eq!((retirable("own", None), retirable("owner2", None)), (vec![], vec![]));
-    let made = node.state.grant(&one, &grant_id(9)).unwrap();
-    assert_eq!((&made.issuer, made.created, &made.terms), (&Principal::Root(account()), node.now, &plain));
+    let created = node.state.grant(&one, &grant_id(9)).unwrap();
+    assert_eq!((&created.issuer, created.created, &created.terms), (&Principal::Root(account()), node.now, &plain));
 }
 
 #[test]
@@ -59,10 +59,10 @@ fn named_grant_is_idempotent() {
 fn only_grant_revocation_changes_the_key() {
     let mut node = Node::new();
     let id = node.create_key(1);
-    let made = node.key(id).changed_at;
+    let created = node.key(id).changed_at;
     node.change_key(id, grant(1, &terms(None, "a", None))).unwrap();
     node.change_key(id, grant(2, &terms(None, "a", Some("a")))).unwrap();
-    assert_eq!(node.key(id).changed_at, made);
+    assert_eq!(node.key(id).changed_at, created);
     node.change_key(id, KeyChange::Revoke(grant_id(1))).unwrap();
     assert_eq!(node.key(id).changed_at, node.index);
     node.change_key(id, KeyChange::Retire(grant_id(2))).unwrap();
@@ -125,7 +125,7 @@ fn grant_lookup_matches_exactly_the_permitted_uses() {
         [&[Decrypt][..], &[Encrypt, DescribeKey], &[Decrypt, CreateGrant], &[Encrypt, CreateGrant, RetireGrant]];
 
     let mut node = Node::new();
-    let (all, mut made) = (node.create_key(200), Vec::new());
+    let (all, mut created) = (node.create_key(200), Vec::new());
     let mut number = 0;
     for operations in permitted {
         for constraints in &constraints {
@@ -134,7 +134,7 @@ fn grant_lookup_matches_exactly_the_permitted_uses() {
             for key in [alone, all] {
                 node.change_key(key, grant(number, &terms)).unwrap();
             }
-            made.push((alone, terms));
+            created.push((alone, terms));
             number += 1;
         }
     }
@@ -145,9 +145,9 @@ fn grant_lookup_matches_exactly_the_permitted_uses() {
         with.map(move |context| GrantUse { operation, context, granting: None })
     });
     let givings =
-        made.iter().map(|(_, terms)| GrantUse { operation: CreateGrant, context: None, granting: Some(terms) });
+        created.iter().map(|(_, terms)| GrantUse { operation: CreateGrant, context: None, granting: Some(terms) });
     for wanted in uses.chain(givings) {
-        for (key, terms) in &made {
+        for (key, terms) in &created {
             assert_eq!(finds(&node, *key, "anna", &wanted, None), wanted.is_permitted_by(terms), "{wanted:?}");
             assert!(!finds(&node, *key, "another", &wanted, None));
         }

@@ -33,13 +33,13 @@ fn keys_are_regional_except_the_bootstrap_key() {
     assert_eq!(found(&namespace_of("eu-west-1"), None), [DEFAULT_KEY, key(9)]);
     assert_eq!(found(&namespace_of("eu-west-1"), Some(&DEFAULT_KEY)), [key(9)]);
     assert_eq!(found(&namespace(), Some(&one)), [DEFAULT_KEY]);
-    let stranger = Namespace { account: "000000000001".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
-    assert_eq!(found(&stranger, None), []);
+    let outsider = Namespace { account: "000000000001".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
+    assert_eq!(found(&outsider, None), []);
 
-    let made = node.key(one);
-    assert_eq!((made.created, made.manager, made.state), (START, KeyManager::Customer, KeyState::Enabled));
-    assert_eq!((made.newest_material(), made.changed_at), (1, 2));
-    assert!(made.is_visible_in(&namespace()) && !made.is_visible_in(&namespace_of("eu-west-1")));
+    let created = node.key(one);
+    assert_eq!((created.created, created.manager, created.state), (START, KeyManager::Customer, KeyState::Enabled));
+    assert_eq!((created.newest_material(), created.changed_at), (1, 2));
+    assert!(created.is_visible_in(&namespace()) && !created.is_visible_in(&namespace_of("eu-west-1")));
     assert_eq!(node.key(DEFAULT_KEY).manager, KeyManager::Service);
 }
 
@@ -89,8 +89,8 @@ fn changes_follow_aws_key_state_table() {
             let outcome = node.change_key(id, change.clone());
             match expected {
                 None => assert!(outcome.is_ok(), "{change:?} after {brought_by:?}: {outcome:?}"),
-                Some(refusal) => {
-                    assert_eq!(refused_by_key(&outcome), refusal, "{change:?} after {brought_by:?}");
+                Some(rejection) => {
+                    assert_eq!(refused_by_key(&outcome), rejection, "{change:?} after {brought_by:?}");
                     assert_eq!(*node.key(id), before);
                 }
             }
@@ -531,8 +531,8 @@ fn dependent_records_without_key_are_rejected() {
         let belongs = |key: &RecordKey| key.kind != RecordKind::EncryptionKey || key.id != own;
         let others = [RecordKind::Alias, RecordKind::Grant, RecordKind::Rewrap];
         let is_kept = |key: &RecordKey| belongs(key) && (key.kind == kind || !others.contains(&key.kind));
-        let refused = rebuilt(state.records().filter(|(key, _)| is_kept(key))).unwrap_err();
-        assert_eq!(refused.key.kind, kind, "{refused}");
+        let rejected = rebuilt(state.records().filter(|(key, _)| is_kept(key))).unwrap_err();
+        assert_eq!(rejected.key.kind, kind, "{rejected}");
     }
 }
 

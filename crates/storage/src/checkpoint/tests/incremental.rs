@@ -15,8 +15,8 @@ fn wrong_base_state_is_rejected() {
     let (store, _) = place.open().unwrap();
     let mut other = History::new(11);
     other.run(100);
-    let refused = store.checkpoint(Some(&other.state), &first, history.head()).unwrap_err();
-    assert!(matches!(refused, StateStoreError::BaseMismatch(_)), "{refused}");
+    let rejected = store.checkpoint(Some(&other.state), &first, history.head()).unwrap_err();
+    assert!(matches!(rejected, StateStoreError::BaseMismatch(_)), "{rejected}");
     drop(store);
     let (store, loaded) = place.open().unwrap();
     assert!(loaded.unwrap().state == first);

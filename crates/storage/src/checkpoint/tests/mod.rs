@@ -158,9 +158,9 @@ fn unknown_format_is_rejected() {
     let marker = marker::path(&place.path());
     let text = fs::read_to_string(&marker).unwrap().replace("format 2", "format 1");
     fs::write(marker, text).unwrap();
-    let refused = place.open().unwrap_err();
-    assert!(matches!(refused, StateStoreError::UnknownFormat(_)));
-    assert!(refused.to_string().ends_with("is a state store of an unknown format"), "{refused}");
+    let rejected = place.open().unwrap_err();
+    assert!(matches!(rejected, StateStoreError::UnknownFormat(_)));
+    assert!(rejected.to_string().ends_with("is a state store of an unknown format"), "{rejected}");
 }
 
 #[test]

@@ -173,8 +173,8 @@ fn torn_last_batch_is_discarded() {
 fn torn_batch_before_another_is_rejected() {
     let files = log_with_a_large_batch(true);
     for lost in 1..16 {
-        let refused = open(&copy(&without_sectors(&files, lost)), sectors(16)).unwrap_err();
-        assert!(matches!(refused, LogError::Corrupt { segment: 1, .. }), "without {lost:04b}: {refused}");
+        let rejected = open(&copy(&without_sectors(&files, lost)), sectors(16)).unwrap_err();
+        assert!(matches!(rejected, LogError::Corrupt { segment: 1, .. }), "without {lost:04b}: {rejected}");
     }
 }
 

@@ -150,8 +150,8 @@ fn log_of_another_cluster_or_node_is_rejected() {
     let directory = directory();
     drop(open(&directory, sectors(16)).unwrap());
     for (cluster, node) in [(ClusterId([8; 16]), NODE), (CLUSTER, NodeId(2))] {
-        let refused = SegmentLog::open_with(directory.path(), cluster, node, sectors(16));
-        assert!(matches!(refused, Err(LogError::WrongOwner { segment: 1 })));
+        let rejected = SegmentLog::open_with(directory.path(), cluster, node, sectors(16));
+        assert!(matches!(rejected, Err(LogError::WrongOwner { segment: 1 })));
     }
 }
 
@@ -165,8 +165,8 @@ fn unknown_format_version_is_reported() {
     let crc = crc32c::crc32c_append(crc32c::crc32c(&header[..12]), &header[16..SECTOR_BYTES]);
     header[12..16].copy_from_slice(&crc.to_le_bytes());
     put(directory.path(), &files);
-    let refused = open(&directory, sectors(16)).unwrap_err();
-    assert_eq!(refused.to_string(), "log segment 1 has format version 9, which is not supported");
+    let rejected = open(&directory, sectors(16)).unwrap_err();
+    assert_eq!(rejected.to_string(), "log segment 1 has format version 9, which is not supported");
 }
 
 #[test]

@@ -27,8 +27,8 @@ use crate::output::{Output, stdio};
 use crate::prompt;
 
 pub(crate) fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
-    let answer = block_on(Box::pin(execute(command)))?;
-    super::print(&answer, output)
+    let response = block_on(Box::pin(execute(command)))?;
+    super::print(&response, output)
 }
 
 async fn execute(command: StsCommand) -> anyhow::Result<Value> {
@@ -133,9 +133,9 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let name = device_name.unwrap_or_else(|| user_name.clone());
             let request =
                 CreateVirtualMfaDeviceRequest { path: None, virtual_mfa_device_name: name.clone(), tags: Vec::new() };
-            let made = devices.create_virtual_mfa_device(request).await?;
-            print_seed(&name, &made.base32_string_seed)?;
-            let serial_number = made.serial_number.clone();
+            let created = devices.create_virtual_mfa_device(request).await?;
+            print_seed(&name, &created.base32_string_seed)?;
+            let serial_number = created.serial_number.clone();
             let (authentication_code1, authentication_code2) = prompt_two_codes()?;
             let request = EnableMfaDeviceRequest {
                 user_name: user_name.clone(),
@@ -154,9 +154,9 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
         MfaCommand::Disable { user_name, serial_number, connection } => {
             let devices = connect(&connection)?.mfa_devices();
             let request = DeactivateMfaDeviceRequest { user_name, serial_number: serial_number.clone() };
-            let answer = devices.deactivate_mfa_device(request).await?.json();
+            let response = devices.deactivate_mfa_device(request).await?.json();
             devices.delete_virtual_mfa_device(DeleteVirtualMfaDeviceRequest { serial_number }).await?;
-            answer
+            response
         }
         MfaCommand::Resync { user_name, serial_number, connection } => {
             let (authentication_code1, authentication_code2) = prompt_two_codes()?;
@@ -168,8 +168,8 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let devices = connect(&connection)?.mfa_devices();
             collect_pages(async |marker| {
                 let request = ListMfaDevicesRequest { user_name: user_name.clone(), marker, max_items: None };
-                let answer = devices.list_mfa_devices(request).await?;
-                Ok((answer.json(), answer.marker))
+                let response = devices.list_mfa_devices(request).await?;
+                Ok((response.json(), response.marker))
             })
             .await?
         }

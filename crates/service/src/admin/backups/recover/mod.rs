@@ -173,8 +173,8 @@ impl Service {
         match found.map_err(|_| ErrorCode::InternalService)? {
             Ok(seen) => Ok((backup, seen)),
             Err(BackupError::Proof(_)) => {
-                let why = format!("The cluster has retired the barrier key term of {backup}.");
-                Err(refused(format!("{why} Use `conclave restore FILE --as-new-cluster` to read it.")))
+                let reason = format!("The cluster has retired the barrier key term of {backup}.");
+                Err(refused(format!("{reason} Use `conclave restore FILE --as-new-cluster` to read it.")))
             }
             Err(error) => Err(failed(error.into())),
         }
@@ -207,8 +207,8 @@ fn parse(input: &mut RecoverSecretInput, namespace: &Namespace) -> Result<Recove
     Ok(RecoverRequest { secret, new_name, token: token.unwrap_or_else(|| KeyId(new_uuid()).to_string()) })
 }
 
-fn refused(why: String) -> ApiError {
-    ApiError::new(ErrorCode::InvalidRequest, why)
+fn refused(reason: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRequest, reason)
 }
 
 /// Looks through a backup for a secret.

@@ -247,7 +247,7 @@ impl Write for RestoreValue {
         PutSecretValue::output(applied, &request.put, ctx)
     }
 
-    fn refused(refusal: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        PutSecretValue::refused(refusal, &request.put, ctx)
+    fn refused(rejection: ApiError, request: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
+        PutSecretValue::refused(rejection, &request.put, ctx)
     }
 }

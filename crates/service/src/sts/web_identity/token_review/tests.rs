@@ -31,8 +31,8 @@ async fn review(State(said): State<MockResponse>, headers: HeaderMap, message: S
         "spec": {"token": "a.b.c", "audiences": [AUDIENCE]},
     });
     assert_eq!((&message, headers["authorization"].to_str().unwrap()), (&expected, CREDENTIAL));
-    let (status, answer) = said.lock().unwrap().clone();
-    (StatusCode::from_u16(status).unwrap(), answer.to_string())
+    let (status, response) = said.lock().unwrap().clone();
+    (StatusCode::from_u16(status).unwrap(), response.to_string())
 }
 
 async fn keys(headers: HeaderMap) -> (StatusCode, &'static str) {
@@ -97,14 +97,14 @@ async fn review_must_confirm_subject_and_audience() {
             .map(|error| error.code)
     };
 
-    let (refused, unreachable) = (ErrorCode::InvalidIdentityToken, ErrorCode::IdentityProviderUnreachable);
+    let (rejected, unreachable) = (ErrorCode::InvalidIdentityToken, ErrorCode::IdentityProviderUnreachable);
     // Every change to the provider triggers a new review.
     for (changed_at, (status, answer, expected)) in (1..).zip([
         (201, accepting(SUBJECT, AUDIENCE), None),
-        (201, json!({"status": {"user": {}, "error": "invalid bearer token"}}), Some(refused)),
-        (201, accepting("system:serviceaccount:shop:other", AUDIENCE), Some(refused)),
-        (201, accepting(SUBJECT, "another"), Some(refused)),
-        (201, json!({"status": {"authenticated": true}}), Some(refused)),
+        (201, json!({"status": {"user": {}, "error": "invalid bearer token"}}), Some(rejected)),
+        (201, accepting("system:serviceaccount:shop:other", AUDIENCE), Some(rejected)),
+        (201, accepting(SUBJECT, "another"), Some(rejected)),
+        (201, json!({"status": {"authenticated": true}}), Some(rejected)),
         (201, json!("nothing of Kubernetes"), Some(unreachable)),
         (401, json!({}), Some(unreachable)),
         (500, json!({}), Some(unreachable)),

@@ -136,8 +136,8 @@ macro_rules! matrix {
     }};
 }
 
-fn format_result(answer: Result<String, ApiError>) -> String {
-    match answer {
+fn format_result(response: Result<String, ApiError>) -> String {
+    match response {
         Ok(output) => format!("done {output}"),
         Err(error) => format!("{:?}: {}", error.code, error.message),
     }

@@ -127,18 +127,18 @@ impl Tenants {
     async fn new() -> Self {
         let world = World::new();
         let input = CreateAccountInput { name: text("payments"), account_id: text(TENANT) };
-        let made = world.write::<CreateAccount>(input).await.unwrap();
-        assert_eq!(made.account_id.to_string(), TENANT);
-        let tenant = by_key(made.access_key_id.as_str(), &made.secret_access_key);
+        let created = world.write::<CreateAccount>(input).await.unwrap();
+        assert_eq!(created.account_id.to_string(), TENANT);
+        let tenant = by_key(created.access_key_id.as_str(), &created.secret_access_key);
         Self { world, tenant }
     }
 
     async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.pipeline.read::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.read::<U>(caller, input).await.map(|response| response.output)
     }
 
     async fn write<U: Write>(&self, caller: &Caller, input: U::Input) -> Result<U::Output, ApiError> {
-        self.world.pipeline.write::<U>(caller, input).await.map(|answer| answer.output)
+        self.world.pipeline.write::<U>(caller, input).await.map(|response| response.output)
     }
 
     /// Creates a user with this policy statement.
@@ -167,8 +167,8 @@ impl Tenants {
 
     async fn key(&self, root: &Caller) -> (String, String) {
         let input = CreateKeyInput { tags: tags(), ..Default::default() };
-        let made = self.write::<kms::CreateKey>(root, input).await.unwrap().key_metadata;
-        (made.key_id, made.arn)
+        let created = self.write::<kms::CreateKey>(root, input).await.unwrap().key_metadata;
+        (created.key_id, created.arn)
     }
 
     async fn share_secret(&self, root: &Caller, secret: &str, to: &str) {
@@ -304,8 +304,8 @@ fn tags() -> Option<Vec<TagInput>> {
     Some(vec![TagInput { key: text("team"), value: text("blue") }])
 }
 
-fn code<T>(answer: Result<T, ApiError>) -> Option<ErrorCode> {
-    answer.err().map(|error| error.code)
+fn code<T>(response: Result<T, ApiError>) -> Option<ErrorCode> {
+    response.err().map(|error| error.code)
 }
 
 /// Three callers from another account run every operation against an existing resource and a missing one.
@@ -315,7 +315,7 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
     let elsewhere = Tenants::new().await;
     for tenant_asks in [true, false] {
         let tenants = Tenants::new().await;
-        let (owner, stranger) = match tenant_asks {
+        let (owner, outsider) = match tenant_asks {
             true => (&tenants.world.caller, &tenants.tenant),
             false => (&tenants.tenant, &tenants.world.caller),
         };
@@ -325,10 +325,10 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
         let nowhere = there.nonexistent(unknown.ciphertext, unknown.grant_token);
         let all = r#""Effect":"Allow","Action":"*","Resource":"*""#;
         let of_the_blue = format!(r#"{all},"Condition":{{"StringEquals":{{"aws:ResourceTag/team":"blue"}}}}"#);
-        let mallory = tenants.user(stranger, "mallory", all).await;
-        let tom = tenants.user(stranger, "tom", &of_the_blue).await;
+        let mallory = tenants.user(outsider, "mallory", all).await;
+        let tom = tenants.user(outsider, "tom", &of_the_blue).await;
         let mut asked = BTreeSet::new();
-        for (who, caller) in [("root", stranger), ("mallory", &mallory), ("tom", &tom)] {
+        for (who, caller) in [("root", outsider), ("mallory", &mallory), ("tom", &tom)] {
             let of_there = matrix::ask_all(&tenants.world, caller, &there).await;
             let of_nowhere = matrix::ask_all(&tenants.world, caller, &nowhere).await;
             assert_eq!(of_there.len(), of_nowhere.len());
@@ -375,22 +375,22 @@ async fn names_and_listings_are_per_account() {
 #[tokio::test]
 async fn cross_account_read_follows_resource_policy() {
     let tenants = Tenants::new().await;
-    let (owner, stranger) = (&tenants.world.caller, &tenants.tenant);
+    let (owner, outsider) = (&tenants.world.caller, &tenants.tenant);
     let (_, key) = tenants.key(owner).await;
     let secret = tenants.secret(owner, "shared", Some(key.clone())).await;
     let reader = tenants
-        .user(stranger, "reader", r#""Effect":"Allow","Action":["secretsmanager:*","kms:*"],"Resource":"*""#)
+        .user(outsider, "reader", r#""Effect":"Allow","Action":["secretsmanager:*","kms:*"],"Resource":"*""#)
         .await;
-    let idle = tenants.user(stranger, "idle", r#""Effect":"Allow","Action":"iam:*","Resource":"*""#).await;
+    let idle = tenants.user(outsider, "idle", r#""Effect":"Allow","Action":"iam:*","Resource":"*""#).await;
     let missing = tenants.get(&reader, &secret).await.unwrap_err();
     assert_eq!(missing, ApiError::secret_not_found());
 
     tenants.share_secret(owner, &secret, TENANT).await;
     // The key policy must allow the access too.
-    let refused = tenants.get(&reader, &secret).await.unwrap_err();
-    assert_eq!((refused.code, &*refused.message), (ErrorCode::AccessDenied, "Access to KMS is not allowed"));
+    let rejected = tenants.get(&reader, &secret).await.unwrap_err();
+    assert_eq!((rejected.code, &*rejected.message), (ErrorCode::AccessDenied, "Access to KMS is not allowed"));
     tenants.share_key(owner, &key, "123456789012", TENANT).await;
-    for caller in [&reader, stranger] {
+    for caller in [&reader, outsider] {
         assert_eq!(tenants.get(caller, &secret).await.unwrap(), "value");
         let named = BatchGetSecretValueInput { secret_id_list: Some(vec![secret.clone()]), ..Default::default() };
         let batch = tenants.read::<secrets::BatchGetSecretValue>(caller, named).await.unwrap();
@@ -424,7 +424,7 @@ async fn cross_account_read_follows_resource_policy() {
 #[tokio::test]
 async fn default_key_denies_cross_account_use() {
     let tenants = Tenants::new().await;
-    let (owner, stranger) = (&tenants.tenant, &tenants.world.caller);
+    let (owner, outsider) = (&tenants.tenant, &tenants.world.caller);
     let secret = tenants.secret(owner, "shared", None).await;
     tenants.share_secret(owner, &secret, "123456789012").await;
     let put = PutSecretValueInput {
@@ -433,45 +433,45 @@ async fn default_key_denies_cross_account_use() {
         secret_string: crate::tests::support::world::bytes("other"),
         ..Default::default()
     };
-    let put = tenants.write::<secrets::PutSecretValue>(stranger, put).await.map(drop);
-    for refused in [tenants.get(stranger, &secret).await.map(drop), put] {
-        let refused = refused.unwrap_err();
-        assert_eq!((refused.code, &*refused.message), (ErrorCode::InvalidRequest, DEFAULT_KEY_ABROAD));
+    let put = tenants.write::<secrets::PutSecretValue>(outsider, put).await.map(drop);
+    for rejected in [tenants.get(outsider, &secret).await.map(drop), put] {
+        let rejected = rejected.unwrap_err();
+        assert_eq!((rejected.code, &*rejected.message), (ErrorCode::InvalidRequest, DEFAULT_KEY_ABROAD));
     }
     let described = DescribeSecretInput { secret_id: text(&secret) };
-    tenants.read::<secrets::DescribeSecret>(stranger, described).await.unwrap();
+    tenants.read::<secrets::DescribeSecret>(outsider, described).await.unwrap();
     let policy = DeleteResourcePolicyInput { secret_id: text(&secret), ..Default::default() };
-    tenants.write::<secrets::DeleteResourcePolicy>(stranger, policy).await.unwrap();
-    assert_eq!(tenants.get(stranger, &secret).await.unwrap_err(), ApiError::secret_not_found());
+    tenants.write::<secrets::DeleteResourcePolicy>(outsider, policy).await.unwrap();
+    assert_eq!(tenants.get(outsider, &secret).await.unwrap_err(), ApiError::secret_not_found());
 }
 
 #[tokio::test]
 async fn foreign_key_is_usable_but_not_administrable() {
     let tenants = Tenants::new().await;
-    let (owner, stranger) = (&tenants.world.caller, &tenants.tenant);
-    let ((_, shared), (_, own)) = (tenants.key(owner).await, tenants.key(stranger).await);
+    let (owner, outsider) = (&tenants.world.caller, &tenants.tenant);
+    let ((_, shared), (_, own)) = (tenants.key(owner).await, tenants.key(outsider).await);
     tenants.share_key(owner, &shared, "123456789012", TENANT).await;
     let encrypt = EncryptInput {
         key_id: text(&shared),
         plaintext: crate::tests::support::world::bytes("v"),
         ..Default::default()
     };
-    let made = tenants.read::<kms::Encrypt>(stranger, encrypt).await.unwrap();
-    assert_eq!(made.key_id, shared);
-    let decrypt = || DecryptInput { ciphertext_blob: Some(made.ciphertext_blob.clone()), ..Default::default() };
-    assert_eq!(tenants.read::<kms::Decrypt>(stranger, decrypt()).await.unwrap().key_id, shared);
+    let created = tenants.read::<kms::Encrypt>(outsider, encrypt).await.unwrap();
+    assert_eq!(created.key_id, shared);
+    let decrypt = || DecryptInput { ciphertext_blob: Some(created.ciphertext_blob.clone()), ..Default::default() };
+    assert_eq!(tenants.read::<kms::Decrypt>(outsider, decrypt()).await.unwrap().key_id, shared);
     let again = ReEncryptInput {
-        ciphertext_blob: Some(made.ciphertext_blob.clone()),
+        ciphertext_blob: Some(created.ciphertext_blob.clone()),
         destination_key_id: text(&own),
         ..Default::default()
     };
-    let moved = tenants.read::<kms::ReEncrypt>(stranger, again).await.unwrap();
+    let moved = tenants.read::<kms::ReEncrypt>(outsider, again).await.unwrap();
     assert_eq!((moved.source_key_id, moved.key_id), (shared.clone(), own));
     let disable = || DisableKeyInput { key_id: text(&shared) };
-    assert_eq!(code(tenants.write::<kms::DisableKey>(stranger, disable()).await), Some(ErrorCode::NotFound));
+    assert_eq!(code(tenants.write::<kms::DisableKey>(outsider, disable()).await), Some(ErrorCode::NotFound));
 
     tenants.share_key(owner, &shared, "123456789012", "123456789012").await;
-    assert_eq!(code(tenants.read::<kms::Decrypt>(stranger, decrypt()).await), Some(ErrorCode::InvalidCiphertext));
+    assert_eq!(code(tenants.read::<kms::Decrypt>(outsider, decrypt()).await), Some(ErrorCode::InvalidCiphertext));
 }
 
 #[tokio::test]

@@ -174,8 +174,8 @@ async fn read_only_access_reports_only_its_own_usage() {
     for (policy, sees_tenant) in [(BuiltInPolicy::ReadOnlyAccess, false), (BuiltInPolicy::ConclaveOperator, true)] {
         let people = holder_of(policy);
         let account = CreateAccountInput { name: text("payments"), account_id: text(TENANT) };
-        let made = people.world.write::<CreateAccount>(account).await.unwrap();
-        let key = signed(made.access_key_id.as_str(), made.secret_access_key.expose_secret());
+        let created = people.world.write::<CreateAccount>(account).await.unwrap();
+        let key = signed(created.access_key_id.as_str(), created.secret_access_key.expose_secret());
         let secret =
             CreateSecretInput { name: text("db"), client_request_token: text(&token("db")), ..Default::default() };
         let tenant = caller(key, "us-east-1");

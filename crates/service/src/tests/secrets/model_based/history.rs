@@ -237,16 +237,16 @@ impl HistoryRunner {
                     secret_binary: of_kind(value.as_ref(), false),
                     ..CreateSecretInput::default()
                 };
-                let answer = self.world.write::<CreateSecret>(input).await;
+                let response = self.world.write::<CreateSecret>(input).await;
                 if *name == NAMES[2] {
-                    assert_eq!(answer.unwrap_err().code.aws_name(), "ValidationException");
+                    assert_eq!(response.unwrap_err().code.aws_name(), "ValidationException");
                     return;
                 }
                 let expected = self.model.create(name, token.as_deref(), value.clone(), now);
-                if let Ok(created) = &answer {
+                if let Ok(created) = &response {
                     self.model.adopt(&created.arn.to_string());
                 }
-                assert_same_outcome(answer.map(|created| created.version_id.map(|id| id.to_string())), expected);
+                assert_same_outcome(response.map(|created| created.version_id.map(|id| id.to_string())), expected);
             }
             Action::Put { id, token: number, value, labels } => {
                 let (id, token) = (self.id(id), number.map(token));
@@ -262,9 +262,9 @@ impl HistoryRunner {
                     description: description.and_then(text),
                     ..UpdateSecretInput::default()
                 };
-                let answer = self.world.write::<UpdateSecret>(input).await;
+                let response = self.world.write::<UpdateSecret>(input).await;
                 let expected = self.model.update(&id, token.as_deref(), value.clone(), *description, now);
-                assert_same_outcome(answer.map(|updated| updated.version_id.map(|id| id.to_string())), expected);
+                assert_same_outcome(response.map(|updated| updated.version_id.map(|id| id.to_string())), expected);
             }
             Action::UpdateStage { id, label, to, from } => {
                 let (id, to, from) = (self.id(id), to.map(token), from.map(token));
@@ -285,19 +285,19 @@ impl HistoryRunner {
                     recovery_window_in_days: *window,
                     force_delete_without_recovery: *force,
                 };
-                let answer = self.world.write::<DeleteSecret>(input).await;
+                let response = self.world.write::<DeleteSecret>(input).await;
                 let expected = self.model.delete(&id, *window, *force, now);
-                if let (Ok(deleted), Ok(None)) = (&answer, &expected) {
+                if let (Ok(deleted), Ok(None)) = (&response, &expected) {
                     // For a secret that did not exist, only the name in the response is real.
                     assert!(id.starts_with("arn:") || deleted.name == id);
                     return;
                 }
-                assert_same_outcome(answer.map(|deleted| Some(deleted.deletion_date.as_millis())), expected);
+                assert_same_outcome(response.map(|deleted| Some(deleted.deletion_date.as_millis())), expected);
             }
             Action::Restore { id } => {
                 let id = self.id(id);
-                let answer = self.world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text(&id) }).await;
-                assert_same_outcome(answer.map(drop), self.model.restore(&id));
+                let response = self.world.write::<RestoreSecret>(RestoreSecretInput { secret_id: text(&id) }).await;
+                assert_same_outcome(response.map(drop), self.model.restore(&id));
             }
             Action::Tag { id, tags } => {
                 let id = self.id(id);
@@ -315,10 +315,10 @@ impl HistoryRunner {
             }
             Action::Get { id, version, label } => {
                 let (id, version) = (self.id(id), version.map(token));
-                let answer = self.world.get_version(&id, version.as_deref(), *label).await;
+                let response = self.world.get_version(&id, version.as_deref(), *label).await;
                 let expected = self.model.get(&id, version.as_deref(), *label, self.today());
                 assert_same_outcome(
-                    answer.map(|got| read(&got)),
+                    response.map(|got| read(&got)),
                     expected.map(|version| Version { accessed: None, ..version }),
                 );
             }
@@ -349,9 +349,9 @@ impl HistoryRunner {
             version_stages: labels.map(|labels| labels.iter().map(|&label| label.to_owned()).collect()),
             ..PutSecretValueInput::default()
         };
-        let answer = self.world.write::<PutSecretValue>(input).await;
+        let response = self.world.write::<PutSecretValue>(input).await;
         let expected = self.model.put(id, token, value, labels, now);
-        assert_same_outcome(answer.map(|put| (put.version_id.to_string(), labels_of(&put.version_stages))), expected);
+        assert_same_outcome(response.map(|put| (put.version_id.to_string(), labels_of(&put.version_stages))), expected);
     }
 
     async fn update_stage(&mut self, id: &str, label: &str, to: Option<&str>, from: Option<&str>) {
@@ -361,8 +361,8 @@ impl HistoryRunner {
             move_to_version_id: to.and_then(text),
             remove_from_version_id: from.and_then(text),
         };
-        let answer = self.world.write::<UpdateSecretVersionStage>(input).await;
-        assert_same_outcome(answer.map(drop), self.model.update_stage(id, label, to, from));
+        let response = self.world.write::<UpdateSecretVersionStage>(input).await;
+        assert_same_outcome(response.map(drop), self.model.update_stage(id, label, to, from));
     }
 
     /// Asserts that all observable state matches the model.
@@ -445,16 +445,16 @@ impl HistoryRunner {
 }
 
 /// Asserts equal outcomes: equal responses, or the same error code and, if the model knows it, the same message.
-fn assert_same_outcome<T: Debug + PartialEq>(answer: Result<T, ApiError>, expected: Result<T, Refusal>) {
-    match (answer, expected) {
-        (Ok(answer), Ok(expected)) => assert_eq!(answer, expected),
+fn assert_same_outcome<T: Debug + PartialEq>(response: Result<T, ApiError>, expected: Result<T, Refusal>) {
+    match (response, expected) {
+        (Ok(response), Ok(expected)) => assert_eq!(response, expected),
         (Err(error), Err(expected)) => {
             assert_eq!(error.code.aws_name(), expected.code, "{error:?} {expected:?}");
             if let Some(text) = expected.text {
                 assert_eq!(error.message, text);
             }
         }
-        (answer, expected) => panic!("answered {answer:?}, expected {expected:?}"),
+        (response, expected) => panic!("answered {response:?}, expected {expected:?}"),
     }
 }
 

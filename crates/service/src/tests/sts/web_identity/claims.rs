@@ -90,7 +90,12 @@ impl Fixture {
             ..Default::default()
         };
         let anonymous = caller(Credential::Nothing, "us-east-1");
-        self.people.world.pipeline.assume_role_with_web_identity(&anonymous, input).await.map(|answer| answer.output)
+        self.people
+            .world
+            .pipeline
+            .assume_role_with_web_identity(&anonymous, input)
+            .await
+            .map(|response| response.output)
     }
 
     async fn error(&self, claims: &str) -> Option<ErrorCode> {

@@ -92,8 +92,8 @@ async fn assume(people: &People, cluster: &Cluster, role: &str, credential: Cred
         web_identity_token: Some(cluster.token()),
         ..Default::default()
     };
-    let begun = people.world.pipeline.assume_role_with_web_identity(&caller(credential, "us-east-1"), input).await;
-    begun.map(|begun| begun.output.provider.rsplit('/').next().unwrap_or_default().to_owned())
+    let started = people.world.pipeline.assume_role_with_web_identity(&caller(credential, "us-east-1"), input).await;
+    started.map(|started| started.output.provider.rsplit('/').next().unwrap_or_default().to_owned())
 }
 
 #[tokio::test]
@@ -119,8 +119,8 @@ async fn shared_issuer_does_not_allow_impersonation() {
         (&west, "eastern", Err(ErrorCode::AccessDenied)),
         (&stranger, "shared", Err(ErrorCode::InvalidIdentityToken)),
     ] {
-        let begun = assume(&people, cluster, role, Credential::Nothing).await.map_err(|error| error.code);
-        assert_eq!(begun.as_deref(), expected.as_deref(), "{} {role}", cluster.0);
+        let started = assume(&people, cluster, role, Credential::Nothing).await.map_err(|error| error.code);
+        assert_eq!(started.as_deref(), expected.as_deref(), "{} {role}", cluster.0);
     }
 }
 
@@ -131,10 +131,10 @@ async fn unbound_client_certificate_is_rejected() {
     let west = Cluster::new("west");
     register_provider(&people, &west, ISSUER).await.unwrap();
     role(&people, "western", &["kubernetes.default.svc.cluster.local"]);
-    let refused = assume(&people, &west, "western", certificate(URI)).await.unwrap_err();
-    assert_eq!(refused.code, ErrorCode::UnrecognizedClient);
+    let rejected = assume(&people, &west, "western", certificate(URI)).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::UnrecognizedClient);
     let command = format!("`conclave iam bind-certificate --certificate-uri {URI} --user-name NAME`");
-    assert!(refused.message.contains(&command), "{refused}");
+    assert!(rejected.message.contains(&command), "{rejected}");
 
     let bound = BindCertificateInput { certificate_uri: text(URI), user_name: text("ann"), ..Default::default() };
     people.world.write::<BindCertificate>(bound).await.unwrap();
