@@ -138,8 +138,8 @@ mod tests {
         let response = b"<Error><Code>AccessDenied</Code><Message>Access \ndenied.</Message></Error>";
         let rejected = parse_error_response(StatusCode::FORBIDDEN, response);
         assert!(rejected.is_locked());
-        assert_eq!(rejected.to_string(), "the store answers 403 Forbidden: AccessDenied: Access denied.");
+        assert_eq!(rejected.to_string(), "the store returned 403 Forbidden: AccessDenied: Access denied.");
         let silent = parse_error_response(StatusCode::BAD_GATEWAY, b"\xff");
-        assert_eq!(silent.to_string(), "the store answers 502 Bad Gateway");
+        assert_eq!(silent.to_string(), "the store returned 502 Bad Gateway");
     }
 }

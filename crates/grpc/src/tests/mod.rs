@@ -172,7 +172,7 @@ async fn unauthenticated_call_never_reaches_service() {
         assert_eq!(status.code(), Code::Unauthenticated);
         assert_eq!(
             status.message(),
-            "The gRPC API needs a client certificate or a signature, and the call has neither."
+            "The gRPC API requires a client certificate or a signature, and the call has neither."
         );
         assert_eq!(wire_error(&status).code, Some(ErrorCode::MissingAuthenticationToken));
         let status = ClusterClient::new(router).status(cluster_pb::StatusRequest {}).await.unwrap_err();

@@ -146,7 +146,7 @@ async function passwords(root) {
   }
   assert.equal(refusals[0], refusals[1]);
   await signIn(page, "anna", `${CANARY}-first`);
-  await page.sees("You have to choose a new password.");
+  await page.sees("You must choose a new password.");
   await signIn(page, "anna", `${CANARY}-first`, { "New password": `${CANARY}-own` });
   await page.button("Show").click();
   await page.sees(CANARY);
@@ -177,7 +177,7 @@ async function passwords(root) {
   await root.sees("Changes saved.");
   await page.goto(secretUrl("prod/db"));
   await signIn(page, "anna", `${CANARY}-own`);
-  await page.sees("Enter the six digits");
+  await page.sees("Enter the six-digit code");
   await signIn(page, "anna", `${CANARY}-own`, { "MFA code (if enabled)": code(seed, step + 1) });
   await page.heading("prod/db").waitFor();
 
@@ -185,7 +185,7 @@ async function passwords(root) {
   python(`iam.create_user(UserName="bert"); iam.create_login_profile(UserName="bert", Password="the right password")`);
   await guesser.goto("/sign-in");
   for (let guess = 0; guess < 6; guess += 1) await signIn(guesser, "bert", guess < 5 ? `wrong guess ${guess}` : "the right password");
-  await guesser.sees("has to wait");
+  await guesser.sees("temporarily locked out");
   return page;
 }
 

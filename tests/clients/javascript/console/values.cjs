@@ -125,7 +125,7 @@ async function linking() {
   await first.goto(conclave("console", "--print"));
   await first.sees("Continue only if you created it yourself.");
   await second.goto(link);
-  await second.sees("The link is good once");
+  await second.sees("A sign-in link is valid once");
 }
 
 run(async () => {

@@ -92,7 +92,7 @@ async function withoutScript() {
   const typed = { "User name": "app", Password: CANARY, "Server address": "db.example.com", Port: "none", "Secret name": "no-script" };
   for (const [name, text] of Object.entries(typed)) await page.textbox(name).fill(text);
   await page.send("Store");
-  await page.sees("A port is a number");
+  await page.sees("The port must be a number");
   await page.textbox("Port").fill("5432");
   // A rejected submission leaves neither a secret nor a key behind.
   const keys = () => python(`print(len(kms.list_keys()["Keys"]))`);

@@ -253,7 +253,7 @@ async fn malformed_form_is_reported_after_authentication() {
     let (status, text) = body(refusing.clone(), draft(&broken)).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(
-        text.contains("<Code>MalformedInput</Code><Message>The request has a parameter twice.</Message>"),
+        text.contains("<Code>MalformedInput</Code><Message>The request has a duplicate parameter.</Message>"),
         "{text}"
     );
     let unknown = Script { knows_key: false, ..refusing };

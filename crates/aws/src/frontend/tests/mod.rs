@@ -501,9 +501,9 @@ async fn bad_requests_have_clear_errors() {
         (body(""), "SerializationException", "empty"),
         (body("SecretId=prod/db"), "SerializationException", "not valid JSON"),
         (body(r#"{"SecretId": "prod/"#), "SerializationException", "ends in the middle"),
-        (body(r#"{"SecretId": 7}"#), "SerializationException", "not of the type"),
-        (body(r#"{"SecretId": {"prod": "db"}}"#), "SerializationException", "not of the type"),
-        (body(r#"{"SecretId": "prod/db", "SecretId": "prod/db"}"#), "SerializationException", "twice"),
+        (body(r#"{"SecretId": 7}"#), "SerializationException", "wrong type"),
+        (body(r#"{"SecretId": {"prod": "db"}}"#), "SerializationException", "wrong type"),
+        (body(r#"{"SecretId": "prod/db", "SecretId": "prod/db"}"#), "SerializationException", "duplicate field"),
         (body(&"[".repeat(1000)), "SerializationException", "nested deeper"),
         (body(&" ".repeat(limits::REQUEST_BODY_BYTES + 1)), "RequestEntityTooLargeException", "larger than"),
     ];
@@ -582,5 +582,5 @@ async fn stalled_body_times_out() {
     let started = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
     let body = Body::from_stream(started.chain(stream::pending()));
     let got = send(Script::new(), Request::from_parts(head, body)).await;
-    assert_eq!(got.error(), ("RequestTimeoutException", "The request body did not come in time.".to_owned()));
+    assert_eq!(got.error(), ("RequestTimeoutException", "Timed out waiting for the request body.".to_owned()));
 }

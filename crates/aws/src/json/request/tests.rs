@@ -139,9 +139,9 @@ fn errors_are_clear_and_never_echo_input() {
     let cases: [(&[u8], &str); 32] = [
         (b"", "is empty"),
         (b" \n ", "is empty"),
-        (b"null", "not of the type"),
-        (b"\"canary\"", "not of the type"),
-        (b"[\"canary\"]", "not of the type"),
+        (b"null", "wrong type"),
+        (b"\"canary\"", "wrong type"),
+        (b"[\"canary\"]", "wrong type"),
         (b"{", "ends in the middle"),
         (b"{\"Name\":\"canary", "ends in the middle"),
         (b"{\"Name\":\"canary\"", "ends in the middle"),
@@ -157,16 +157,16 @@ fn errors_are_clear_and_never_echo_input() {
         (b"\xef\xbb\xbf{\"Name\":\"canary\"}", "not valid JSON"),
         (not_utf8, "not valid JSON"),
         (not_utf8_value, "not valid JSON"),
-        (b"{\"Name\":\"a\",\"Name\":\"canary\"}", "comes twice"),
-        (b"{\"Name\":7}", "not of the type"),
-        (b"{\"Name\":[\"canary\"]}", "not of the type"),
-        (b"{\"SecretString\":{\"canary\":1}}", "not of the type"),
-        (b"{\"SecretString\":\"canary\\ud800\"}", "not of the type"),
-        (b"{\"SecretBinary\":\"Zm9vdGVzdA\"}", "not of the type"),
-        (b"{\"SecretBinary\":\"canary!!\"}", "not of the type"),
-        (b"{\"Tags\":{\"Key\":\"canary\"}}", "not of the type"),
-        (b"{\"Tags\":[[\"canary\",\"canary\"]]}", "not of the type"),
-        (b"{\"Tags\":[null]}", "not of the type"),
+        (b"{\"Name\":\"a\",\"Name\":\"canary\"}", "duplicate field"),
+        (b"{\"Name\":7}", "wrong type"),
+        (b"{\"Name\":[\"canary\"]}", "wrong type"),
+        (b"{\"SecretString\":{\"canary\":1}}", "wrong type"),
+        (b"{\"SecretString\":\"canary\\ud800\"}", "wrong type"),
+        (b"{\"SecretBinary\":\"Zm9vdGVzdA\"}", "wrong type"),
+        (b"{\"SecretBinary\":\"canary!!\"}", "wrong type"),
+        (b"{\"Tags\":{\"Key\":\"canary\"}}", "wrong type"),
+        (b"{\"Tags\":[[\"canary\",\"canary\"]]}", "wrong type"),
+        (b"{\"Tags\":[null]}", "wrong type"),
         (deep.as_bytes(), "deeper than 32"),
         (very_deep.as_bytes(), "deeper than 32"),
     ];
@@ -176,8 +176,8 @@ fn errors_are_clear_and_never_echo_input() {
         assert!(message.contains(text), "{shown}: {message}");
         assert!(!message.contains("canary") && message.len() < 200, "{message}");
     }
-    assert!(refusal::<DeleteSecretInput>(br#"{"ForceDeleteWithoutRecovery":"true"}"#).contains("not of the type"));
-    assert!(refusal::<PutSecretValueInput>(br#"{"VersionStages":"X"}"#).contains("not of the type"));
+    assert!(refusal::<DeleteSecretInput>(br#"{"ForceDeleteWithoutRecovery":"true"}"#).contains("wrong type"));
+    assert!(refusal::<PutSecretValueInput>(br#"{"VersionStages":"X"}"#).contains("wrong type"));
 }
 
 #[test]
