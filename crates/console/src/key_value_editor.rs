@@ -22,7 +22,7 @@ pub(crate) fn to_json(form: &Fields, before: &str) -> Result<Part, ApiError> {
     let rows = from_form(form);
     let keys: BTreeSet<&str> = rows.iter().map(|(key, _)| *key).filter(|key| !key.is_empty()).collect();
     match rows.len() {
-        0 => Err(form_error("Enter the value of the secret.")),
+        0 => Err(form_error("Enter a secret value.")),
         count if keys.len() < count => Err(form_error("Each row needs a unique key.")),
         _ => Ok(diff::object(before, &rows)),
     }

@@ -38,7 +38,7 @@ impl Visit<'_> {
             ("Secrets", "secrets", &["secret", "store"][..]),
             ("Keys", "keys", &["key"]),
             ("Rotators", "rotators", &[]),
-            ("People", "people", &["person", "grant"]),
+            ("Access management", "people", &["person", "grant"]),
             ("Audit", "audit", &[]),
             ("Usage", "usage", &[]),
         ];

@@ -149,7 +149,7 @@ fn value(form: &Fields) -> Result<Plaintext, ApiError> {
     let text = match (form.get("type"), form.get("form")) {
         ("database", _) => credentials(form)?,
         (_, "plain") if form.has("plaintext") => form.lines("plaintext"),
-        (_, "plain") => return Err(form_error("Enter the value of the secret.")),
+        (_, "plain") => return Err(form_error("Enter a secret value.")),
         _ => key_value_editor::to_json(form, "")?,
     };
     Ok(Plaintext::copy_from(text.as_bytes()))
