@@ -49,7 +49,8 @@ impl BackupDestination {
     /// decrypts the content and checks the digest of its state records.
     ///
     /// # Errors
-    /// On failure, the partial backup is removed. In a bucket that may not be possible; see [`DestinationError::Unverified`].
+    /// On failure, the partial backup is removed. In a bucket that may not be possible; see
+    /// [`DestinationError::Unverified`].
     pub async fn put(
         &self,
         mut pieces: BackupChunks,
@@ -107,7 +108,7 @@ impl WrittenDigest {
     }
 }
 
-/// Reads a backup to its end.
+/// Reads an entire backup and returns its checksum.
 fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Result<BackupChecksum, DestinationError> {
     let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?;
     Ok(match barrier {

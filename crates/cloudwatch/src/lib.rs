@@ -4,9 +4,9 @@
 //! no clock and spawns no tasks.
 //!
 //! ```text
-//! audit trail -> tally -> stored data points -> statistics -> evaluation -> state change -> topic messages
-//!                  |                                          rule       ->
-//!                  `----> stored usage       -> report
+//! audit trail -> aggregation -> data points -> statistics -> alarm_evaluation -> state_change -> topic messages
+//!                  |                                         alarm_rule       ->
+//!                  `----------> usage       -> usage_report
 //! ```
 //!
 //! Patterns, rules and policies are written by tenants, so every matcher and graph traversal takes a [`types::Steps`]

@@ -1,6 +1,7 @@
 // Progressive enhancement for the console. Every page works without JavaScript.
 //
-// All actions are hard-coded and no URL is read from an attribute, so an escaping bug cannot trigger arbitrary requests.
+// All actions are hard-coded and no URL is read from an attribute, so an escaping bug cannot trigger arbitrary
+// requests.
 "use strict";
 
 const SHOWN_MS = 30_000;

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::metadata::{CONSISTENCY, REGION, SESSION_TOKEN, reject_unknown_keys, values};
 use crate::timeout::ResponseDeadline;
 
-/// The request ID, which the guard middleware stores in the request's extensions.
+/// The request ID, which the middleware stores in the request's extensions.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestId(Arc<str>);
 

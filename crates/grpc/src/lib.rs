@@ -6,15 +6,15 @@
 //! crate.
 //!
 //! ```text
-//! guard                   request ID, certificate or signature, body limits, error details
-//! |- unary handler        any operation
-//! |  |- codec                 messages to inputs and outputs to messages, using the tables of `api`
-//! |  `- field names           protobuf field names in error messages
+//! middleware              request ID, certificate or signature, body limits, error details
+//! |- frontend             any operation
+//! |  |- decode, encode        messages to inputs and outputs to messages, using the tables of `api`
+//! |  `- field_names           protobuf field names in error messages
 //! |- watch, backup        the server-streaming methods
 //! |- reflection           the declarations in `proto/`, for tools
 //! `- call                 caller and region
 //!    |- metadata              the metadata keys that a call may send
-//!    `- deadline              how long the client will wait
+//!    `- timeout               how long the client will wait
 //! ```
 //!
 //! TLS and certificate verification are in `net`. The generated code and the wire format of errors are in `proto`.

@@ -11,9 +11,9 @@
 //! # Correctness
 //! Databases do not know which node is the leader, so a former leader could still write to one. Two rules prevent that:
 //!
-//! 1. Every modifying statement is sent immediately after [`rotation::Store::confirm_leadership`] has confirmed leadership with
-//!    a quorum, in a session that closes after [`SESSION_IDLE_LIMIT`] of inactivity. A leader that is paused between
-//!    the check and the statement finds its session closed.
+//! 1. Every modifying statement is sent immediately after [`rotation::Store::confirm_leadership`] has confirmed
+//!    leadership with a quorum, in a session that closes after [`SESSION_IDLE_LIMIT`] of inactivity. A leader that is
+//!    paused between the check and the statement finds its session closed.
 //! 2. A leader waits for [`FENCE`] before it resumes a step that another node may have started.
 //!
 //! Normally the database closes the session. PostgreSQL uses an idle transaction timeout, because a pooler would leak a

@@ -6,10 +6,10 @@
 //! environment nor any key. A crash or hang costs one attempt of the step.
 //!
 //! # Correctness
-//! The child calls [`Store::confirm_leadership`] wherever an in-process rotator would, and acts on the response alone. If the
-//! parent or the child is paused between the check and the statement, the database has closed the session by then. The
-//! child exits as soon as its parent does. A statement that it has already sent is covered by [`crate::FENCE`], like
-//! one sent by the parent.
+//! The child calls [`Store::confirm_leadership`] wherever an in-process rotator would, and acts on the response
+//! alone. If the parent or the child is paused between the check and the statement, the database has closed the session
+//! by then. The child exits as soon as its parent does. A statement that it has already sent is covered by
+//! [`crate::FENCE`], like one sent by the parent.
 
 mod protocol;
 mod worker;

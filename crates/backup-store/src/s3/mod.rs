@@ -84,8 +84,8 @@ impl Bucket {
     /// Parses an address of the form `s3://bucket/prefix`.
     ///
     /// # Errors
-    /// Returns [`DestinationError::Address`] for an invalid address, and [`DestinationError::Settings`] for an invalid endpoint or
-    /// region.
+    /// Returns [`DestinationError::Address`] for an invalid address, and [`DestinationError::Settings`] for an
+    /// invalid endpoint or region.
     pub fn new(
         address: &str,
         store: &S3ClientOptions,

@@ -1,4 +1,5 @@
-// Measures the secrets list at scale and checks that pagination returns each name once. The argument is the secret count.
+// Measures the secrets list at scale and checks that pagination returns each name once.
+// The argument is the secret count.
 "use strict";
 
 const { assert, run, signedIn } = require("./kit.cjs");

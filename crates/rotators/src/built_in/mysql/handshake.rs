@@ -35,7 +35,8 @@ const ERROR: u8 = 0xff;
 /// Status bytes of `caching_sha2_password`: fast authentication succeeded, or the full password is required.
 const FAST_AUTH_SUCCESS: u8 = 0x03;
 const PERFORM_FULL_AUTH: u8 = 0x04;
-/// Authentication plugins that the driver supports and that do not reveal the password, except after [`PERFORM_FULL_AUTH`].
+/// Authentication plugins that the driver supports and that do not reveal the password, except after
+/// [`PERFORM_FULL_AUTH`].
 const METHODS: [&[u8]; 2] = [b"mysql_native_password", b"caching_sha2_password"];
 
 /// Proxies a login and returns the server connection once it has finished.
