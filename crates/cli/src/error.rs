@@ -24,7 +24,7 @@ const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
 
-/// Error message returned by a sealed node.
+/// Error message returned by a sealed node. Released CLIs derive exit code 5 from it, so it must never change.
 const NODE_IS_SEALED: &str = "The node is sealed.";
 
 /// Error message for unrecognized credentials. It is the same for every credential type.
@@ -95,6 +95,8 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
 }
 
 /// Returns a hint for a TLS or server error. Their messages cannot refer to the CLI's settings or commands.
+///
+/// The node may run an older release, so the fragments must match its wording as well as the current one.
 fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     const OTHER_CA: &str = "the CA in CONCLAVE_CA (--ca) does not belong to this cluster: source the cluster's `env` file again, or \
          run `conclave login --cluster NAME` for a saved cluster";
@@ -102,13 +104,15 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
          again, or run `conclave login --cluster NAME` for a saved cluster";
     const PEER_PORT: &str = "the server's certificate is not trusted: check that CONCLAVE_ENDPOINTS (--endpoints) lists client ports \
          (7400 by default) rather than peer ports, and that CONCLAVE_CA (--ca) belongs to this cluster";
-    const HINTS: [(&str, &str); 13] = [
+    const NO_QUORUM: &str =
+        "run `conclave cluster status` to find unreachable or sealed nodes, then start or unseal them";
+    const UNKNOWN_QUOTA: &str = "`conclave cluster quotas` lists the quota names and descriptions";
+    const HINTS: &[(&str, &str)] = &[
         (NODE_IS_SEALED, "`conclave operator seal-status` shows why, and `conclave operator unseal` unseals all nodes"),
-        (
-            "finds no leader that a quorum follows",
-            "run `conclave cluster status` to find unreachable or sealed nodes, then start or unseal them",
-        ),
-        ("There is no quota of that name.", "`conclave cluster quotas` lists the quota names and descriptions"),
+        ("This node has no quorum", NO_QUORUM),
+        ("No quota has that name.", UNKNOWN_QUOTA),
+        // The wording of release 0.2.0.
+        ("There is no quota of that name.", UNKNOWN_QUOTA),
         (
             "The request signature we calculated does not match",
             "the secret access key (AWS_SECRET_ACCESS_KEY, or the profile) does not match the access key ID",
@@ -136,7 +140,7 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     if text.contains(UNKNOWN_CREDENTIAL) {
         return Some(credential.hint());
     }
-    HINTS.iter().find(|(said, _)| text.contains(said)).map(|(_, hint)| *hint)
+    HINTS.iter().find(|(fragment, _)| text.contains(fragment)).map(|(_, hint)| *hint)
 }
 
 /// Makes the command exit 3 without printing an error, as when two values differ.
@@ -258,6 +262,18 @@ mod tests {
         assert!(hint(&revoked.to_string(), Credential::LoginSession).unwrap().contains("conclave login"));
         let of_key = hint(&revoked.to_string(), Credential::AccessKey).unwrap();
         assert!(of_key.contains("was deleted") && !of_key.contains("login"), "{of_key}");
+    }
+
+    #[test]
+    fn hints_match_current_and_released_wording() {
+        for (message, command) in [
+            ("This node has no quorum: it cannot find a leader that has a quorum", "conclave cluster status"),
+            ("This node has no quorum: it finds no leader that a quorum follows", "conclave cluster status"),
+            ("No quota has that name.", "conclave cluster quotas"),
+            ("There is no quota of that name.", "conclave cluster quotas"),
+        ] {
+            assert!(hint(message, Credential::Certificate).is_some_and(|hint| hint.contains(command)), "{message}");
+        }
     }
 
     #[test]

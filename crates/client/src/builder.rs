@@ -422,7 +422,7 @@ mod tests {
         }
         assert_eq!(
             Client::builder().connect().unwrap_err().to_string(),
-            "a client needs 1 to 64 endpoints, and 0 were given"
+            "a client needs 1 to 64 endpoints, but 0 were given"
         );
         assert_eq!(Client::builder().endpoints(["h:1"]).connect().unwrap_err().to_string(), "a client needs a CA");
     }
@@ -432,12 +432,12 @@ mod tests {
         let mut environment = Environment::good();
         environment.set(CERTIFICATE, "/nowhere/client.pem");
         let error = environment.error();
-        assert!(error.starts_with("the file /nowhere/client.pem that CONCLAVE_CERT names cannot be read: "), "{error}");
+        assert!(error.starts_with("cannot read /nowhere/client.pem, the file named by CONCLAVE_CERT: "), "{error}");
 
         let mut environment = Environment::good();
         environment.file(KEY, "no key");
         let error = environment.error();
-        assert!(error.starts_with("the private key in ") && error.ends_with("is not PEM, or holds nothing"), "{error}");
+        assert!(error.starts_with("the private key in ") && error.ends_with("is empty or not PEM"), "{error}");
 
         let mut environment = Environment::good();
         environment.file(CA, "");
@@ -446,7 +446,7 @@ mod tests {
         let mut environment = Environment::good();
         environment.file(KEY, &KeyPair::generate().unwrap().serialize_pem());
         let error = environment.error();
-        assert!(error.contains("is not that of the client certificate in "), "{error}");
+        assert!(error.contains("does not match the client certificate in "), "{error}");
 
         let mut environment = Environment::good();
         let key = fs::read_to_string(&environment.variables[KEY]).unwrap();
@@ -461,7 +461,7 @@ mod tests {
         assert!(error.contains("CONCLAVE_CERT is in the wrong order") && error.contains("certificate 2"), "{error}");
 
         let error = Client::builder().identity_files("/nowhere/client.pem", "/nowhere/client.key").unwrap_err();
-        assert_eq!(error.to_string(), "the file /nowhere/client.pem cannot be read");
+        assert_eq!(error.to_string(), "cannot read the file /nowhere/client.pem");
     }
 
     #[tokio::test]
@@ -470,11 +470,11 @@ mod tests {
         environment.set(ENDPOINTS, "127.0.0.1:7400,https://node-2:7400");
         assert_eq!(environment.error(), r#"the endpoint "https://node-2:7400" is not host:port"#);
         environment.set(ENDPOINTS, ",");
-        assert_eq!(environment.error(), "a client needs 1 to 64 endpoints, and 0 were given");
+        assert_eq!(environment.error(), "a client needs 1 to 64 endpoints, but 0 were given");
 
         let mut environment = Environment::good();
         environment.set(REGION, "Europe (Ireland)");
-        assert_eq!(environment.error(), r#""Europe (Ireland)" is not a region"#);
+        assert_eq!(environment.error(), r#""Europe (Ireland)" is not a valid region"#);
     }
 
     #[test]

@@ -95,14 +95,17 @@ mod tests {
         assert_eq!(rejection_reason(good, "2026-01-15T00:00:00Z"), None);
         assert_eq!(
             rejection_reason(good, "2026-02-02T00:00:00Z").unwrap(),
-            format!("{file} ended on 2026-02-01T00:00:00Z")
+            format!("{file} expired on 2026-02-01T00:00:00Z")
         );
         assert_eq!(
             rejection_reason(good, "2025-12-31T00:00:00Z").unwrap(),
             format!("{file} is not valid before 2026-01-01T00:00:00Z")
         );
         let without = rejection_reason(&[], "2026-01-15T00:00:00Z").unwrap();
-        assert!(without.starts_with(&format!("{file}, which ends on 2026-02-01T00:00:00Z, has no URI ")), "{without}");
+        assert!(
+            without.starts_with(&format!("{file}, which expires on 2026-02-01T00:00:00Z, has no URI ")),
+            "{without}"
+        );
         let two = rejection_reason(&["spiffe://a/b", "spiffe://a/c"], "2026-01-15T00:00:00Z").unwrap();
         assert!(two.contains(" has 2 URIs "), "{two}");
     }

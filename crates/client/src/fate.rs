@@ -179,8 +179,8 @@ mod tests {
         for (status, fate) in [
             (Status::unavailable("proxy"), TRANSIENT_INDETERMINATE),
             (Status::unknown("proxy"), TRANSIENT_INDETERMINATE),
-            (Status::internal("the answer cannot be decoded"), AttemptOutcome::Indeterminate { passing: false }),
-            (Status::out_of_range("the answer is too large"), AttemptOutcome::Indeterminate { passing: false }),
+            (Status::internal("the response cannot be decoded"), AttemptOutcome::Indeterminate { passing: false }),
+            (Status::out_of_range("the response is too large"), AttemptOutcome::Indeterminate { passing: false }),
             (Status::unimplemented("proxy"), AttemptOutcome::Refused),
             (Status::permission_denied("proxy"), AttemptOutcome::Refused),
             (Status::unauthenticated("the certificate has expired"), NOT_APPLIED),

@@ -287,7 +287,7 @@ mod tests {
         let between = tls.current().await;
         assert!(Arc::ptr_eq(&first.pems, &between.pems));
         let unusable = between.unusable.unwrap();
-        assert!(unusable.contains("client.key") && unusable.contains("is not that of the client certificate"));
+        assert!(unusable.contains("client.key") && unusable.contains("does not match the client certificate"));
 
         fs::write(&key, renewed.serialize_pem()).unwrap();
         let last = tls.current().await;

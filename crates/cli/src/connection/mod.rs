@@ -409,7 +409,7 @@ pub(crate) mod tests {
         assert_eq!(endpoints(&home, none()).as_deref(), Some("prod:1"));
         home.remember("test", "test:1");
         let reason = home.connection(none()).endpoints_and_ca().unwrap_err().to_string();
-        assert!(reason.contains("one of prod, test by --cluster"), "{reason}");
+        assert!(reason.contains("(prod, test): select one with --cluster"), "{reason}");
         assert_eq!(endpoints(&home, prod()).as_deref(), Some("prod:1"));
 
         let home = Home::new(&[&DEV[..], &[(CLUSTER, "prod")]].concat());

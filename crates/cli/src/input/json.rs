@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn other_errors_use_parser_message() {
-        assert_eq!(diagnose_json("-----BEGIN PUBLIC KEY-----\n").as_deref(), Some("it is PEM and not JSON"));
+        assert_eq!(diagnose_json("-----BEGIN PUBLIC KEY-----\n").as_deref(), Some("it is PEM, not JSON"));
         assert_eq!(diagnose_json("\n").as_deref(), Some("it is empty"));
         for (text, what) in [("{\"a\": 1,}", "trailing comma"), ("{", "EOF"), ("{} {}", "trailing characters")] {
             let fault = diagnose_json(text).unwrap();

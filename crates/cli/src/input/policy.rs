@@ -190,7 +190,7 @@ mod tests {
         let rejected = format!("{:#}", read_policy(Some(&path)).unwrap_err());
         assert!(rejected.contains("policy.json: line 2 has a typographic quotation mark"), "{rejected}");
         let rejected = policy_from_argument("trust.jsn").unwrap_err().to_string();
-        assert!(rejected.contains("trust.jsn") && rejected.contains("nor a file"), "{rejected}");
+        assert!(rejected.contains("trust.jsn") && rejected.contains("nor an existing file"), "{rejected}");
     }
 
     #[test]

@@ -48,7 +48,7 @@ mod tests {
             ("\n", "it is empty"),
             ("\"hunter2\"", "quotation marks"),
             ("Bearer hunter2", "`Bearer`"),
-            ("hunter2\nx", "several lines"),
+            ("hunter2\nx", "multiple lines"),
             ("{\"token\":\"hunter2\"}", "JSON"),
         ] {
             std::fs::write(&path, content).unwrap();

@@ -139,11 +139,11 @@ mod tests {
         let ((one, of_one), (_, of_other)) = (dealt(), dealt());
         let mut shares = ShareReader::of([one.id(), "keyfile-0011223344556677"]);
         assert_eq!(shares.prompt(), "Share 1 (not shown): ");
-        assert!(shares.accept(&of_other[0]).unwrap_err().contains("not wanted here"));
+        assert!(shares.accept(&of_other[0]).unwrap_err().contains("of a different set"));
         shares.accept(&of_one[2]).unwrap();
         assert_eq!(shares.prompt(), "Share 2 of 2 (not shown): ");
-        assert_eq!(shares.accept(&of_one[2]).unwrap_err(), "Share 3 was typed already");
-        assert!(shares.accept(&of_one[0][1..]).unwrap_err().contains("does not begin with CKS"));
+        assert_eq!(shares.accept(&of_one[2]).unwrap_err(), "Share 3 has already been entered");
+        assert!(shares.accept(&of_one[0][1..]).unwrap_err().contains("does not start with CKS"));
         assert!(!shares.has_complete_sets(1));
         shares.accept(&of_one[0]).unwrap();
         assert!(shares.has_complete_sets(1) && !shares.has_complete_sets(2));

@@ -42,8 +42,8 @@ async fn rejected_certificate_error_names_file() {
     let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
     let node = Node::start(&pki, []).await;
     for (uris, last_year, fault) in [
-        (&["spiffe://corp/billing"][..], 2020, "client.pem ended on 2020-12-31T00:00:00Z"),
-        (&[], 4096, "client.pem, which ends on 4096-12-31T00:00:00Z, has no URI "),
+        (&["spiffe://corp/billing"][..], 2020, "client.pem expired on 2020-12-31T00:00:00Z"),
+        (&[], 4096, "client.pem, which expires on 4096-12-31T00:00:00Z, has no URI "),
     ] {
         // Use one endpoint per attempt, because the first attempt at an endpoint has no backoff.
         let client = client(&pki, dir.path(), uris, last_year, &[&node; 10]);

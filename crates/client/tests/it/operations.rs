@@ -53,7 +53,7 @@ async fn call_can_override_region_and_deadline() {
     client.get_secret_value("prod/db").await.unwrap();
     let regions: Vec<_> = node.calls().into_iter().filter_map(|call| call.region).collect();
     assert_eq!(regions, ["eu-west-1", "us-west-2", "eu-west-1"]);
-    assert_eq!(client.with_region("Europe").unwrap_err().to_string(), r#""Europe" is not a region"#);
+    assert_eq!(client.with_region("Europe").unwrap_err().to_string(), r#""Europe" is not a valid region"#);
 }
 
 #[tokio::test]

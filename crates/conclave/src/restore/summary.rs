@@ -235,11 +235,11 @@ mod tests {
             String::from_utf8(out).unwrap()
         };
         let expected = "\
-cluster 7f0c1c9e, epoch 1, index 48211907; opens, digest right; 1000000 secrets, 3 accounts, 212 access keys
-lost          what was written after 02:00:07Z
-ended since   4 access keys, 1 user, 2 certificate bindings: known from the piece of 08:10:02Z, and they stay ended
+cluster 7f0c1c9e, epoch 1, index 48211907; decrypted, digest verified; 1000000 secrets, 3 accounts, 212 access keys
+lost          changes made after 02:00:07Z
+revoked since 4 access keys, 1 user, 2 certificate bindings, as of the backup taken at 08:10:02Z; they stay revoked
 not known     credentials revoked after 08:10:02Z will work again. To revoke all: --revoke-credentials
-held          2 rotations under way, 7 deletions that are due
+paused        2 rotations in progress, 7 deletions that are due
 not restored  node settings: copy [oidc], [rotation], [audit], [notify], [console], [limits] into conclave.toml
               until then, egress allow lists, audit sinks and alarm delivery are off
 not restored  region list: the node serves eu-central-1, us-east-1; the first is the default. Set with --region

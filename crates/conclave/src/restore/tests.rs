@@ -164,9 +164,9 @@ async fn unreadable_backup_changes_nothing() {
     let before = files(lost.place.path());
     let right = lost.operator.keyfile();
     for (backup, keyfile, why) in [
-        (&cut, &right, "cut short"),
-        (&lost.backup, &other, "does not open this backup"),
-        (&right, &right, "this is no backup"),
+        (&cut, &right, "the backup is truncated"),
+        (&lost.backup, &other, "cannot decrypt this backup"),
+        (&right, &right, "the file is not a backup"),
     ] {
         let rejected = format!("{:#}", lost.restore(backup, keyfile, &[]).await.err().unwrap());
         assert!(rejected.contains(why), "{rejected}");
@@ -182,7 +182,7 @@ async fn interrupted_restore_can_be_rerun() {
     fs::write(node.join("conclave.toml"), "half a file").unwrap();
     fs::write(data.join("keyring"), "half a file").unwrap();
     let rejected = Config::load(&node.join("conclave.toml")).err().unwrap().to_string();
-    assert!(rejected.contains("give the command again"), "{rejected}");
+    assert!(rejected.contains("run the command again"), "{rejected}");
     let (_, created) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
     Config::load(&created.config).unwrap();
 }
@@ -213,7 +213,12 @@ async fn backups_are_ordered_by_header() {
     ] {
         assert_eq!(lost.used(from, more).await, Ok((chosen, 9, String::new())));
     }
-    assert!(lost.used(directory, &["--at", "2026-12-23T00:00Z"]).await.unwrap_err().contains("are later than that"));
+    assert!(
+        lost.used(directory, &["--at", "2026-12-23T00:00Z"])
+            .await
+            .unwrap_err()
+            .contains("are later than the requested time")
+    );
 }
 
 #[tokio::test]

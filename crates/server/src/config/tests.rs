@@ -231,7 +231,7 @@ fn lookalike_characters_are_reported_with_line() {
         assert!(rejected.starts_with(&format!("line {line} has ")) && rejected.contains(what), "{rejected}");
     }
     let rejected = parse(&EXAMPLE.replacen("[node]", "[node", 1), &[]).unwrap_err();
-    assert!(rejected.to_string().starts_with("invalid TOML in line "), "{rejected}");
+    assert!(rejected.to_string().starts_with("invalid TOML on line "), "{rejected}");
 }
 
 #[test]

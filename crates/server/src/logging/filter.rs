@@ -102,11 +102,11 @@ mod tests {
             parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         }
         for (text, why) in [
-            ("warning", "there is no level warning: warn"),
-            ("Verbose", "there is no level Verbose: debug"),
-            ("info,critical", "there is no level critical: error"),
-            ("inof", "there is no level inof: off, error, warn, info, debug, trace"),
-            ("7", "there is no level 7"),
+            ("warning", "unknown level warning: use warn"),
+            ("Verbose", "unknown level Verbose: use debug"),
+            ("info,critical", "unknown level critical: use error"),
+            ("inof", "unknown level inof: use one of off, error, warn, info, debug, trace"),
+            ("7", "unknown level 7"),
             ("info,,==", "[log] filter `info,,==`"),
             ("info,consensus=warning", "[log] filter"),
         ] {

@@ -606,7 +606,7 @@ mod tests {
         let newer = second.add_term(&unsealed.root, now()).unwrap();
         assert!(persist_peer_keyring(CLUSTER, &path, None, &unsealed.barrier).is_err(), "there is no file");
         let rejected = persist_peer_keyring(CLUSTER, &path, Some(&revision(1, &first)), &newer).unwrap_err();
-        assert!(rejected.contains("ends with term 1"), "{rejected}");
+        assert!(rejected.contains("newest barrier key term is 1"), "{rejected}");
         persist_peer_keyring(CLUSTER, &path, None, &unsealed.barrier).unwrap();
         persist_peer_keyring(CLUSTER, &path, Some(&revision(2, &second)), &newer).unwrap();
     }
@@ -625,7 +625,7 @@ mod tests {
                 break rejected;
             }
         };
-        assert!(rejected.contains("no room for another barrier term"), "{rejected}");
+        assert!(rejected.contains("no room for another barrier key term"), "{rejected}");
         assert!(keyring.encode().len() + chain.len() <= limits::KEYRING_BYTES);
         let newest = keyring.newest_term();
         keyring.retire_terms_before(newest);

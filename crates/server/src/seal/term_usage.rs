@@ -289,7 +289,7 @@ mod tests {
         write("{\"term\":3,\"records\":5}");
         let rejected = look(2).unwrap_err().to_string();
         assert!(
-            rejected.contains("older than the data: /d/keyring lacks barrier term 3") && rejected.contains("scp "),
+            rejected.contains("older than the data: /d/keyring lacks barrier key term 3") && rejected.contains("scp "),
             "{rejected}"
         );
         look(3).unwrap();

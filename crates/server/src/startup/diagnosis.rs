@@ -50,7 +50,7 @@ fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
 
 /// Extracts the term from a [`key_service::OpenError::UnknownTerm`], which Raft passes on as text.
 fn missing_term(text: &str) -> Option<u32> {
-    let (term, _) = text.split_once("names barrier term ")?.1.split_once(", which the keyring does not hold")?;
+    let (term, _) = text.split_once("uses barrier term ")?.1.split_once(", which is not in the keyring")?;
     term.parse().ok()
 }
 
@@ -84,7 +84,7 @@ mod tests {
         let panicked = StateStoreError::EnginePanicked { action: "open", message: "x".to_owned() };
         for (error, store, found) in [
             (StartError::Log(corrupt), "/d/log is damaged", "log segment 3 is corrupt at byte 4096"),
-            (StartError::State(panicked), "/d/state is damaged", "broke down"),
+            (StartError::State(panicked), "/d/state is damaged", "panicked while trying to open"),
             (StartError::Gap { purged: 9, checkpoint: None }, "/d is damaged", "after entry 9"),
         ] {
             let said = said(error);
@@ -105,8 +105,8 @@ mod tests {
         };
         let full = std::io::Error::from_raw_os_error(28);
         for (error, part) in [
-            (StartError::State(Damage::OpenHead(unknown).into()), "/k/keyring lacks barrier term 7"),
-            (StartError::Raft(unknown.to_string()), "/k/keyring lacks barrier term 7"),
+            (StartError::State(Damage::OpenHead(unknown).into()), "/k/keyring lacks barrier key term 7"),
+            (StartError::Raft(unknown.to_string()), "/k/keyring lacks barrier key term 7"),
             (panicked(&format!("{full:?}")), "its disk is full"),
             (StartError::Raft(format!("cannot write: {full}")), "its disk is full"),
             (panicked("Permission denied (os error 13)"), "chown"),

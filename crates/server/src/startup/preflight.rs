@@ -225,7 +225,7 @@ mod tests {
         let told = check(&config, &args()).unwrap();
         assert!(told.len() == 1 && told[0].starts_with("[keys] keyfile = \"root.keyfile\" is relative"), "{told:?}");
         config.node.data_dir = dir.path().join("none");
-        assert!(refused(&config, &args()).contains("is not there"));
+        assert!(refused(&config, &args()).contains("does not exist"));
         config.client.key = PathBuf::new();
         assert!(refused(&config, &args()).starts_with("[client] key is empty"));
     }
@@ -245,7 +245,7 @@ mod tests {
                 (false, true, "conclave server --config /etc/conclave.toml --rejoin`"),
             ] {
                 let refused = refused(&config, &Options { check, rejoin, ..args() });
-                assert!(refused.contains("this is root") && refused.contains("runuser -u "), "{refused}");
+                assert!(refused.contains("this process runs as root") && refused.contains("runuser -u "), "{refused}");
                 assert!(refused.contains(command), "{refused}");
             }
             std::os::unix::fs::chown(dir.path(), Some(0), None).unwrap();

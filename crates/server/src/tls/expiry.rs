@@ -185,8 +185,8 @@ mod tests {
         assert_eq!(told(345), [("server", Some(20)), ("node", None)]);
         assert_eq!(told(366), [("server", None), ("node", None)]);
         let doubts = certificates.expiry_warnings(started + 345 * DAY);
-        assert!(doubts[0].starts_with("certificate server.pem ends in 20 days, on 2027-09-21T"), "{doubts:?}");
-        assert!(doubts[1].starts_with("certificate node.pem has ended on 2026-12-20T"), "{doubts:?}");
+        assert!(doubts[0].starts_with("certificate server.pem expires in 20 days, on 2027-09-21T"), "{doubts:?}");
+        assert!(doubts[1].starts_with("certificate node.pem expired on 2026-12-20T"), "{doubts:?}");
 
         assert_eq!(not_yet_valid(&all, started).count(), 0);
         assert_eq!(not_yet_valid(&all, started - DAY).count(), 2);

@@ -155,7 +155,7 @@ mod tests {
         };
         let mut listed = vec![account("1", "payments", PURGED), account("2", "payments", "CLOSED")];
         assert_eq!(find_unique_by_name("payments", &listed).as_deref(), Ok("2"));
-        assert!(find_unique_by_name("shop", &listed).unwrap_err().contains("no account is called shop"));
+        assert!(find_unique_by_name("shop", &listed).unwrap_err().contains("no account is named shop"));
         listed.push(account("3", "payments", OPEN));
         assert!(find_unique_by_name("payments", &listed).unwrap_err().contains("2 or 3"));
     }

@@ -342,11 +342,11 @@ mod tests {
             write_all(&mut out, all).unwrap();
             String::from_utf8(out).unwrap()
         };
-        let expected = "node 2   node     until 2027-03-24   renews itself on 2027-02-22\n\
-                        node 2   server   until 2026-12-31   /etc/conclave/tls/server.pem: yours to renew; read again \
-                        when it changes\n\
-                        the node authority before it is still trusted: no new certificate yet on node 3\n\
-                        client spiffe://corp/billing   until 2026-12-31   was seen lately and needs a new one\n";
+        let expected = "node 2   node     expires 2027-03-24   renews automatically on 2027-02-22\n\
+                        node 2   server   expires 2026-12-31   /etc/conclave/tls/server.pem: renew manually; \
+                        reloaded on change\n\
+                        the previous node CA is still trusted: no new certificate yet on node 3\n\
+                        client spiffe://corp/billing   expires 2026-12-31   recently active; needs a new certificate\n";
         assert_eq!(said(&all), expected);
         assert_eq!(all_json(&all)["certificates"][1]["ends"], "2026-12-31T00:00:00Z");
         (all.authorities[0].authority, all.authorities[0].waits_for) = ("server".to_owned(), Vec::new());
@@ -358,6 +358,6 @@ mod tests {
         let is_forgotten = |ends, renews| needs_renewal(&certificate(ends, renews), at(100 * DAY_MS));
         assert_eq!([113, 115].map(|ends| is_forgotten(ends, None)), [true, false]);
         assert_eq!([98, 100, 110].map(|renews| is_forgotten(113, Some(renews))), [true, false, false]);
-        assert!(!is_forgotten(120, Some(90)), "a node that is away for a while");
+        assert!(!is_forgotten(120, Some(90)), "a node that is temporarily down");
     }
 }

@@ -372,7 +372,7 @@ mod tests {
 
     #[test]
     fn risky_removal_requires_confirmation() {
-        assert!(removal_prompt(8, false, 3).unwrap().contains("its id can never be used again"));
+        assert!(removal_prompt(8, false, 3).unwrap().contains("its ID can never be used again"));
         assert_eq!(removal_prompt(2, true, 2).as_deref(), Some(SINGLE_NODE_WARNING));
         assert_eq!(removal_prompt(2, true, 3), None);
     }
@@ -396,7 +396,7 @@ mod tests {
         let node = |id, facts| NodeStatus { id, address: format!("n{id}:7401"), facts };
         let open = |id| node(id, Some(facts(false)));
         let reason = no_quorum(&[open(1), node(2, None), node(3, Some(facts(true)))], &[1]).unwrap();
-        assert!(reason.contains("node 2 at n2:7401 does not answer, node 3 is sealed"), "{reason}");
+        assert!(reason.contains("node 2 at n2:7401 is unreachable, node 3 is sealed"), "{reason}");
         assert!(no_quorum(&[open(1), open(2), node(3, None)], &[1, 2]).unwrap().contains("no leader"));
         assert_eq!(no_quorum(&[open(1), open(2), node(3, None)], &[]), None);
     }

@@ -196,28 +196,35 @@ mod tests {
     fn status_groups_releases_and_names_next() {
         let nodes = vec![node(1, "0.10", 2, 4), node(2, "0.10", 2, 4), node(3, "0.9", 1, 3)];
         let mixed = UpgradeStatus { level: 3, held: false, rises_in: None, nodes };
-        let expected = "level 3. Nodes 1 and 2 run 0.10 (levels 2-4), node 3 runs 0.9 (levels 1-3). Next: node 3\n";
+        let expected = "cluster version: level 3. Nodes 1 and 2 run 0.10 (levels 2-4), \
+                        node 3 runs 0.9 (levels 1-3). Next: node 3\n";
         assert_eq!(said(&mixed), expected);
         assert_eq!(status_json(&mixed)["next"], 3);
 
-        let silent = NodeLevels { id: 9, result: Err("node 9 does not answer".to_owned()) };
+        let silent = NodeLevels { id: 9, result: Err("node 9 is unreachable".to_owned()) };
         let nodes = vec![node(1, "0.9", 1, 3), node(2, "0.9", 1, 3), node(3, "0.9", 1, 3), silent];
         let whole = UpgradeStatus { nodes, ..mixed };
-        assert_eq!(said(&whole), "level 3. Nodes 1, 2 and 3 run 0.9 (levels 1-3), node 9 does not answer\n");
-        assert_eq!(status_json(&whole)["nodes"][3]["error"], "node 9 does not answer");
+        assert_eq!(
+            said(&whole),
+            "cluster version: level 3. Nodes 1, 2 and 3 run 0.9 (levels 1-3), node 9 is unreachable\n"
+        );
+        assert_eq!(status_json(&whole)["nodes"][3]["error"], "node 9 is unreachable");
     }
 
     #[test]
     fn status_reports_pending_or_held_level() {
         let rises_in = Some(Duration::from_secs(3_601));
         let upgraded = UpgradeStatus { level: 3, held: false, rises_in, nodes: vec![node(1, "0.10", 2, 4)] };
-        assert_eq!(said(&upgraded), "level 3. Node 1 runs 0.10 (levels 2-4). Level 4 comes within 2 h\n");
+        assert_eq!(
+            said(&upgraded),
+            "cluster version: level 3. Node 1 runs 0.10 (levels 2-4). Level 4 takes effect within 2 h\n"
+        );
         let held = UpgradeStatus { held: true, rises_in: None, ..upgraded };
-        assert!(said(&held).contains(". Held: level 4 comes with `conclave cluster upgrade finalize`"));
+        assert!(said(&held).contains(". Held: run `conclave cluster upgrade finalize` to move to level 4"));
         let reverted = UpgradeStatus { level: 2, ..held };
         assert!(
             said(&reverted)
-                .ends_with("\nnode 1 still has files of level 3: give `conclave cluster upgrade revert` again\n")
+                .ends_with("\nnode 1 still has level 3 files: run `conclave cluster upgrade revert` again\n")
         );
     }
 

@@ -131,12 +131,12 @@ mod tests {
             describe(&[ListedBackup { name: name.to_owned(), log_index, error, ..ListedBackup::default() }], Some(10))
         };
         for log_index in [Some(99), None] {
-            assert_eq!(listed(NEWER, log_index, None), "none of the scheduled ones has it");
+            assert_eq!(listed(NEWER, log_index, None), "none of the scheduled backups contains it");
         }
         for name in ["monday.backup", NEWER] {
-            assert_eq!(listed(name, Some(5), None), "1 of the scheduled ones may have it");
+            assert_eq!(listed(name, Some(5), None), "1 of the scheduled backups may contain it");
         }
-        let expected = format!("1 of the scheduled ones may have it; {NEWER} is unreadable: Permission denied");
+        let expected = format!("1 of the scheduled backups may contain it; {NEWER} is unreadable: Permission denied");
         assert_eq!(listed(NEWER, None, Some("Permission denied")), expected);
     }
 }

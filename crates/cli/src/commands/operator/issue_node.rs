@@ -310,8 +310,8 @@ fn reserve_node_id(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Res
 /// Returns the error message for an ID that has been removed.
 fn removed_id_message(id: NodeId) -> String {
     format!(
-        "the id {id} was removed from the cluster, which refuses it for good. Choose a new id, and leave --reissue out: \
-         \"Replace a node\" in deploy/docs/operations/membership.md has each step"
+        "node ID {id} was removed from the cluster and is permanently rejected. Choose a new ID and omit --reissue; \
+         see \"Replace a node\" in the manual"
     )
 }
 
@@ -509,7 +509,7 @@ pub(super) mod tests {
             let reissued = reissue_node(&operator, &out, NodeId(id), Vec::new()).unwrap_err();
             for rejected in [rejected, reissued] {
                 let text = rejected.to_string();
-                assert!(rejected.is::<Usage>() && text.contains(&format!("the id {id} was removed")), "{text}");
+                assert!(rejected.is::<Usage>() && text.contains(&format!("node ID {id} was removed")), "{text}");
             }
             assert!(!out.exists());
         }

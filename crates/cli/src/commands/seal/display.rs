@@ -180,10 +180,10 @@ mod tests {
             write_retained_backups(&mut out, &changed).unwrap();
             String::from_utf8(out).unwrap()
         };
-        assert!(said(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups open with the same providers"));
+        assert!(said(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups decrypt with the same providers"));
         let old = || vec![pb::KeptBackups { count: 12, opens_with: "keyfile 9f3a".to_owned() }];
         for said in [said(old(), Vec::new()), said(Vec::new(), old())] {
-            assert!(said.starts_with("12 scheduled backups open only with keyfile 9f3a\nkeep that"), "{said}");
+            assert!(said.starts_with("12 scheduled backups decrypt only with keyfile 9f3a\nkeep those keys"), "{said}");
         }
     }
 

@@ -143,7 +143,7 @@ fn errors_name_cause_without_leaking_secrets() {
         ("KEY\ns3 =\n  hunter2\n", "line 5 is indented"),
         ("KEY\ns3 =\n  addressing_style = dns\n", "line 5: addressing_style must be"),
         ("KEY\nendpoint_url = store.test:9000\n", "including the https://"),
-        ("KEY\nservices = gone\n", "names [services gone]"),
+        ("KEY\nservices = gone\n", "refers to [services gone]"),
         ("KEY\nrole_arn = arn\n", "role_arn is not supported"),
         ("sso_session = work\n", "sso_session is not supported"),
         ("credential_process = /bin/false hunter2\n", "credential_process failed"),

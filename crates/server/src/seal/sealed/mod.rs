@@ -616,7 +616,7 @@ mod tests {
         let started = Instant::now();
         world.unseal_and_leave(&nobody(), passphrase(b"incorrect horse")).await;
         let rejected = world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap_err();
-        assert!(rejected.message().contains("another attempt of this client is under way"), "{rejected:?}");
+        assert!(rejected.message().contains("already has an unseal attempt in progress"), "{rejected:?}");
         let attempts = world.front.0.attempts.clone();
         while attempts.begin(&nobody()).is_err() {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -644,10 +644,10 @@ mod tests {
         assert_eq!(given(world.unseal(&world.root(), share(&shares[0])).await.unwrap()), (true, 1, 3));
         for foreign in &foreign {
             let rejected = world.unseal(&nobody(), share(foreign)).await.unwrap_err();
-            assert!(rejected.message().contains("and the keyring has no such set"), "{rejected:?}");
+            assert!(rejected.message().contains("which is not in the keyring"), "{rejected:?}");
         }
         let again = world.unseal(&nobody(), share(&shares[0])).await.unwrap_err();
-        assert!(again.message().contains("share 1 was given already"), "{again:?}");
+        assert!(again.message().contains("share 1 has already been submitted"), "{again:?}");
         assert_eq!(given(world.unseal(&nobody(), share(&shares[4])).await.unwrap()), (true, 2, 3));
         assert_eq!(given(world.unseal(&world.root(), share(&shares[2])).await.unwrap()), (false, 0, 0));
         assert!(world.opened.try_recv().is_ok());

@@ -66,7 +66,7 @@ mod tests {
         assert_eq!(take(&of_first[0], &keyring), (Ok(None), (1, 3)));
         assert_eq!(take(&of_second[0], &keyring), (Ok(None), (1, 2)));
         assert_eq!(take(&of_first[1], &keyring), (Ok(None), (2, 3)));
-        assert_eq!(take(&of_first[1], &keyring), (Err("share 2 was given already".to_owned()), (2, 3)));
+        assert_eq!(take(&of_first[1], &keyring), (Err("share 2 has already been submitted".to_owned()), (2, 3)));
         assert_eq!(take(&of_first[4], &keyring), (Ok(Some(3)), (1, 2)));
         // Shares are dropped when their set is no longer in the keyring.
         let (only_first, _) = Keyring::create(ClusterId([7; 16]), &[&first], now).unwrap();
