@@ -1,4 +1,4 @@
-//! The command line: arguments, the commands of clients and operators, and their output.
+//! The command-line interface: argument parsing, client and operator commands, and output formatting.
 //!
 //! `commands` has one directory per command, with its arguments and its implementation, and `parser` combines the
 //! arguments into one command line. `conclave server`, `dev` and `restore` are implemented by the binary, which passes

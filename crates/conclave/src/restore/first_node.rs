@@ -223,7 +223,8 @@ impl RestoredCluster {
     }
 }
 
-/// Checks that the node's directories are empty and writable, as [`RestoredCluster::write`] requires, without changing them.
+/// Checks that the node's directories are empty and writable, as [`RestoredCluster::write`] requires, without changing
+/// them.
 pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
     IncompleteDirs::check(&data_dir, &[&dir], is_example)?;

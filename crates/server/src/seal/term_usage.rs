@@ -2,8 +2,9 @@
 //! data.
 //!
 //! The encryption barrier counts in memory. A higher count is persisted before the barrier reaches it, and a restart
-//! resumes from that count. A node therefore never undercounts, and a restart overcounts by at most [`RESERVATION_SIZE`]. A term
-//! without a persisted count became active within [`CHECK_INTERVAL`] before the process last exited.
+//! resumes from that count. A node therefore never undercounts, and a restart overcounts by at most
+//! [`RESERVATION_SIZE`]. A term without a persisted count became active within [`CHECK_INTERVAL`] before the process
+//! last exited.
 //!
 //! The file also stores the newest term under which the last checkpoint is encrypted. Startup compares the keyring with
 //! it before decrypting or modifying anything, so that an outdated keyring is reported as such and not mistaken for

@@ -49,7 +49,7 @@ pub(crate) struct VerifyArgs {
     /// Configuration of a node whose keyring decrypts the copy.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) config: Option<PathBuf>,
-    /// A new file for the records in the clear, in the form of `deploy/docs/reference/audit-format.md`.
+    /// Write the decrypted records to this new file. See the manual for the audit format.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) extract: Option<PathBuf>,
     /// Exit 0 if the only missing records are those that a restore has recorded as lost.

@@ -232,8 +232,8 @@ fn ensure_empty_dir(dir: &Path) -> anyhow::Result<()> {
     if is_empty { Ok(()) } else { Err(Usage(format!("{} is not empty; nothing was written", dir.display())).into()) }
 }
 
-/// Removes everything written to a directory that passed [`ensure_empty_dir`], and the directory itself unless it existed
-/// before.
+/// Removes everything written to a directory that passed [`ensure_empty_dir`], and the directory itself unless it
+/// existed before.
 fn discard(dir: &Path, was_there: bool) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());

@@ -1,4 +1,4 @@
-//! Arguments of `conclave secret policy`.
+//! `conclave secret policy`: manages the resource policies of secrets.
 
 use std::path::PathBuf;
 
