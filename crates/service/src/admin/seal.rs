@@ -759,8 +759,8 @@ mod tests {
                 "must not be null",
             ),
             (adding(AddProviderInput::default()), "must not be null"),
-            (adding(AddProviderInput { shares: Some(many), ..Default::default() }), "there can be 255"),
-            (ChangeKeyringInput { remove_provider: Some(unknown), ..Default::default() }, "its kind is unknown"),
+            (adding(AddProviderInput { shares: Some(many), ..Default::default() }), "at most 255 are allowed"),
+            (ChangeKeyringInput { remove_provider: Some(unknown), ..Default::default() }, "unknown kind"),
         ] {
             let rejected = change(input).unwrap_err();
             assert_eq!(rejected.code, ErrorCode::Validation);

@@ -489,7 +489,7 @@ mod tests {
             (BackupScheduleInput { endpoint_url: text("ftp://store"), ..input("s3://backup") }, "place"),
             (BackupScheduleInput { endpoint_url: text("https://store"), ..input("/backup") }, "place"),
             (BackupScheduleInput { certificate_authorities: text("none"), ..input("s3://b") }, "certificate"),
-            (BackupScheduleInput { every_seconds: None, ..input("/backup") }, "no times"),
+            (BackupScheduleInput { every_seconds: None, ..input("/backup") }, "specify full, every_seconds or both"),
             (BackupScheduleInput { every_seconds: Some(1), ..input("/backup") }, "every_seconds"),
             (BackupScheduleInput { keep_seconds: Some(-1), ..input("/backup") }, "keep_seconds"),
             (BackupScheduleInput { full: text("cron(* * * * * *)"), ..input("/backup") }, "full"),

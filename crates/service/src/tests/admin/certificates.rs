@@ -75,7 +75,7 @@ async fn node_ca_rotation_waits_for_all_nodes() {
     let [first, second, third, clients] = ["one", "two", "three", "clients"].map(authority);
     is_refused(set(&world, &first).await, "Node 3 has not reported its certificates yet");
     report(&world, &first, 0, &clients);
-    is_refused(set(&world, &second).await, "has not signed the certificates that all nodes have");
+    is_refused(set(&world, &second).await, "did not sign the current certificates of all nodes");
     set(&world, &first).await.unwrap();
     let role = AuthorityRole::Node;
     let opened = OpenedAuthority::open(&world.state(), &world.barrier, role).unwrap();
@@ -101,12 +101,12 @@ async fn client_ca_is_required_and_separate() {
     let [nodes, old, new] = ["nodes", "old clients", "new clients"].map(authority);
     report(&world, &nodes, 0, &old);
     set(&world, &nodes).await.unwrap();
-    is_refused(set_client(&world, &nodes, true).await, "signs certificates of the cluster itself");
-    is_refused(set(&world, &old).await, "signs certificates of clients");
-    is_refused(set_client(&world, &old, false).await, "Node 3 would trust no authority of clients any more");
+    is_refused(set_client(&world, &nodes, true).await, "signs the cluster's own certificates");
+    is_refused(set(&world, &old).await, "signs client certificates");
+    is_refused(set_client(&world, &old, false).await, "Node 3 would no longer trust any client CA");
     set_client(&world, &new, true).await.unwrap();
     set_client(&world, &old, false).await.unwrap();
-    is_refused(set_client(&world, &new, false).await, "Node 3 would trust no authority of clients any more");
+    is_refused(set_client(&world, &new, false).await, "Node 3 would no longer trust any client CA");
 }
 
 #[tokio::test]

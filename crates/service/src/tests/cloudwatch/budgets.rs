@@ -63,7 +63,7 @@ async fn rules_are_checked_for_cycles_and_references() {
     let world = World::new();
     chain(&world, 3).await;
     let cycle = put_rule(&world, "base", "OK(link-02)").await.unwrap_err();
-    assert!(cycle.message.contains("leads back"), "{cycle}");
+    assert!(cycle.message.contains("creates a cycle"), "{cycle}");
     let delete = |names: &[&str]| {
         let alarm_names = Some(names.iter().map(|name| (*name).to_owned()).collect());
         world.write::<DeleteAlarms>(DeleteAlarmsInput { alarm_names })

@@ -213,7 +213,7 @@ async fn promoted_replica_never_depends_on_primary_key() {
     enable(&world, &there.key_id).await.unwrap();
     let rejected = promote(&world, "s").await.unwrap_err();
     assert_eq!(rejected.code, ErrorCode::InvalidRequest);
-    assert!(rejected.message.contains("key of the primary secret"), "{}", rejected.message);
+    assert!(rejected.message.contains("primary secret's KMS key"), "{}", rejected.message);
     assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
 
     // Once the version has lost its labels, promotion leaves it behind.

@@ -56,7 +56,7 @@ async fn disabled_read_mode_is_rejected_with_config_key() {
         let mut world = lagging_world(consistency).await;
         let error = value(&world).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidRequest);
-        assert!(error.message.contains("switched off") && error.message.contains(key), "{}", error.message);
+        assert!(error.message.contains("reads are disabled") && error.message.contains(key), "{}", error.message);
         // Enabling one mode does not enable the other.
         world.pipeline.relaxed_reads = match consistency {
             "lease" => RelaxedReads { lease: false, ..all_enabled() },

@@ -65,7 +65,7 @@ async fn requests_before_bootstrap_are_retryable() {
         world.caller = caller(credential, "us-east-1");
         let error = world.get("s").await.unwrap_err();
         assert_eq!(error.code, ErrorCode::ServiceUnavailable);
-        assert!(error.message.contains("is being started"), "{error}");
+        assert!(error.message.contains("cluster is starting"), "{error}");
     }
 }
 

@@ -127,15 +127,15 @@ async fn malformed_policy_error_has_aws_text_and_position() {
     let world = world().await;
     let principal = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"alice"},"Action":"*","Resource":"*"}}"#;
     let cases = [
-        ("not json", "This resource policy contains a syntax error. What is wrong: expected ident (line 1, column 2)."),
+        ("not json", "This resource policy contains a syntax error. Details: expected ident (line 1, column 2)."),
         (
             "{\"Version\":\n\"2020-01-01\"}",
-            "This resource policy contains a syntax error. What is wrong: the Version is neither 2012-10-17 nor 2008-10-17 (line 2, \
+            "This resource policy contains a syntax error. Details: the Version is neither 2012-10-17 nor 2008-10-17 (line 2, \
              column 13).",
         ),
         (
             "{}",
-            "This resource policy contains a syntax error. What is wrong: the policy has no Statement (line 1, column 2).",
+            "This resource policy contains a syntax error. Details: the policy has no Statement (line 1, column 2).",
         ),
         (principal, "This resource policy contains an unsupported principal \"alice\" (line 1, column 58)."),
     ];
@@ -186,8 +186,8 @@ async fn unknown_principal_is_reported_with_position() {
         text.replace("ACCOUNT", account)
     };
     let error = put(&world, "s", &policy("123456789012")).await.unwrap_err();
-    let message = "This resource policy contains an unsupported principal \"arn:aws:iam::123456789012:user/ana\", which is \
-                   not there (line 2, column 41).";
+    let message = "This resource policy contains an unsupported principal \"arn:aws:iam::123456789012:user/ana\", which \
+                   does not exist (line 2, column 41).";
     assert_eq!((error.code, error.message.as_ref()), (ErrorCode::MalformedPolicyDocument, message));
     // An account cannot learn which principals exist in another account.
     put(&world, "s", &policy("210987654321")).await.unwrap();

@@ -40,17 +40,17 @@ const PROBE_STEPS: u64 = 2 * limits::DECISION_STEPS;
 
 /// Operations that do not go through the table of use cases, with the limit on their work.
 const OUTSIDE_THE_TABLE: [(&str, &str); 11] = [
-    ("AssumeRoleWithWebIdentity", "a body of UNPROVED_BODY_BYTES, and the limit on failed authentications"),
+    ("AssumeRoleWithWebIdentity", "a body of UNSIGNED_BODY_BYTES, and the limit on failed authentications"),
     ("ChangePassword", "the pool of password hashes"),
     ("CreateLoginProfile", "the pool of password hashes"),
     ("UpdateLoginProfile", "the pool of password hashes"),
-    ("CreateRotator", "ROTATOR_REACH entries in each list"),
+    ("CreateRotator", "ROTATOR_ALLOWLIST_ENTRIES entries in each list"),
     ("TestRotator", "the step timeout of the rotator"),
     ("Subscribe", "the limits of SetSubscriptionAttributes, and the timeout of one name lookup"),
     ("RecoverSecret", "the pool of backup searches"),
     ("ShredStatus", "an input of fixed size"),
     ("SealStatus", "an input of fixed size"),
-    ("Unseal", "a body of UNPROVED_BODY_BYTES"),
+    ("Unseal", "a body of UNSIGNED_BODY_BYTES"),
 ];
 
 /// How far a request got, in increasing order.
