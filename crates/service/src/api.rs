@@ -9,17 +9,17 @@ pub use crate::pipeline::vault::SecretValue;
 pub use crate::rotation::messages::*;
 pub use crate::secrets::messages::*;
 
-/// Inputs and outputs of IAM.
+/// IAM input and output types.
 pub mod iam {
     pub use crate::iam::messages::*;
 }
 
-/// Inputs and outputs of KMS.
+/// KMS input and output types.
 pub mod kms {
     pub use crate::kms::messages::*;
 }
 
-/// Inputs and outputs of STS.
+/// STS input and output types.
 pub mod sts {
     pub use crate::sts::messages::*;
 }

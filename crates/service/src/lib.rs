@@ -1,7 +1,10 @@
-//! The use cases, behind the only door there is: authenticate, authorize, act, record.
+//! Conclave's API operations, behind a single request pipeline: authenticate, authorize, execute, audit.
 //!
-//! A front decodes a request, says who claims to send it ([`Caller`]), and gets an answer or an error of the API.
-//! No protocol is named here, and no decision is taken in a front.
+//! A frontend decodes a request, states who claims to have sent it ([`Caller`]), and receives a response or an API
+//! error. This crate is protocol-independent, and frontends make no access decisions.
+//!
+//! Authentication, authorization and data access all use the same state snapshot, and a write is evaluated again after
+//! a `Conflict`. Secret values are encrypted before they are proposed.
 //!
 //! ```text
 //! operations   the table of operations; the only module that frontends call
@@ -21,10 +24,9 @@
 //! A feature holds its use cases, its input validation (`validate`), its input and output types (`messages`) and its
 //! authorization targets (`targets`). Features depend on the pipeline, which runs a use case without knowing its type.
 //!
-//! [`Intake`] bounds what fronts hold of requests before they come here.
+//! [`Intake`] bounds the memory that frontends use for requests before they reach the pipeline.
 //!
-//! What is deliberately not here: what a command does to the state (`state`), how it gets there (`consensus`), and
-//! every wire format.
+//! Out of scope: how a command changes the state (`state`), how it is replicated (`consensus`), and all wire formats.
 
 mod admin;
 pub mod api;

@@ -1,4 +1,4 @@
-//! The service: what fronts call.
+//! The service handle that API frontends call.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,14 +1,14 @@
 //! CloudWatch, SNS and CloudWatch Logs operations, the usage report, and their background tasks.
 //!
 //! ```text
-//! every node   count      audit records -> data points and call counts
-//! the leader   measure    samples gauges and expires old data points
-//!              evaluate   data points -> alarm states and notifications
-//!              deliver    notifications -> receivers
+//! every node   audit_metrics      audit records -> data points and call counts
+//! the leader   gauges             samples gauges and expires old data points
+//!              alarm_evaluation   data points -> alarm states and notifications
+//!              delivery           notifications -> receivers
 //! ```
 //!
-//! Requests never wait for these tasks. The evaluation logic is in a separate crate, and the data is in the replicated
-//! state.
+//! Requests never wait for these tasks. The evaluation logic is in the `cloudwatch` crate, and the data is in the
+//! replicated state.
 
 mod alarm_evaluation;
 mod alarms;

@@ -88,8 +88,8 @@ fn display_name(value: &str) -> Result<Arc<str>, ApiError> {
     fits.then(|| value.into()).ok_or_else(unfit)
 }
 
-/// Accepts an attribute of a feature that Conclave lacks only if the value turns the feature off. Terraform sets several
-/// of them on every topic.
+/// Accepts an attribute of a feature that Conclave lacks only if the value turns the feature off. Terraform sets
+/// several of them on every topic.
 fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
     let feedback = FEEDBACK_PROTOCOLS.iter().find_map(|protocol| name.strip_prefix(protocol));
     let (feature, neutral) = match (name, feedback) {
@@ -136,8 +136,8 @@ fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<Res
 
 /// Applies the attributes of a request to `before`.
 ///
-/// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a topic
-/// could subscribe to it.
+/// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a
+/// topic could subscribe to it.
 fn changed_terms(
     request: &ResourceRequest<Settings>,
     before: &TopicTerms,

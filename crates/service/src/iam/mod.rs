@@ -163,7 +163,7 @@ fn change<T>(ctx: &RequestContext<'_>, change: IdentityChange) -> Plan<T> {
     Plan::Propose(state::Command::ChangeIdentity(state::ChangeIdentity { account, change }))
 }
 
-/// Logs an applied change if it affects root or an administrator. `view` must be the request context that the change
+/// Logs an applied change if it affects root or an administrator. `ctx` must be the request context that the change
 /// was planned on.
 fn note(action: Action, change: &IdentityChange, ctx: &RequestContext<'_>) {
     if let Some(subject) = administrators::admin_change_subject(change, ctx.state()) {

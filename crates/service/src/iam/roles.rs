@@ -131,7 +131,7 @@ impl Write for UpdateRoleDescription {
         updated(request, ctx)
     }
 
-    /// `view` is the state that the change was planned on. `apply` rejects the change if the role has changed since.
+    /// `ctx` is the state that the change was planned on. `apply` rejects the change if the role has changed since.
     fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         applied(&done)?;
         let described = described(&request.entity, ctx).ok()?;

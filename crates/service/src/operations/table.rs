@@ -175,7 +175,7 @@ const CUSTOM: &[Entry] = &[
         action: Action::DescribeCluster,
         handler: || custom(|service, caller, input| Box::pin(service.seal_status(caller, input))),
     },
-    // It needs no permission.
+    // No permission is required.
     Entry {
         operation: UnsealInput::OPERATION,
         action: Action::DescribeCluster,

@@ -1,8 +1,8 @@
 //! The per-request budget: a step limit, a deadline and cooperative yielding.
 //!
-//! Code that iterates over caller-created data takes steps from [`Steps`] and calls [`RequestBudget::yield_if_needed`], which yields to
-//! other requests, checks the deadline, and rejects a request that has spent its budget. The budget counts steps
-//! instead of time, so that a request has the same outcome on every machine.
+//! Code that iterates over caller-created data takes steps from [`Steps`] and calls [`RequestBudget::yield_if_needed`],
+//! which yields to other requests, checks the deadline, and rejects a request that has spent its budget. The budget
+//! counts steps instead of time, so that a request has the same outcome on every machine.
 //!
 //! Policy evaluation cannot be interrupted, so it has a smaller budget of its own.
 

@@ -416,7 +416,7 @@ impl<R: Replicated> Pipeline<R> {
         Err(error)
     }
 
-    /// Proposes a command that was planned on `view`, and returns its outcome and log index.
+    /// Proposes a command that was planned on `ctx`, and returns its outcome and log index.
     pub(crate) async fn propose(&self, ctx: &RequestContext<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
         let proposal = Proposal {
             id: ProposalId::new(ctx.published.applied_index, key_service::random()),

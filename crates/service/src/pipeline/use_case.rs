@@ -58,7 +58,7 @@ pub(crate) trait Write: UseCase {
 
     /// Builds the response from the apply result. Returns `None` if that result does not belong to this command.
     ///
-    /// `view` is the snapshot used for planning or, if the response is read from the state, a newer one that includes
+    /// `ctx` is the snapshot used for planning or, if the response is read from the state, a newer one that includes
     /// the write.
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output>;
 

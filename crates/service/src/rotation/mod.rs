@@ -2,13 +2,13 @@
 //!
 //! The engine feeds the replicated state to the planner and starts runs, subject to concurrency and rate limits. A run
 //! executes one rotation step by step, committing each step before it starts the next. The rotator accesses the secret
-//! through a [`SecretStore`].
+//! through a [`SecretStore`](::rotators::SecretStore).
 //!
 //! # Correctness
 //! Nothing essential is kept in memory: a rotation's progress is in the replicated state. A new leader resumes with the
 //! same step and the same version, and only a rotator's own response counts as a failure. A step can therefore run
 //! twice, and on two nodes at once until the previous leader learns that it was deposed. The previous leader's database
-//! statements cannot take effect after [`rotators::FENCE`], and no step that could change a database starts before
+//! statements cannot take effect after [`::rotators::FENCE`], and no step that could change a database starts before
 //! then.
 
 mod engine;

@@ -134,7 +134,7 @@ use_case! {
     /// Always fails: the other account would be in this same cluster, and it is not known how AWS links the two.
     AssociateCrossAccountReplica(AssociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
         = validate::associate_cross_account_replica;
-    /// Refuses for the same reason.
+    /// Fails for the same reason.
     DisassociateCrossAccountReplica(DisassociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
         = validate::disassociate_cross_account_replica;
 }
@@ -246,7 +246,7 @@ fn replaced(
     Ok(replaced)
 }
 
-/// Audits the deletion of secrets that forced replication overwrote. `view` holds the state from before the write.
+/// Audits the deletion of secrets that forced replication overwrote. `ctx` holds the state from before the write.
 pub(super) fn record_overwritten(applied: &Applied, asked: &RequestedReplicas, ctx: &RequestContext<'_>) {
     let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
     for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {

@@ -25,7 +25,7 @@ pub(crate) struct AccessConditions {
     pub(crate) reason: String,
 }
 
-/// Returns the access conditions for the principal of `view`, or `None` if it is never allowed. `asker` is the caller's
+/// Returns the access conditions for the principal of `ctx`, or `None` if it is never allowed. `asker` is the caller's
 /// request context.
 pub(crate) fn access_conditions(
     asker: &RequestContext<'_>,

@@ -19,7 +19,7 @@ use crate::iam::messages::{ExplainDecisionOutput, ExplainedStatement, Position};
 use crate::pipeline::RequestContext;
 use crate::secrets::{KeyUse, key_uses};
 
-/// Explains the decision that the principal of `view` would get. `given` holds the request's condition keys, which
+/// Explains the decision that the principal of `ctx` would get. `given` holds the request's condition keys, which
 /// override the defaults. `asker` is the caller's request context.
 ///
 /// # Errors
@@ -117,7 +117,7 @@ fn explain_one(
     Ok(to_explain_output(&explain(&Layers { granted: true, ..layers }), action))
 }
 
-/// Returns the condition keys common to all requests by the principal of `view`.
+/// Returns the condition keys common to all requests by the principal of `ctx`.
 pub(super) fn shared_keys<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &'v Object<'v>) -> Context<'v> {
     let mut context = condition_keys::of(ctx, object);
     // These keys describe the caller, not the simulated principal.

@@ -145,7 +145,7 @@ pub(crate) fn authorize<'r, T: Target>(
 /// Like [`authorize`], for a type-erased request. It returns no [`Authorized`].
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn authorize_any(
     ctx: &RequestContext<'_>,
     action: Action,

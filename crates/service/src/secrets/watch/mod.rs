@@ -5,10 +5,10 @@
 //! can resume on any node.
 //!
 //! ```text
-//! follower  one task per node: diffs states while there are watchers, and runs a read barrier every 10 s
-//!   |- marks       who watches what, and what each watcher must recheck
+//! change_feed  one task per node: diffs states while there are watchers, and runs a read barrier every 10 s
+//!   |- registry    who watches what, and what each watcher must recheck
 //!   |- capacity    slots and memory for watches, shared fairly among accounts
-//! Watch     processes its marks and reports one secret at a time
+//! Watch        processes its marks and reports one secret at a time
 //!   |- request     the watched secrets
 //!   |- audit       the watch's audit records
 //!   `- visibility  what the watcher may see, reauthorized against each state

@@ -37,8 +37,8 @@ const ACCOUNT_SHARE_PERCENT: u8 = 75;
 /// The maximum duration of a key fetch, which takes two requests: the discovery document, then the JWKS.
 const MAX_FETCH_TIME: Duration = DNS_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
 
-/// One request's slot within [`MAX_TOTAL_WAITERS`]. It is acquired when the request first waits, and covers every provider
-/// that the request waits for.
+/// One request's slot within [`MAX_TOTAL_WAITERS`]. It is acquired when the request first waits, and covers every
+/// provider that the request waits for.
 pub(crate) type WaiterSlot = OnceCell<Permit<AccountId>>;
 
 /// This node's cached state for the identity providers of all accounts.

@@ -211,7 +211,7 @@ fn refused(reason: String) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, reason)
 }
 
-/// Looks through a backup for a secret.
+/// Searches a backup for a secret.
 fn find_named(
     backup: OpenBackup,
     barrier: &Arc<Barrier>,

@@ -20,7 +20,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Returns the origin for a ticket issued to the caller of `view`.
+    /// Returns the origin for a ticket issued to the caller of `ctx`.
     pub(crate) fn of_caller(ctx: &RequestContext<'_>) -> Self {
         if let Some(origin) = ctx.session.as_ref().and_then(|session| session.origin.clone()) {
             return origin;
