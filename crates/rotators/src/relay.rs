@@ -5,8 +5,10 @@
 //! The relay forwards it to the checked address, verifies TLS against the host name in the secret, and limits the bytes
 //! received.
 
+use std::fs::Permissions;
 use std::io;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -152,8 +154,7 @@ impl Relay {
         let findings = SessionInfo::default();
         findings.record_trust(server.as_ref());
         let way = way.pin_tls_mode(server.as_ref());
-        // The directory and the socket get their permissions from the umask, which must keep other users out.
-        let directory = tempfile::Builder::new().prefix("conclave-").tempdir()?;
+        let directory = create_socket_directory()?;
         let listener = UnixListener::bind(socket_in(&directory))?;
         let (gate, protocol, mut passing) = (Gate::default(), way.protocol, JoinSet::new());
         passing.spawn(serve(listener, first, way, gate.clone(), findings.clone()));
@@ -187,6 +188,12 @@ impl Drop for Relay {
             self.passing.detach_all();
         }
     }
+}
+
+/// Creates a directory that only this user can enter, whatever the umask. Anyone who can reach the socket can use the
+/// connection to the database.
+fn create_socket_directory() -> io::Result<TempDir> {
+    tempfile::Builder::new().prefix("conclave-").permissions(Permissions::from_mode(0o700)).tempdir()
 }
 
 fn socket_in(directory: &TempDir) -> PathBuf {
@@ -240,5 +247,16 @@ async fn forward(driver: UnixStream, server: Box<dyn Socket>, gate: Gate) {
     tokio::select! {
         _ended = there => {}
         _ended = tokio::io::copy(&mut from_server, &mut to_driver) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn socket_directory_is_private() {
+        let directory = create_socket_directory().unwrap();
+        assert_eq!(directory.path().metadata().unwrap().permissions().mode() & 0o777, 0o700);
     }
 }
