@@ -136,10 +136,19 @@ async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> 
         keys::alias(&visit.form.non_empty("alias").ok_or_else(|| form_error("Enter an alias for the new key."))?)?;
     // If both the secret and the key exist, CreateSecret distinguishes a repeated click on "Store" from a name
     // conflict.
-    if ask!(visit, DescribeSecretInput { secret_id: name }).is_err() {
-        keys::create(visit, &alias, None).await?;
-    } else if ask!(visit, DescribeKeyInput { key_id: alias.as_str() }).is_err() {
-        return Err(ApiError::new(ErrorCode::ResourceExists, NAME_TAKEN));
+    match ask!(visit, DescribeSecretInput { secret_id: name }) {
+        Ok(_) => {
+            ask!(visit, DescribeKeyInput { key_id: alias.as_str() }).map_err(|error| match error.code {
+                ErrorCode::NotFound => ApiError::new(ErrorCode::ResourceExists, NAME_TAKEN),
+                _ => error,
+            })?;
+        }
+        // A user may be allowed to create secrets but not to describe them. CreateSecret never overwrites a secret, so
+        // a name conflict at worst leaves an unused key.
+        Err(error) if matches!(error.code, ErrorCode::ResourceNotFound | ErrorCode::AccessDenied) => {
+            keys::create(visit, &alias, None).await?;
+        }
+        Err(error) => return Err(error),
     }
     Ok(Some(alias))
 }

@@ -149,7 +149,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             ) {
                 Ok(_) if visit.action() == "add" => return Err(form_error("A policy with this name already exists.")),
                 Ok(stored) => visit.ensure_based_on(&stored["PolicyDocument"])?,
-                Err(_) if visit.action() == "add" => {}
+                Err(error) if visit.action() == "add" && error.code == ErrorCode::NoSuchEntity => {}
                 Err(error) => return Err(error),
             }
             ask_by_kind!(

@@ -9,7 +9,7 @@ use askama::Template;
 use axum::response::Response;
 use types::{ApiError, ErrorCode, limits};
 
-use crate::request::{Visit, ask, ask_for_part, form_error};
+use crate::request::{Visit, ask, form_error, inline_error};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -25,10 +25,7 @@ async fn policy(visit: &Visit<'_>) -> Result<Doc, ApiError> {
 }
 
 async fn default_version(visit: &Visit<'_>, policy: &Doc) -> Result<Doc, ApiError> {
-    ask_for_part!(
-        visit,
-        GetPolicyVersionInput { policy_arn: visit.name(), version_id: policy["DefaultVersionId"].text() }
-    )
+    ask!(visit, GetPolicyVersionInput { policy_arn: visit.name(), version_id: policy["DefaultVersionId"].text() })
 }
 
 /// Returns the IDs of the non-default versions, oldest first.
@@ -42,7 +39,7 @@ async fn old_versions(visit: &Visit<'_>) -> Result<Vec<String>, ApiError> {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let policy = policy(visit).await?;
-    visit.show(&Page { visit, version: default_version(visit, &policy).await?, policy })
+    visit.show(&Page { visit, version: inline_error(default_version(visit, &policy).await)?, policy })
 }
 
 /// Saves `document` as the new default version. At the version limit, deletes the oldest version first.

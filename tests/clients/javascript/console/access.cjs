@@ -189,11 +189,42 @@ async function passwords(root) {
   return page;
 }
 
+/** A user who may write a policy but not read it cannot overwrite it from the console. */
+async function unreadablePolicies(anna) {
+  const text = (Sid, Action = "kms:ListKeys") => JSON.stringify({ Version: "2012-10-17", Statement: [{ Sid, Effect: "Allow", Action, Resource: "*" }] });
+  const writeOnly = text("writeOnly", ["iam:GetRole", "iam:PutRolePolicy", "iam:GetPolicy", "iam:CreatePolicyVersion"]);
+  python(`iam.put_user_policy(UserName="anna", PolicyName="write-only", PolicyDocument='${writeOnly}')`);
+  python(`iam.put_role_policy(RoleName="r2", PolicyName="p", PolicyDocument='${text("theirs")}')`);
+  const addInline = async (name) => {
+    await anna.goto("/person?kind=role&name=r2");
+    await anna.getByText("Add inline policy", { exact: true }).click();
+    await anna.textbox("Policy name").fill(name);
+    await anna.textbox("Policy (JSON)").fill(text("mine"));
+    await anna.send("Add policy");
+  };
+  const inlineSid = (name) => python(`print(iam.get_role_policy(RoleName="r2", PolicyName="${name}")["PolicyDocument"]["Statement"][0]["Sid"])`);
+  await addInline("p");
+  await anna.sees("not authorized to perform: iam:GetRolePolicy");
+  assert.equal(inlineSid("p"), "theirs");
+
+  const managed = "arn:aws:iam::123456789012:policy/p0";
+  await anna.goto(`/person?kind=policy&name=${managed}`);
+  await anna.getByRole("textbox", { name: /^Policy \(JSON\)/ }).fill(text("mine"));
+  await anna.send("Save as a new version");
+  assert.equal(python(`print(iam.get_policy(PolicyArn="${managed}")["Policy"]["DefaultVersionId"])`), "v1");
+
+  // Once the lookup is allowed, an unused name is accepted.
+  python(`iam.put_user_policy(UserName="anna", PolicyName="read", PolicyDocument='${text("read", "iam:GetRolePolicy")}')`);
+  await addInline("unused");
+  assert.equal(inlineSid("unused"), "mine");
+}
+
 run(async () => {
   const root = await signedIn();
   const counts = await whoCanRead(root);
   await policyEditors(root);
   const anna = await passwords(root);
+  await unreadablePolicies(anna);
 
   python(`iam.put_user_policy(UserName="anna", PolicyName="roles", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole", "Resource": "*"}]}))`);
 
