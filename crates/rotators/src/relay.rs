@@ -63,10 +63,10 @@ impl Upstream {
             if self.protocol == Protocol::MySql || self.tls.mode == TlsMode::Disable {
                 return Ok((self.connect_plain().await?.0, None));
             }
-            let (socket, heard) = self.connect_plain().await?;
+            let (socket, received) = self.connect_plain().await?;
             match self.start_tls(socket).await {
-                Ok((socket, acquaintance)) => Ok((socket, Some(acquaintance))),
-                Err(error) if self.tls.mode == TlsMode::Prefer && heard.closed_without_data(&error) => {
+                Ok((socket, trust)) => Ok((socket, Some(trust))),
+                Err(error) if self.tls.mode == TlsMode::Prefer && received.closed_without_data(&error) => {
                     Ok((self.connect_plain().await?.0, None))
                 }
                 Err(error) => Err(error),
@@ -82,15 +82,15 @@ impl Upstream {
         // newer value.
         SockRef::from(&socket).set_tcp_user_timeout(Some(SESSION_IDLE_LIMIT))?;
         let bytes = if self.protocol == Protocol::MySql { MYSQL_BYTES } else { MAX_RESPONSE_BYTES };
-        let heard = ReceivedFlag::default();
-        Ok((Box::new(heard.track(metered(socket, bytes))), heard))
+        let received = ReceivedFlag::default();
+        Ok((Box::new(received.track(metered(socket, bytes))), received))
     }
 
     /// Performs the TLS handshake on a connection.
     pub(crate) async fn start_tls(&self, socket: Box<dyn Socket>) -> io::Result<(Box<dyn Socket>, ServerTrust)> {
-        let (client, acquaintance) = self.tls.client().map_err(io::Error::other)?;
+        let (client, trust) = self.tls.client().map_err(io::Error::other)?;
         let socket = TlsConnector::from(Arc::new(client)).connect(self.host.clone(), socket).await?;
-        Ok((Box::new(socket), acquaintance))
+        Ok((Box::new(socket), trust))
     }
 
     /// Pins the TLS mode so that later connections are at least as secure as the first.
@@ -138,9 +138,9 @@ impl SessionInfo {
 pub(crate) struct Relay {
     directory: TempDir,
     gate: Gate,
-    findings: SessionInfo,
+    session: SessionInfo,
     protocol: Protocol,
-    passing: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl Relay {
@@ -149,16 +149,16 @@ impl Relay {
     ///
     /// # Errors
     /// Fails if the server is unreachable or the Unix socket cannot be created.
-    pub(crate) async fn start(way: Upstream) -> io::Result<Self> {
-        let (first, server) = way.connect().await?;
-        let findings = SessionInfo::default();
-        findings.record_trust(server.as_ref());
-        let way = way.pin_tls_mode(server.as_ref());
+    pub(crate) async fn start(upstream: Upstream) -> io::Result<Self> {
+        let (first, server) = upstream.connect().await?;
+        let session = SessionInfo::default();
+        session.record_trust(server.as_ref());
+        let upstream = upstream.pin_tls_mode(server.as_ref());
         let directory = create_socket_directory()?;
         let listener = UnixListener::bind(socket_in(&directory))?;
-        let (gate, protocol, mut passing) = (Gate::default(), way.protocol, JoinSet::new());
-        passing.spawn(serve(listener, first, way, gate.clone(), findings.clone()));
-        Ok(Self { directory, gate, findings, protocol, passing })
+        let (gate, protocol, mut tasks) = (Gate::default(), upstream.protocol, JoinSet::new());
+        tasks.spawn(serve(listener, first, upstream, gate.clone(), session.clone()));
+        Ok(Self { directory, gate, session, protocol, tasks })
     }
 
     pub(crate) fn socket(&self) -> PathBuf {
@@ -171,12 +171,12 @@ impl Relay {
 
     /// Returns whether the server may receive a cleartext password.
     pub(crate) fn allows_cleartext_password(&self) -> bool {
-        self.findings.may_see_passwords.load(Ordering::Relaxed)
+        self.session.may_see_passwords.load(Ordering::Relaxed)
     }
 
     /// Returns why the relay aborted a connection before the login completed, if it did.
     pub(crate) fn refusal(&self) -> Option<(io::ErrorKind, String)> {
-        self.findings.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.session.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -185,7 +185,7 @@ impl Drop for Relay {
         // The MySQL driver sends its quit message after the connection is dropped, and servers log and count clients
         // that do not. The detached tasks exit once they have forwarded it.
         if self.protocol == Protocol::MySql {
-            self.passing.detach_all();
+            self.tasks.detach_all();
         }
     }
 }
@@ -200,53 +200,53 @@ fn socket_in(directory: &TempDir) -> PathBuf {
     directory.path().join("server.sock")
 }
 
-async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Upstream, gate: Gate, findings: SessionInfo) {
+async fn serve(listener: UnixListener, first: Box<dyn Socket>, upstream: Upstream, gate: Gate, session: SessionInfo) {
     let mut first = Some(first);
-    let mut passing = JoinSet::new();
+    let mut tasks = JoinSet::new();
     // A MySQL session is a single connection.
-    let connections = if way.protocol == Protocol::MySql { 1 } else { MAX_CONNECTIONS };
+    let connections = if upstream.protocol == Protocol::MySql { 1 } else { MAX_CONNECTIONS };
     for _ in 0..connections {
         let Ok((mut driver, _)) = listener.accept().await else { break };
         let server = match first.take() {
             Some(server) => Ok(server),
-            None => way.connect().await.map(|(server, _)| server),
+            None => upstream.connect().await.map(|(server, _)| server),
         };
         let server = match server {
-            Ok(server) if way.protocol == Protocol::MySql => {
-                mysql_login::proxy_login(&mut driver, server, &way, &findings).await
+            Ok(server) if upstream.protocol == Protocol::MySql => {
+                mysql_login::proxy_login(&mut driver, server, &upstream, &session).await
             }
             server => server,
         };
         match server {
-            Ok(server) => _ = passing.spawn(forward(driver, server, gate.clone())),
+            Ok(server) => _ = tasks.spawn(forward(driver, server, gate.clone())),
             // Dropping the driver's socket signals that the server is unavailable.
             Err(error) => {
-                let mut rejection = findings.refusal.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut rejection = session.refusal.lock().unwrap_or_else(PoisonError::into_inner);
                 rejection.get_or_insert_with(|| (error.kind(), crate::connection::error_chain(&error)));
             }
         }
     }
-    while passing.join_next().await.is_some() {}
+    while tasks.join_next().await.is_some() {}
 }
 
 /// Forwards bytes in both directions until either side closes, or the driver sends after the gate has closed.
 async fn forward(driver: UnixStream, server: Box<dyn Socket>, gate: Gate) {
     let (mut from_driver, mut to_driver) = driver.into_split();
     let (mut from_server, mut to_server) = tokio::io::split(server);
-    let there = async {
+    let to_upstream = async {
         let mut chunk = Zeroizing::new([0; CHUNK_BYTES]);
         loop {
             let length = from_driver.read(&mut *chunk).await?;
-            let said = chunk.get(..length).filter(|said| !said.is_empty() && gate.is_open());
-            let Some(said) = said else { return Ok::<_, io::Error>(()) };
-            to_server.write_all(said).await?;
+            let data = chunk.get(..length).filter(|data| !data.is_empty() && gate.is_open());
+            let Some(data) = data else { return Ok::<_, io::Error>(()) };
+            to_server.write_all(data).await?;
             to_server.flush().await?;
         }
     };
     // Whichever side closes, the driver sees its socket close.
     tokio::select! {
-        _ended = there => {}
-        _ended = tokio::io::copy(&mut from_server, &mut to_driver) => {}
+        _closed = to_upstream => {}
+        _closed = tokio::io::copy(&mut from_server, &mut to_driver) => {}
     }
 }
 

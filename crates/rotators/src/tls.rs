@@ -62,7 +62,7 @@ pub(crate) struct Tls {
 impl Tls {
     /// Returns the client configuration for one handshake, and a handle that receives its verification result.
     pub(crate) fn client(&self) -> Result<(ClientConfig, ServerTrust), Error> {
-        let acquaintance = ServerTrust { is_demanded: self.mode >= TlsMode::Require, is_verified: Arc::default() };
+        let trust = ServerTrust { is_demanded: self.mode >= TlsMode::Require, is_verified: Arc::default() };
         let demand = match self.mode {
             TlsMode::VerifyFull => Verification::Host,
             TlsMode::VerifyCa => Verification::Authority,
@@ -74,14 +74,14 @@ impl Tls {
             authorities: self.authorities.clone(),
             demand,
             provider: provider(),
-            is_verified: acquaintance.is_verified.clone(),
+            is_verified: trust.is_verified.clone(),
         };
         let config = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13, &version::TLS12])?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
-        Ok((config, acquaintance))
+        Ok((config, trust))
     }
 }
 

@@ -121,7 +121,7 @@ fn parse_endpoint(endpoint: &str) -> Result<Uri, DestinationError> {
     }
     let invalid = |reason: &str| DestinationError::Settings(format!("the S3 endpoint {endpoint:?} {reason}"));
     if !endpoint.contains("://") {
-        return Err(invalid("has no scheme: put https:// in front of it"));
+        return Err(invalid("has no scheme: prefix it with https://"));
     }
     let uri: Uri = endpoint.parse().map_err(|_| invalid("is not a URL of the form https://HOST[:PORT]"))?;
     if !matches!(uri.scheme_str(), Some("https" | "http")) {

@@ -72,9 +72,10 @@ pub(super) fn region(response: &[u8]) -> Option<String> {
 /// Converts an error response to a [`DestinationError`].
 pub(super) fn parse_error_response(status: StatusCode, response: &[u8]) -> DestinationError {
     let error = str::from_utf8(response).ok().and_then(parse_elements).and_then(|mut all| all.pop());
-    let member = |name| error.as_ref().and_then(|error| error.child_text(name)).filter(|told| !told.is_empty());
-    let told = ["Code", "Message"].into_iter().filter_map(member).map(|told| format!(": {told}")).collect::<String>();
-    let why = told.chars().filter(|character| !character.is_control()).take(MAX_MESSAGE_CHARS).collect();
+    let member = |name| error.as_ref().and_then(|error| error.child_text(name)).filter(|text| !text.is_empty());
+    let details =
+        ["Code", "Message"].into_iter().filter_map(member).map(|text| format!(": {text}")).collect::<String>();
+    let why = details.chars().filter(|character| !character.is_control()).take(MAX_MESSAGE_CHARS).collect();
     let code = member("Code").unwrap_or_default().chars().take(MAX_MESSAGE_CHARS).collect();
     DestinationError::ErrorResponse { status, code, why }
 }

@@ -21,7 +21,7 @@ const QUOTA: QuotaValue =
 
 /// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
-    let unreached = || "not reached".to_owned();
+    let unreached = || "unreachable".to_owned();
     Some(if input.is::<StatusInput>() {
         let node = |id, facts| NodeStatus { id: NodeId(id), address: format!("host-{id}:7401"), facts };
         let nodes = vec![node(1, Some(facts())), node(2, None)];
@@ -122,7 +122,7 @@ async fn status_shows_unreachable_members() {
     let state = cluster_pb::StateDigest { applied: 7, digest: vec![1; 32] };
     assert_eq!(digest.nodes[0].result, Some(cluster_pb::node_digest::Result::State(state)));
     let checkpoint = cluster(&fake).checkpoint(cluster_pb::CheckpointRequest {}).await.unwrap().into_inner();
-    let error = cluster_pb::node_checkpoint::Result::Error("not reached".to_owned());
+    let error = cluster_pb::node_checkpoint::Result::Error("unreachable".to_owned());
     let results: Vec<_> = checkpoint.nodes.into_iter().map(|node| node.result.unwrap()).collect();
     assert_eq!(results, [cluster_pb::node_checkpoint::Result::Checkpoint(0), error]);
 }
@@ -149,7 +149,7 @@ async fn trail_faults_include_their_positions() {
     let nodes = cluster(&fake).verify_trail(cluster_pb::VerifyTrailRequest {}).await.unwrap().into_inner().nodes;
     let fault = cluster_pb::TrailFault { sequence: 7, after_ms: 9, what: "records are missing".to_owned() };
     let chain = cluster_pb::TrailChain { node: 2, first: 3, last: 6, anchors: 1, fault: Some(fault) };
-    assert_eq!((nodes[0].chains.as_slice(), nodes[1].error.as_str()), (&[chain][..], "not reached"));
+    assert_eq!((nodes[0].chains.as_slice(), nodes[1].error.as_str()), (&[chain][..], "unreachable"));
     let anchors = cluster(&fake).list_trail_anchors(cluster_pb::ListTrailAnchorsRequest {}).await.unwrap();
     assert_eq!(anchors.into_inner().lines, ["anchor"]);
 }
@@ -253,7 +253,7 @@ async fn upgrade_status_includes_member_levels() {
     assert_eq!((told.level, told.held, told.rises_in_ms), (2, false, Some(3_000)));
     let levels = cluster_pb::KnownLevels { version: "0.9.1".to_owned(), oldest: 1, newest: 3, in_files: 2 };
     let nodes: Vec<_> = told.nodes.into_iter().map(|node| (node.id, node.result.unwrap())).collect();
-    assert_eq!(nodes, [(1, Told::Levels(levels)), (2, Told::Error("not reached".to_owned()))]);
+    assert_eq!(nodes, [(1, Told::Levels(levels)), (2, Told::Error("unreachable".to_owned()))]);
 
     let held = cluster_pb::UpgradeStatusResponse { level: 2, held: true, rises_in_ms: None, nodes: Vec::new() };
     let response = cluster(&fake).hold_upgrade(cluster_pb::HoldUpgradeRequest {}).await.unwrap().into_inner();

@@ -188,7 +188,7 @@ impl Fake {
         {
             output
         } else {
-            panic!("an operation that the fake does not know")
+            panic!("the fake does not support this operation")
         }
     }
 }

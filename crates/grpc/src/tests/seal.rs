@@ -21,7 +21,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     } else if input.is::<UnsealInput>() {
         Box::new(())
     } else if input.is::<SealInput>() {
-        Box::new(SealOutput { nodes: vec![(NodeId(1), Ok(())), (NodeId(2), Err("no answer".to_owned()))] })
+        Box::new(SealOutput { nodes: vec![(NodeId(1), Ok(())), (NodeId(2), Err("request timed out".to_owned()))] })
     } else if input.is::<ChangeKeyringInput>() {
         let shares = vec![Plaintext::copy_from(b"CKS-1")];
         let (kept_backups, need_old_providers) = (0, Vec::new());
@@ -36,7 +36,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
             lack_new_providers: Vec::new(),
         })
     } else if input.is::<VerifyProvidersInput>() {
-        let report = ProviderReport { provider: shamir(), result: Err("it is not at hand".to_owned()) };
+        let report = ProviderReport { provider: shamir(), result: Err("it is not available".to_owned()) };
         Box::new(VerifyProvidersOutput { reports: vec![report] })
     } else {
         return None;
@@ -131,8 +131,8 @@ async fn seal_and_verify_report_individual_results() {
     let fake = Fake::new();
     let nodes = seal(&fake).seal(wire::SealRequest {}).await.unwrap().into_inner().nodes;
     let told: Vec<(u64, &str)> = nodes.iter().map(|node| (node.id, node.error.as_str())).collect();
-    assert_eq!(told, [(1, ""), (2, "no answer")]);
+    assert_eq!(told, [(1, ""), (2, "request timed out")]);
     let request = wire::VerifyProvidersRequest { credentials: Vec::new() };
     let reports = seal(&fake).verify_providers(request).await.unwrap().into_inner().reports;
-    assert_eq!(reports[0].error, "it is not at hand");
+    assert_eq!(reports[0].error, "it is not available");
 }

@@ -15,7 +15,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
         return Some(Box::new(ShredStatus { key, fate, nodes: [].into() }));
     }
     let remains = KeyRemains { checkpoints: true, set_aside: 2, ..KeyRemains::default() };
-    let nodes = [(NodeId(1), Ok(remains)), (NodeId(2), Err("no answer".to_owned()))].into();
+    let nodes = [(NodeId(1), Ok(remains)), (NodeId(2), Err("request timed out".to_owned()))].into();
     let fate = KeyLifecycle::Destroyed { at: Timestamp::from_millis(9), index: 40 };
     Some(Box::new(ShredStatus { key, fate, nodes }))
 }
@@ -38,5 +38,5 @@ async fn status_distinguishes_present_and_destroyed_keys() {
     use cluster_pb::node_remains::Result as Told;
     let remains = cluster_pb::KeyRemains { checkpoints: true, set_aside: 2, ..Default::default() };
     let nodes: Vec<_> = destroyed.nodes.into_iter().map(|node| (node.id, node.result.unwrap())).collect();
-    assert_eq!(nodes, [(1, Told::Remains(remains)), (2, Told::Unknown("no answer".to_owned()))]);
+    assert_eq!(nodes, [(1, Told::Remains(remains)), (2, Told::Unknown("request timed out".to_owned()))]);
 }

@@ -67,7 +67,7 @@ async fn watch_stream_ends_with_its_error() {
                 assert_eq!((message.index, &*message.history), (events.len() as u64, expected));
                 events.push(message.event.unwrap());
             }
-            Ok(None) => panic!("it ended without a reason"),
+            Ok(None) => panic!("the stream closed without an error"),
             Err(status) => break status,
         }
     };

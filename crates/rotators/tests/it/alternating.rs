@@ -26,10 +26,10 @@ async fn never_loses_access(software: DatabaseKind) {
     // Only the last two versions are valid.
     let (version, value) = secret.current();
     for dead in 1..version - 1 {
-        assert!(!served.accepts_login(&secret.value(dead)).await, "an old password is still taken");
+        assert!(!served.accepts_login(&secret.value(dead)).await, "an old password is still accepted");
     }
-    assert_eq!(value["owner"], "a member that nobody knows");
-    assert!(!served.has_logged(&value), "a password stands in the server's log");
+    assert_eq!(value["owner"], "an unknown field");
+    assert!(!served.has_logged(&value), "a password appears in the server log");
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]

@@ -33,7 +33,7 @@ async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Re
     let (secret, token) = (SecretArn::from_stored(SECRET), VersionId::parse(TOKEN).unwrap());
     let store = NoStore::default();
     let response = rotator.invoke(&Invocation { step, secret, token, timeout }, &store).await;
-    assert_eq!(*store.asked.lock().unwrap(), 0, "whoever is called reads the secret itself");
+    assert_eq!(*store.asked.lock().unwrap(), 0, "the endpoint must read the secret itself");
     response
 }
 

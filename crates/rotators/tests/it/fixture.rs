@@ -69,7 +69,7 @@ impl TestDatabase {
     /// Returns the secret of a user whose password is `the first`.
     pub(crate) fn secret(&self, name: &str, alternating: bool) -> Secret {
         let mut value = self.server.secret(name, "the first");
-        value["owner"] = "a member that nobody knows".into();
+        value["owner"] = "an unknown field".into();
         if alternating {
             value["masterarn"] = MASTER_SECRET.into();
         }

@@ -1,7 +1,7 @@
 //! Tests rotators against real databases, and against endpoints that misbehave as real ones do.
 //!
 //! The database tests need the database binaries. They are ignored without the feature that `cargo xtask test` enables.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod alternating;
 mod application;

@@ -32,7 +32,7 @@ async fn fences_paused_leader(software: DatabaseKind) {
 
         goes_on.add_permits(1_000);
         late.await.unwrap().unwrap_err();
-        assert!(served.accepts_login(&secret.current().1).await, "the late statement has locked the application out");
+        assert!(served.accepts_login(&secret.current().1).await, "the delayed statement locked the application out");
     }
 }
 

@@ -55,7 +55,7 @@ async fn alternate_copies_settings_and_attributes() {
     if version.await[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
         let rejected = secret.refused(&*rotator).await;
         assert!(rejected.contains("WITH ADMIN OPTION"), "{rejected}");
-        assert!(traits(&served, "app_clone").await.is_empty(), "a refused step has made a user");
+        assert!(traits(&served, "app_clone").await.is_empty(), "a rejected step created a user");
         ask(&served, &["GRANT app TO manager WITH ADMIN OPTION, INHERIT FALSE, SET FALSE"]).await;
     }
     secret.rotate(&*rotator).await;
@@ -81,7 +81,7 @@ async fn superuser_only_setting_is_reported() {
     }
     let rejected = secret.refused(&*rotator).await;
     assert!(rejected.contains("log_statement") && rejected.contains("superuser"), "{rejected}");
-    assert!(traits(&served, "app_clone").await.is_empty(), "a refused step has made a user");
+    assert!(traits(&served, "app_clone").await.is_empty(), "a rejected step created a user");
     ask(&served, &["CREATE ROLE app_clone LOGIN IN ROLE app", "ALTER ROLE app_clone SET log_statement = 'none'"]).await;
     if own[0].parse::<u32>().unwrap() >= NEEDS_ADMIN_OPTION {
         ask(&served, &["GRANT app_clone TO manager WITH ADMIN OPTION"]).await;

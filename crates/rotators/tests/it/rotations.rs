@@ -41,13 +41,13 @@ async fn rotates_under_load(software: DatabaseKind) {
     for _ in 0..rotations() {
         let version = secret.rotate(&*rotator).await;
         seen.wait_for(|seen| *seen == version).await.unwrap();
-        assert!(!served.accepts_login(&secret.value(version - 1)).await, "an old password is still taken");
+        assert!(!served.accepts_login(&secret.value(version - 1)).await, "an old password is still accepted");
     }
     drop(seen);
     application.await.unwrap();
     // The secret's other fields are preserved.
-    assert_eq!(secret.current().1["owner"], "a member that nobody knows");
-    assert!(!served.has_logged(&secret.current().1), "a password stands in the server's log");
+    assert_eq!(secret.current().1["owner"], "an unknown field");
+    assert!(!served.has_logged(&secret.current().1), "a password appears in the server log");
 }
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
@@ -102,7 +102,10 @@ async fn heals_after_every_statement(software: DatabaseKind) {
             interrupted.leads = Leadership::Times(Arc::new(AtomicUsize::new(statements)));
             interrupted.step(&*rotator, Step::CreateSecret).await.unwrap();
             let ended = interrupted.step(&*rotator, Step::SetSecret).await;
-            assert!(served.accepts_login(&secret.value(1)).await || ended.is_ok(), "nobody can log in");
+            assert!(
+                served.accepts_login(&secret.value(1)).await || ended.is_ok(),
+                "no version of the secret can log in"
+            );
 
             // Another node resumes the step, then repeats it as if its response had been lost.
             let next = secret.rotation(2);

@@ -19,9 +19,9 @@ const legal = (text, others) => text.replace(others, "").slice(0, 50);
 
 async function texts() {
   const page = await signedIn();
-  const users = TEXTS.map((text, place) => `${legal(text, /[^\w+=,.@-]/g)}${place}`);
+  const users = TEXTS.map((text, index) => `${legal(text, /[^\w+=,.@-]/g)}${index}`);
   python(`
-for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, place) => [user, TEXTS[place]])))}):
+for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, index) => [user, TEXTS[index]])))}):
     iam.create_user(UserName=user)
     statement = {"Effect": "Allow", "Action": "secretsmanager:*", "Resource": "*", "Condition": {"StringEquals": {"aws:UserAgent": text.encode("ascii", "ignore").decode().replace("$", "")}}}
     iam.put_user_policy(UserName=user, PolicyName="p", PolicyDocument=json.dumps({"Version": "2012-10-17", "Statement": [statement]}))`);
@@ -29,8 +29,8 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, pl
     await page.goto(url);
     assert.equal(await page.locator("main :is(script, img, link, meta, [hx-post], #link), a[href^=javascript]").count(), 0, url);
   };
-  for (const [place, text] of TEXTS.entries()) {
-    const [Name, tag] = [`${legal(text, /[^\w/+=.@-]/g)}/../${place}`, legal(text, /[^\p{L}\p{N} _.:/=+@-]/gu)];
+  for (const [index, text] of TEXTS.entries()) {
+    const [Name, tag] = [`${legal(text, /[^\w/+=.@-]/g)}/../${index}`, legal(text, /[^\p{L}\p{N} _.:/=+@-]/gu)];
     await secrets.createSecret({ Name, Description: text, SecretString: JSON.stringify({ [text]: text }), Tags: [{ Key: `k${tag}`, Value: tag }] });
     const Condition = { StringEquals: { "aws:UserAgent": text.replace(/[^ -~]|\$/g, "") } };
     const Statement = [{ Effect: "Allow", Principal: { AWS: "123456789012" }, Action: "secretsmanager:DescribeSecret", Resource: "*", Condition }];
@@ -45,11 +45,11 @@ for user, text in json.loads(${JSON.stringify(JSON.stringify(users.map((user, pl
     const others = [
       async () => visit(secretUrl(Name, "more")).then(async () => assert.equal(await page.textbox("Description").inputValue(), text)),
       async () => visit(secretUrl(Name, "access")).then(async () => assert.equal(await page.getByRole("textbox").inputValue(), ResourcePolicy)),
-      () => visit(`/person?kind=user&name=${encodeURIComponent(users[place])}`),
+      () => visit(`/person?kind=user&name=${encodeURIComponent(users[index])}`),
       () => visit(`/us-east-1/secrets?q=${query}&tag=${query}&prefix=${query}&done=${query}`).then(() => visit(`/audit?user=${query}&secret=${query}`)),
       () => visit(secretUrl(text)).then(() => visit(`/sign-in?next=${query}&with=key`)),
     ];
-    await others[(place + Math.floor(place / CORES.length)) % others.length]();
+    await others[(index + Math.floor(index / CORES.length)) % others.length]();
   }
   for (const url of ["/us-east-1/secrets", "/people", "/audit", "/usage?by=principal", "/nowhere", "/mars-1/secrets", "/assets/x"]) await visit(url);
   assert.deepEqual(page.requests.filter((request) => new URL(request.url()).pathname === "/injected"), []);
@@ -62,7 +62,7 @@ function ask(path, options = {}, body = "") {
   });
 }
 
-async function strangers() {
+async function crossOriginRequests() {
   await secrets.createSecret({ Name: "kept", SecretString: "x" });
   const [action, fields] = [secretUrl("kept", "more"), { do: "delete", confirm: "kept", days: "7" }];
   const inputs = Object.entries(fields).map(([name, value]) => `<input name=${name} value=${value}>`).join("");
@@ -74,8 +74,8 @@ async function strangers() {
   const page = await signedIn({ others: [...others, rebound] });
   for (const origin of others) {
     await page.goto(origin);
-    const [answer] = await Promise.all([page.waitForResponse(/secret\?/), page.send("Send")]);
-    assert.equal(answer.status(), 403, origin);
+    const [response] = await Promise.all([page.waitForResponse(/secret\?/), page.send("Send")]);
+    assert.equal(response.status(), 403, origin);
   }
   await page.goto(others[1]);
   await page.link("Ticket").click();
@@ -94,8 +94,8 @@ async function strangers() {
 
   const link = new URL(conclave("console", "--print")).searchParams.get("token");
   for (const token of [python(`print(sts.get_session_token()["Credentials"]["SessionToken"])`), link, value.slice(0, -4), "x"]) {
-    const answer = await ask("/people", { headers: { cookie: `${name}=${token}` } });
-    assert.equal(answer.headers.location, "/sign-in?next=%2Fpeople");
+    const response = await ask("/people", { headers: { cookie: `${name}=${token}` } });
+    assert.equal(response.headers.location, "/sign-in?next=%2Fpeople");
   }
   return { name, value };
 }
@@ -138,6 +138,6 @@ async function overTls({ name, value }) {
 
 run(async () => {
   await texts();
-  await overTls(await strangers());
+  await overTls(await crossOriginRequests());
   return { texts: TEXTS.length };
 });

@@ -26,12 +26,12 @@ const python = (text) =>
   execFileSync(PYTHON, ["-c", `import boto3, json\niam, kms, sts = map(boto3.client, ["iam", "kms", "sts"])\n${text}`], { encoding: "utf8" }).trim();
 
 let browser;
-const faults = [];
+const violations = [];
 
 function checkHeaders(url, headers) {
-  for (const [name, value] of Object.entries(HEADERS)) if (headers[name] !== value) faults.push(`${url} lacks ${name}`);
-  if (!url.includes("/assets/") && headers["cache-control"] !== "no-store") faults.push(`${url} is cacheable`);
-  if (headers["access-control-allow-origin"] || headers["content-encoding"]) faults.push(`${url} has CORS or is compressed`);
+  for (const [name, value] of Object.entries(HEADERS)) if (headers[name] !== value) violations.push(`${url} lacks ${name}`);
+  if (!url.includes("/assets/") && headers["cache-control"] !== "no-store") violations.push(`${url} is cacheable`);
+  if (headers["access-control-allow-origin"] || headers["content-encoding"]) violations.push(`${url} has CORS or is compressed`);
 }
 
 /** Opens a page in a new browser context. `page.requests` records its requests. `others` lists additional allowed origins. */
@@ -43,13 +43,13 @@ async function open({ others = [], ...options } = {}) {
   page.requests = [];
   page.on("request", (request) => {
     page.requests.push(request);
-    if (!isOwn(request.url()) && !others.includes(new URL(request.url()).origin)) faults.push(`a request to ${request.url()}`);
-    if (request.url().includes(CANARY)) faults.push(`a value in ${request.url()}`);
+    if (!isOwn(request.url()) && !others.includes(new URL(request.url()).origin)) violations.push(`a request to ${request.url()}`);
+    if (request.url().includes(CANARY)) violations.push(`a value in ${request.url()}`);
   });
   page.on("response", (response) => isOwn(response.url()) && checkHeaders(response.url(), response.headers()));
-  page.on("dialog", (dialog) => (faults.push(`a dialog: ${dialog.message()}`), dialog.dismiss()));
-  page.on("pageerror", (error) => faults.push(`script error: ${error.stack}`));
-  page.on("console", (message) => /Content.Security.Policy/i.test(message.text()) && faults.push(message.text()));
+  page.on("dialog", (dialog) => (violations.push(`a dialog: ${dialog.message()}`), dialog.dismiss()));
+  page.on("pageerror", (error) => violations.push(`script error: ${error.stack}`));
+  page.on("console", (message) => /Content.Security.Policy/i.test(message.text()) && violations.push(message.text()));
   for (const role of ["link", "button", "textbox", "radio", "checkbox", "combobox", "heading"]) {
     page[role] = (name) => page.getByRole(role, { name, exact: true });
   }
@@ -88,14 +88,14 @@ function run(test) {
     const args = ["--host-resolver-rules=MAP stranger.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
     browser = await chromium.launch({ executablePath: CHROMIUM, args });
     try {
-      const figures = await test();
-      assert.deepEqual(faults, []);
-      console.log(JSON.stringify(figures ?? {}));
+      const measurements = await test();
+      assert.deepEqual(violations, []);
+      console.log(JSON.stringify(measurements ?? {}));
     } catch (error) {
       for (const page of browser.contexts().flatMap((context) => context.pages())) {
         console.error(page.url(), (await page.locator("body").innerText().catch(() => "")).slice(0, 1500));
       }
-      console.error(error, faults);
+      console.error(error, violations);
       process.exitCode = 1;
     } finally {
       await browser.close();

@@ -11,18 +11,18 @@ run(async () => {
   const [count, page] = [Number(process.argv[2]), await signedIn()];
   await page.sees(`${count.toLocaleString("en")} secrets`);
   await page.screenshot({ path: `${process.env.SCREENS}/many-${count}.png` });
-  const figures = { secrets: count, bytes: 0 };
+  const measurements = { secrets: count, bytes: 0 };
   for (const [name, url] of Object.entries({ first_page_p95_ms: "/us-east-1/secrets", rare_word_p95_ms: "/us-east-1/secrets?q=zebra" })) {
     const times = [];
     for (let round = 0; round < ROUNDS; round += 1) {
       await page.goto(url);
       const { domInteractive, transferSize } = await page.evaluate(() => performance.getEntriesByType("navigation")[0].toJSON());
       times.push(domInteractive);
-      figures.bytes = Math.max(figures.bytes, transferSize);
+      measurements.bytes = Math.max(measurements.bytes, transferSize);
     }
-    figures[name] = p95(times);
+    measurements[name] = p95(times);
   }
-  assert(figures.bytes > 0 && figures.bytes <= 30_000, `${figures.bytes} bytes`);
+  assert(measurements.bytes > 0 && measurements.bytes <= 30_000, `${measurements.bytes} bytes`);
 
   await page.goto("/us-east-1/secrets");
   await page.keyboard.press("/");
@@ -41,5 +41,5 @@ run(async () => {
     return names;
   });
   assert.deepEqual([names.length, new Set(names).size], [count, count]);
-  return figures;
+  return measurements;
 });

@@ -147,18 +147,18 @@ async function peoplePages(page, at) {
 }
 
 run(async () => {
-  const stranger = await open();
-  await stranger.goto("/sign-in?with=key");
-  await stranger.textbox("Access key ID").fill(process.env.AWS_ACCESS_KEY_ID);
-  await stranger.getByLabel("Secret access key").fill("wrong");
-  await stranger.send("Sign in");
-  await look(stranger, "sign-in-refused");
-  await stranger.getByLabel("Secret access key").fill(process.env.AWS_SECRET_ACCESS_KEY);
-  await stranger.send("Sign in");
-  await stranger.heading("Secrets").waitFor();
+  const anonymous = await open();
+  await anonymous.goto("/sign-in?with=key");
+  await anonymous.textbox("Access key ID").fill(process.env.AWS_ACCESS_KEY_ID);
+  await anonymous.getByLabel("Secret access key").fill("wrong");
+  await anonymous.send("Sign in");
+  await look(anonymous, "sign-in-refused");
+  await anonymous.getByLabel("Secret access key").fill(process.env.AWS_SECRET_ACCESS_KEY);
+  await anonymous.send("Sign in");
+  await anonymous.heading("Secrets").waitFor();
 
   const page = await signedIn();
-  const at = (url, name) => page.goto(url).then((answer) => assert.equal(answer.status(), name === "not-found" ? 404 : 200, url)).then(() => look(page, name));
+  const at = (url, name) => page.goto(url).then((response) => assert.equal(response.status(), name === "not-found" ? 404 : 200, url)).then(() => look(page, name));
   await look(page, "secrets-empty");
   await fill();
   await secretPages(page, at);

@@ -10,8 +10,8 @@ async function showing() {
   const bodies = [];
   page.on("response", (response) => bodies.push(response.text().catch(() => "")));
   const hasNone = async (when) => {
-    const kept = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie, history.state]));
-    assert(!(kept + (await page.content())).includes(CANARY), when);
+    const stored = await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie, history.state]));
+    assert(!(stored + (await page.content())).includes(CANARY), when);
   };
   const show = () => page.button("Show").click().then(() => page.sees(CANARY));
   const clipboard = () => page.evaluate(() => navigator.clipboard.readText());
@@ -70,14 +70,14 @@ async function showing() {
 async function editing() {
   await secrets.createSecret({ Name: "edited", SecretString: '{"z": 1.10, "a": "old"}' });
   const pages = [await signedIn(), await signedIn()];
-  for (const [place, page] of pages.entries()) {
+  for (const [index, page] of pages.entries()) {
     await page.goto(secretUrl("edited"));
     await page.send("Edit");
     await page.send("Edit as plaintext");
     assert.equal(await page.textbox("New value").inputValue(), '{"z": 1.10, "a": "old"}');
-    await page.textbox("New value").fill(`{"z": 1.10,\n"a": "of browser ${place}"}`);
+    await page.textbox("New value").fill(`{"z": 1.10,\n"a": "of browser ${index}"}`);
     await page.send("Review changes");
-    await page.getByRole("row", { name: `~ changed a old of browser ${place}` }).waitFor();
+    await page.getByRole("row", { name: `~ changed a old of browser ${index}` }).waitFor();
   }
   await pages[0].send("Save");
   await pages[1].send("Save");

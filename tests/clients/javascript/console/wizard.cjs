@@ -31,7 +31,7 @@ async function withMouse() {
   assert.equal(withValue.length, 1);
   assert.equal(python(`print(kms.describe_key(KeyId="${(await secrets.describeSecret({ SecretId: "MyTestSecret" })).KmsKeyId}")["KeyMetadata"]["KeyId"])`), keyId);
   // Resubmit the form, as a double-click does without JavaScript.
-  const again = (body) => fetch("store", { method: "POST", body: new URLSearchParams(body) }).then((answer) => answer.url);
+  const again = (body) => fetch("store", { method: "POST", body: new URLSearchParams(body) }).then((response) => response.url);
   assert.match(await page.evaluate(again, withValue[0].postData()), /done=stored/);
   assert.equal(await versionsOf("MyTestSecret"), 1);
 

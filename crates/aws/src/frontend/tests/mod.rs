@@ -256,7 +256,7 @@ fn scripted(input: &dyn Any) -> Box<dyn Output> {
     {
         output
     } else {
-        panic!("an operation that the script does not know")
+        panic!("the script does not support this operation")
     }
 }
 
