@@ -109,9 +109,10 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     const UNKNOWN_QUOTA: &str = "`conclave cluster quotas` lists the quota names and descriptions";
     const HINTS: &[(&str, &str)] = &[
         (NODE_IS_SEALED, "`conclave operator seal-status` shows why, and `conclave operator unseal` unseals all nodes"),
-        ("This node has no quorum", NO_QUORUM),
+        ("cannot find a leader that has a quorum", NO_QUORUM),
         ("No quota has that name.", UNKNOWN_QUOTA),
         // The wording of release 0.2.0.
+        ("finds no leader that a quorum follows", NO_QUORUM),
         ("There is no quota of that name.", UNKNOWN_QUOTA),
         (
             "The request signature we calculated does not match",
@@ -268,7 +269,7 @@ mod tests {
     fn hints_match_current_and_released_wording() {
         for (message, command) in [
             ("This node has no quorum: it cannot find a leader that has a quorum", "conclave cluster status"),
-            ("This node has no quorum: it finds no leader that a quorum follows", "conclave cluster status"),
+            ("This node finds no leader that a quorum follows. Nothing was changed.", "conclave cluster status"),
             ("No quota has that name.", "conclave cluster quotas"),
             ("There is no quota of that name.", "conclave cluster quotas"),
         ] {
