@@ -134,21 +134,35 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let request =
                 CreateVirtualMfaDeviceRequest { path: None, virtual_mfa_device_name: name.clone(), tags: Vec::new() };
             let created = devices.create_virtual_mfa_device(request).await?;
-            print_seed(&name, &created.base32_string_seed)?;
             let serial_number = created.serial_number.clone();
-            let (authentication_code1, authentication_code2) = prompt_two_codes()?;
-            let request = EnableMfaDeviceRequest {
-                user_name: user_name.clone(),
-                serial_number: serial_number.clone(),
-                authentication_code1,
-                authentication_code2,
+            let read_codes = || {
+                // Flatten the error: a bare broken pipe would exit 0, although MFA was not enabled.
+                print_seed(&name, &created.base32_string_seed)
+                    .map_err(|error| anyhow::anyhow!("cannot show the seed: {error:#}"))?;
+                // A signal exits the process without running the cleanup.
+                prompt::set_interrupt_message(Some(format!(
+                    "MFA was not enabled. Delete the unused device with `aws iam delete-virtual-mfa-device \
+                     --serial-number {serial_number}`"
+                )));
+                let codes = prompt_two_codes();
+                prompt::set_interrupt_message(None);
+                codes
             };
-            if let Err(error) = devices.enable_mfa_device(request).await {
-                // The seed cannot be shown again, so delete the device that failed to enable.
-                let request = DeleteVirtualMfaDeviceRequest { serial_number };
+            let enable = async |authentication_code1: String, authentication_code2: String| {
+                let request = EnableMfaDeviceRequest {
+                    user_name: user_name.clone(),
+                    serial_number: serial_number.clone(),
+                    authentication_code1,
+                    authentication_code2,
+                };
+                devices.enable_mfa_device(request).await.map(drop)
+            };
+            let delete = async || {
+                let request = DeleteVirtualMfaDeviceRequest { serial_number: serial_number.clone() };
+                // Report the original failure, not that of the cleanup.
                 let _ = devices.delete_virtual_mfa_device(request).await;
-                return Err(error.into());
-            }
+            };
+            enable_or_delete(read_codes, enable, delete).await?;
             json!({ "UserName": user_name, "SerialNumber": serial_number })
         }
         MfaCommand::Disable { user_name, serial_number, connection } => {
@@ -174,6 +188,23 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             .await?
         }
     })
+}
+
+/// Enables a new MFA device, or deletes it if any step fails. Its seed cannot be shown again, and its name would block
+/// the next attempt.
+async fn enable_or_delete(
+    read_codes: impl FnOnce() -> anyhow::Result<(String, String)>,
+    enable: impl AsyncFnOnce(String, String) -> Result<(), client::Error>,
+    delete: impl AsyncFnOnce(),
+) -> anyhow::Result<()> {
+    let enabled = match read_codes() {
+        Ok((first, second)) => enable(first, second).await.map_err(anyhow::Error::from),
+        Err(error) => Err(error),
+    };
+    if enabled.is_err() {
+        delete().await;
+    }
+    enabled
 }
 
 /// Prompts for an MFA code.
@@ -282,12 +313,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn device_is_deleted_unless_enabled() {
+        for (has_codes, is_accepted) in [(true, true), (true, false), (false, true)] {
+            let mut is_deleted = false;
+            let read_codes = || has_codes.then(|| ("1".to_owned(), "2".to_owned())).context("no MFA code on stdin");
+            let enable = async |_: String, _: String| is_accepted.then_some(()).ok_or(client::Error::Incomplete("x"));
+            let enabled = block_on(enable_or_delete(read_codes, enable, async || is_deleted = true));
+            assert_eq!(enabled.is_ok(), has_codes && is_accepted);
+            assert_eq!(is_deleted, enabled.is_err());
+        }
+    }
+
+    #[test]
     fn qr_code_packs_two_rows_per_line() {
         let code = QrCode::encode_text("otpauth://totp/Conclave:anna?secret=AAAA", QrCodeEcc::Low).unwrap();
-        let picture = render_qr_code(&code);
+        let rendered = render_qr_code(&code);
         let side = usize::try_from(code.size()).unwrap() + 4;
-        assert_eq!(picture.lines().count(), side.div_ceil(2));
-        let first = picture.lines().nth(1).unwrap().replace("\x1b[30;107m", "").replace("\x1b[0m", "");
+        assert_eq!(rendered.lines().count(), side.div_ceil(2));
+        let first = rendered.lines().nth(1).unwrap().replace("\x1b[30;107m", "").replace("\x1b[0m", "");
         assert_eq!(first.chars().count(), side);
         // The finder pattern in the top left corner.
         assert!(first.starts_with("  █▀▀▀▀▀█ "), "{first:?}");
