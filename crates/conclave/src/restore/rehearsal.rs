@@ -5,13 +5,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
 use cli::RestoreArgs;
 use cli::output::Output;
-use client::{Client, GetSecretValue};
+use client::{AttemptError, Client, ErrorCode, GetSecretValue, Why};
 use consensus::trusted_authorities;
 use key_service::Keyfile;
 use net::pki::CertificateAuthority;
@@ -68,7 +68,7 @@ async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, out
     let mut node = start(&created, &log)?;
     let read = read_one(&beginning.state, &authority, &own, &mut node).await;
     // The node is disposable, so it needs no graceful shutdown.
-    let _ended = node.kill().await;
+    let _killed = node.kill().await;
     let name = read.with_context(|| failure_with_log_tail(&log))?;
     let all = started.elapsed();
     drop(directory);
@@ -139,12 +139,20 @@ async fn read_one(
     loop {
         match client.get_secret_value(GetSecretValue::new(secret.arn.as_str())).await {
             Ok(_) => return Ok(Some(secret.name.as_str().to_owned())),
-            Err(error) if started.elapsed() > START_TIMEOUT => return Err(error.into()),
+            Err(error) if !is_transient(&error) || started.elapsed() > START_TIMEOUT => return Err(error.into()),
             Err(_) => {}
         }
-        let ended: Option<ExitStatus> = node.try_wait()?;
-        anyhow::ensure!(ended.is_none(), "the node has exited");
+        anyhow::ensure!(node.try_wait()?.is_none(), "the node has exited");
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns whether a read that failed with `error` may succeed later.
+fn is_transient(error: &client::Error) -> bool {
+    match error {
+        client::Error::Unavailable(AttemptError { why: Why::Certificate(_), .. }) => false,
+        client::Error::Unavailable(_) | client::Error::DeadlineExceeded(_) => true,
+        _ => error.code() == Some(ErrorCode::Throttling),
     }
 }
 
@@ -176,4 +184,26 @@ fn failure_with_log_tail(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_default();
     let start = text.char_indices().rev().nth(LOG_TAIL_CHARS).map_or(0, |(at, _)| at);
     format!("the restored node is not serving. Its log ends with:\n{}", text.get(start..).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use client::{Error, Refusal};
+
+    use super::*;
+
+    #[test]
+    fn permanent_errors_are_not_retried() {
+        let refused = |code: ErrorCode| {
+            let reason = code.aws_name().to_owned();
+            Error::Refused(Refusal { code: Some(code), reason, message: String::new(), request_id: None })
+        };
+        let attempt = |why| AttemptError { endpoint: "127.0.0.1:7400".to_owned(), why };
+        assert!(!is_transient(&refused(ErrorCode::AccessDenied)));
+        assert!(!is_transient(&refused(ErrorCode::ResourceNotFound)));
+        assert!(!is_transient(&Error::Unavailable(attempt(Why::Certificate("expired".to_owned())))));
+        assert!(is_transient(&refused(ErrorCode::Throttling)));
+        assert!(is_transient(&Error::Unavailable(attempt(Why::Connection("reset".to_owned())))));
+        assert!(is_transient(&Error::DeadlineExceeded(attempt(Why::NoAnswer))));
+    }
 }
