@@ -18,9 +18,9 @@ pub use proto::cluster::v1::{
 
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
-use crate::fate::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 use crate::link::{MessageStream, Transport, streaming};
 use crate::messages::services;
+use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 
 const PATH: &str = "/conclave.cluster.v1.Backups/CreateBackup";
 /// Timeout for a node to start a backup. A leader first tries its followers, one at a time.

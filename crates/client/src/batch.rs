@@ -7,7 +7,7 @@ use types::ErrorCode;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::{Secret, filter, secret};
 
 /// A request for the current values of 1 to 20 named secrets, or of all secrets that match a set of filters.

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::cache_entry::CacheEntry;
+use crate::cache_refresh::SecretCache;
 use crate::client::Client;
 use crate::error::Error;
-use crate::keeper::SecretCache;
-use crate::kept::CacheEntry;
 use crate::secrets::{GetSecretValue, Secret};
 
 /// Minimum interval between requests made by [`Cached::refresh`].

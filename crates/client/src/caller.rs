@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::Cluster;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::signer::Signer;
 
 /// Session duration if the request specifies none.

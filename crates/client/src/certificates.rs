@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 
 /// The certificates and CAs of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use types::{Consistency, Region};
 
 use crate::builder::{Builder, ConfigError};
 use crate::cache::Cache;
+use crate::cache_refresh::SecretCache;
 use crate::caller::{Caller, Credential, SessionRenewer};
 use crate::failover::Cluster;
-use crate::keeper::SecretCache;
 
 /// A client for a Conclave cluster. Clones are cheap and share connections and cached values.
 #[derive(Clone)]

@@ -8,7 +8,7 @@ pub use proto::cluster::v1::Role;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 
 /// The status of a cluster's members.
 #[derive(Clone, Debug, PartialEq, Eq)]

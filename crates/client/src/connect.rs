@@ -13,7 +13,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::builder::ConfigError;
-use crate::greeting::{PrefacedStream, exchange_preface};
+use crate::preface::{PrefacedStream, exchange_preface};
 use crate::tls::{ALPN_PROTOCOLS, Tls};
 
 /// Timeout for establishing a connection: DNS, TCP, TLS and the node's first bytes.

@@ -19,8 +19,8 @@ use zeroize::Zeroizing;
 
 use crate::caller::{CallCredential, Caller, Credential};
 use crate::error::{AttemptError, Error, Why};
-use crate::fate::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 use crate::link::{ResponseFuture, Transport, unary};
+use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 
 /// Default deadline for a call, including retries.
 pub(crate) const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);

@@ -4,7 +4,7 @@ use proto::cluster::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 
 /// The rotations and deletions that are paused until a restored cluster is resumed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use proto::{Method, audit, cluster, identity, secrets};
 use crate::batch::{BatchGetSecretValue, UnreadSecret, batch};
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::{
     ListSecretVersionIds, ListSecrets, Secret, SecretDescription, VersionDescription, description, version,
 };

@@ -34,7 +34,7 @@ macro_rules! services {
                 /// # Errors
                 /// Returns an [`Error`](crate::Error) if the request fails.
                 pub async fn $rpc(&self, request: $request) -> Result<$response, crate::Error> {
-                    self.cluster.call(crate::fate::RetryPolicy::$repeat, request).await
+                    self.cluster.call(crate::retry::RetryPolicy::$repeat, request).await
                 }
             )+
         }

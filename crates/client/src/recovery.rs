@@ -4,7 +4,7 @@ use proto::cluster::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::new_token;
 
 /// The result of recovering a secret value from a backup.

@@ -6,7 +6,7 @@ use proto::secrets::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::optional_time;
 
 /// A request to replicate a secret to additional regions.

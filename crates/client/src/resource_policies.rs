@@ -4,7 +4,7 @@ use proto::secrets::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::ChangedSecret;
 
 /// A request to set or replace a secret's resource policy.

@@ -6,7 +6,7 @@ use proto::rotations::v1 as pb;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::{optional_time, time};
 
 /// A secret's rotation status, including the progress of its latest rotation.

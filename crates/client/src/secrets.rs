@@ -12,8 +12,8 @@ use uuid::Uuid;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::fate::RetryPolicy;
 use crate::replication::{ReplicationStatus, statuses};
+use crate::retry::RetryPolicy;
 use crate::rotation::{RotationDescription, rotation};
 use crate::value::SecretValue;
 

@@ -19,8 +19,8 @@ use crate::caller::CallCredential;
 use crate::client::Client;
 use crate::error::{AttemptError, Error, Why};
 use crate::failover::{Cluster, jittered_backoff};
-use crate::fate::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 use crate::link::{MessageStream, streaming};
+use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 use crate::secrets::{Secret, SecretDescription, description, secret};
 
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";

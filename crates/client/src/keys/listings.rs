@@ -2,8 +2,8 @@
 
 use proto::keys::v1 as pb;
 
-use super::answers::{Alias, Grant, KeyEntry, KeyRotation};
 use super::requests::ListGrants;
+use super::responses::{Alias, Grant, KeyEntry, KeyRotation};
 use crate::listing::listings;
 
 /// A request to list all keys.

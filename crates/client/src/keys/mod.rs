@@ -17,25 +17,25 @@
 //! A key is identified by its ID or ARN. Cryptographic operations and [`Keys::describe_key`] also accept an alias name
 //! or alias ARN. Writes have no idempotency token, so they are not retried if their outcome is unknown.
 
-mod answers;
 mod listings;
 mod requests;
+mod responses;
 
 use std::sync::Arc;
 
 use proto::keys::v1 as pb;
 
-pub use answers::{
+pub use listings::{ListAliases, ListKeyRotations, ListKeys, ListResourceTags, ListRetirableGrants};
+pub use requests::{CreateGrant, CreateKey, Decrypt, Encrypt, GenerateDataKey, ListGrants, ReEncrypt};
+pub use responses::{
     Alias, CreatedGrant, DataKey, Decrypted, Encrypted, Grant, KeyEntry, KeyMetadata, KeyRotation, Page, ReEncrypted,
     RotationStatus, ScheduledDeletion, SealedDataKey,
 };
-pub use listings::{ListAliases, ListKeyRotations, ListKeys, ListResourceTags, ListRetirableGrants};
-pub use requests::{CreateGrant, CreateKey, Decrypt, Encrypt, GenerateDataKey, ListGrants, ReEncrypt};
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::failover::Cluster;
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::value::SecretValue;
 
 /// Client for KMS operations. Clones are cheap and share the connections of the [`Client`].

@@ -11,7 +11,7 @@ use types::ErrorCode;
 
 use crate::error::{Error, Refusal};
 use crate::failover::{Cluster, random_below};
-use crate::fate::RetryPolicy;
+use crate::retry::RetryPolicy;
 use crate::secrets::{Secret, secret};
 use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret};
 

@@ -10,9 +10,9 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cache::Cache;
+use crate::cache_entry::CacheEntry;
 use crate::error::Error;
 use crate::failover::Cluster;
-use crate::kept::CacheEntry;
 use crate::watch::{Watch, WatchEvent, WatchSecrets};
 
 /// Cache size at which entries without a handle are evicted. Also the maximum number of secrets in one watch.
