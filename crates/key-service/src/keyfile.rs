@@ -300,7 +300,7 @@ mod tests {
             return;
         }
         let rejected = Keyfile::open(&path).unwrap_err().to_string();
-        assert!(rejected.contains("belongs to another user") || rejected.contains("could not open"), "{rejected}");
+        assert!(rejected.contains("is not owned by the user") || rejected.contains("could not open"), "{rejected}");
     }
 
     #[test]

@@ -410,14 +410,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let long = Duration::from_secs(60);
         for (script, timeout, what) in [
-            ("exit 3", long, "its helper has ended"),
-            ("kill -9 $$", long, "its helper has ended"),
-            ("exec sleep 1000", Duration::from_millis(50), "no answer within 50ms"),
-            ("printf '\\001\\000\\000\\000\\377'; exec sleep 1000", long, "its helper gave no answer"),
+            ("exit 3", long, "its helper process exited"),
+            ("kill -9 $$", long, "its helper process exited"),
+            ("exec sleep 1000", Duration::from_millis(50), "no response within 50ms"),
+            (
+                "printf '\\001\\000\\000\\000\\377'; exec sleep 1000",
+                long,
+                "its helper process sent an invalid response",
+            ),
             (
                 "printf '\\377\\377\\377\\377'; exec sleep 1000",
                 long,
-                "its helper has ended: a frame of 4294967295 bytes",
+                "its helper process exited: a frame of 4294967295 bytes",
             ),
         ] {
             let provider = with_script(dir.path(), script, timeout);
@@ -427,7 +431,7 @@ mod tests {
         }
         let mut config = with_script(dir.path(), "", long).config;
         config.helper = "/nowhere".into();
-        assert!(health_error(&Pkcs11::new(config).unwrap()).contains("its helper does not start"));
+        assert!(health_error(&Pkcs11::new(config).unwrap()).contains("its helper process failed to start"));
     }
 
     #[test]
@@ -438,20 +442,20 @@ mod tests {
         let script = format!("echo >> {}; printf '\\001\\000\\000\\000\\002'; cat > /dev/null", tried.display());
         let provider = with_script(dir.path(), &script, Duration::from_secs(60));
         for _ in 0..3 {
-            assert!(health_error(&provider).contains("holds a PIN that the token refused"));
+            assert!(health_error(&provider).contains("contains a PIN that the token rejected"));
             assert_eq!(fs::read(&tried).unwrap().len(), 1);
         }
         // A new provider, such as a sealed node creates for each attempt.
         let another = Pkcs11::new(provider.config.clone()).unwrap();
-        assert!(health_error(&another).contains("holds a PIN that the token refused"));
+        assert!(health_error(&another).contains("contains a PIN that the token rejected"));
         assert_eq!(fs::read(&tried).unwrap().len(), 1);
         let later = SystemTime::now() + Duration::from_secs(5);
         fs::File::open(&provider.config.pin_file).unwrap().set_modified(later).unwrap();
-        assert!(health_error(&another).contains("holds a PIN that the token refused"));
+        assert!(health_error(&another).contains("contains a PIN that the token rejected"));
         assert_eq!(fs::read(&tried).unwrap().len(), 2);
         // The original content, with a new modification time.
         fs::write(&provider.config.pin_file, "1234\n").unwrap();
-        assert!(health_error(&provider).contains("holds a PIN that the token refused"));
+        assert!(health_error(&provider).contains("contains a PIN that the token rejected"));
         assert_eq!(fs::read(&tried).unwrap().len(), 3);
     }
 
@@ -462,8 +466,8 @@ mod tests {
         let mut config = with_script(dir.path(), script, Duration::from_secs(60)).config;
         config.refused_pin_note = Some(dir.path().join("nowhere/note"));
         let provider = Pkcs11::new(config).unwrap();
-        assert!(health_error(&provider).contains("could not note that the token refused the PIN in"));
-        assert!(health_error(&provider).contains("holds a PIN that the token refused"));
+        assert!(health_error(&provider).contains("could not record the token's rejection of the PIN in"));
+        assert!(health_error(&provider).contains("contains a PIN that the token rejected"));
     }
 
     #[test]

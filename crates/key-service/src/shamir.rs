@@ -372,7 +372,7 @@ mod tests {
         texts[1].push(if last == '0' { '1' } else { '0' });
         let rejected = Shamir::from_texts(&texts[..3], None).unwrap_err();
         assert_eq!(rejected, ShareError::Format { place: 2, source: ShareFormatError::Checksum });
-        assert!(rejected.to_string().starts_with("share number 2 of those given"), "{rejected}");
+        assert!(rejected.to_string().starts_with("the share at position 2 "), "{rejected}");
         assert!(Shamir::from_texts(&texts[2..], Some(shares[0].set)).is_ok());
     }
 

@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn wrong_key_cluster_or_binding_is_rejected() {
         let giving = giving();
-        let rejected = TransferRefused("it is not authentic");
+        let rejected = TransferRefused("the message failed authentication");
         let (key, other) = (TransferKey::generate(), TransferKey::generate());
         let transfer = giving.seal_for(key.public(), b"binding").unwrap();
         assert_eq!(other.open(CLUSTER, b"binding", &transfer).unwrap_err(), rejected);

@@ -151,7 +151,7 @@ fn key_must_exist_and_is_created_once() {
     assert!(missing.ends_with("token conclave test has no AES key root"), "{missing}");
     let provider = hsm.with_key("root");
     let twice = provider.create_key().unwrap_err().to_string();
-    assert!(twice.ends_with("token conclave test has a key root already"), "{twice}");
+    assert!(twice.ends_with("token conclave test already has a key root"), "{twice}");
     provider.health().unwrap();
 }
 
@@ -165,7 +165,7 @@ fn helper_crash_fails_at_most_one_request() {
     kill(first);
     // The helper's exit may be noticed before the next request or during it.
     if let Err(error) = provider.health() {
-        assert!(error.to_string().contains("its helper has ended"), "{error}");
+        assert!(error.to_string().contains("its helper process exited"), "{error}");
     }
     assert_unseals(&keyring, &provider, &sealed);
     assert_ne!(provider.helper_pid().unwrap(), first);
@@ -180,7 +180,7 @@ fn wrong_pin_is_tried_once() {
     let provider = hsm.provider("root");
     for _ in 0..2 {
         let rejected = provider.health().unwrap_err().to_string();
-        assert!(rejected.contains("holds a PIN that the token refused"), "{rejected}");
+        assert!(rejected.contains("contains a PIN that the token rejected"), "{rejected}");
     }
     hsm.write_pin(PIN);
     provider.health().unwrap();
@@ -204,7 +204,7 @@ fn missing_token_falls_back_to_other_provider() {
     assert!(matches!(rejected, UnsealError::Providers(_)));
     let rejected = rejected.to_string();
     assert!(rejected.contains("pkcs11 provider pkcs11-conclave test/root failed"), "{rejected}");
-    assert!(rejected.ends_with("token conclave test is not there"), "{rejected}");
+    assert!(rejected.ends_with("token conclave test was not found"), "{rejected}");
 
     let second = keyring.unseal(&[&provider, &keyfile]).unwrap();
     assert_eq!(second.opened_by, ProviderName::of(&keyfile));

@@ -427,10 +427,10 @@ async fn unusable_certificate_gets_reason_and_disconnect() {
     for (certificate, why) in [
         (
             clients.issue_client("spiffe://corp/x", "x", now - 2 * YEAR).unwrap(),
-            "spiffe://corp/x cannot be used: it ended",
+            "spiffe://corp/x cannot be used: it expired",
         ),
         (clients.issue_client("spiffe://corp/x", "x", now + YEAR / 2).unwrap(), "it is not valid before"),
-        (clients.issue_node(CLUSTER, NodeId(2), &[], now).unwrap(), "names a node where a client is asked for"),
+        (clients.issue_node(CLUSTER, NodeId(2), &[], now).unwrap(), "expected a client certificate, but found a node"),
     ] {
         let config = dial(clients, Some(&certificate));
         let mut sender = http1(server.address, &config).await.unwrap();

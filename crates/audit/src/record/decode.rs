@@ -155,9 +155,12 @@ mod tests {
         };
         assert_eq!(wrong(|message| message.kind = 9), Malformed("an unknown kind"));
         assert_eq!(wrong(|message| message.actor = None), Malformed("no caller"));
-        assert_eq!(wrong(|message| message.account = Some(u64::MAX)), Malformed("an account id that is too long"));
-        assert_eq!(wrong(|message| message.address = Some(vec![1])), Malformed("an address of another length"));
-        assert_eq!(wrong(|message| message.parameters[0].value = None), Malformed("a member without a value"));
-        assert_eq!(wrong(|message| message.tls_version = 1 << 16), Malformed("a number of TLS that is too large"));
+        assert_eq!(wrong(|message| message.account = Some(u64::MAX)), Malformed("an account ID that is too long"));
+        assert_eq!(wrong(|message| message.address = Some(vec![1])), Malformed("an IP address of invalid length"));
+        assert_eq!(wrong(|message| message.parameters[0].value = None), Malformed("a field without a value"));
+        assert_eq!(
+            wrong(|message| message.tls_version = 1 << 16),
+            Malformed("a TLS version or cipher suite that is out of range")
+        );
     }
 }

@@ -294,7 +294,7 @@ async fn trail_waits_for_missing_barrier_term() {
 
     home.cluster = Arc::clone(&older);
     let trail = home.open();
-    let reason = "its audit trail waits for barrier term 2, which its keyring does not have";
+    let reason = "its audit trail is waiting for barrier term 2, which is missing from its keyring";
     assert_eq!(trail.ready(), Err(Unavailable(reason.to_owned())));
     assert!(!home.audit().join("damaged-1").exists(), "the files are good");
     older.adopt(&newer);

@@ -142,7 +142,10 @@ async fn eviction_is_reported_until_expiry() {
     assert_eq!(chain.last, head.sequence);
     assert!(chain.fault.unwrap().what.contains(&format!("{evicted} records")));
     let forged = Anchor { node: home.node, head: Head { hash: [1; 32], ..head }, time: Timestamp::ZERO };
-    assert!(only_chain(&trail, &[forged]).fault.unwrap().what.contains("anchored"), "tampering is still found");
+    assert!(
+        only_chain(&trail, &[forged]).fault.unwrap().what.contains("does not match its anchor"),
+        "tampering is still found"
+    );
     drop(trail);
 
     // With zero capacity, expired files are deleted immediately.

@@ -531,7 +531,7 @@ mod tests {
         start(dir.path()).write_tombstone(Tombstone::Superseded(life)).unwrap();
         for _ in 0..2 {
             let rejected = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
-            let told = "the cluster went on without this node (epoch 2, 2026-12-24). Its data stays in ";
+            let told = "the cluster was restored from a backup without this node (epoch 2, 2026-12-24). The node's data remains in ";
             assert!(rejected.starts_with(told) && rejected.contains("server --rejoin"), "{rejected}");
         }
     }
@@ -541,7 +541,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let created = crate::restore::incomplete_dir::IncompleteDirs::begin(dir.path(), &[], |_| false).unwrap();
         let check = || check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED);
-        assert!(text(check().unwrap_err()).ends_with("give the command again"));
+        assert!(text(check().unwrap_err()).ends_with("run the command again"));
         created.finish().unwrap();
         check().unwrap();
     }
@@ -562,7 +562,7 @@ mod tests {
             let dir = used();
             fs::remove_file(dir.path().join(lost)).unwrap();
             let rejected = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
-            assert!(rejected.contains(&format!("its {part} is gone")), "{rejected}");
+            assert!(rejected.contains(&format!("its {part} is missing")), "{rejected}");
             assert!(rejected.contains("server --rejoin"), "{rejected}");
         }
     }

@@ -66,7 +66,7 @@ async fn nodes_restart_and_catch_up_after_compaction() {
     let last = cluster.write(leader, "away").await.index;
     let results = cluster.node(leader).compact_all().await;
     assert!(results[&NodeId(leader)].is_ok() && results[&NodeId(followers[1])].is_ok(), "{results:?}");
-    assert!(results[&NodeId(followers[0])].as_ref().unwrap_err().contains("does not answer"), "{results:?}");
+    assert!(results[&NodeId(followers[0])].as_ref().unwrap_err().contains("is not responding"), "{results:?}");
     assert!(cluster.node(leader).holdings().await[&NodeId(followers[0])].is_err());
 
     cluster.start_node(followers[0]).await;

@@ -132,7 +132,7 @@ async fn leadership_never_goes_to_ineligible_node() {
 
     Box::pin(cluster.stop_node(followers[0])).await;
     let to_dead = replica.transfer_leader(Some(NodeId(followers[0]))).await;
-    assert_eq!(to_dead, not_ready(followers[0], "it does not answer"));
+    assert_eq!(to_dead, not_ready(followers[0], "it is not responding"));
     let through_follower = cluster.node(followers[1]).transfer_leader(Some(NodeId(followers[0]))).await;
     assert_eq!(through_follower, to_dead);
     assert_eq!(replica.status().role, Role::Leader);
@@ -157,7 +157,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     assert_eq!(removed.propose(create("refused"), soon()).await.unwrap_err(), ProposeError::Unavailable);
     assert!(removed.read_barrier(soon()).await.is_err());
     let again = cluster.node(leader).add_node(NodeId(gone), member(gone)).await;
-    assert!(matches!(again, Err(MembershipError::NotAllowed(why)) if why.contains("not given again")));
+    assert!(matches!(again, Err(MembershipError::NotAllowed(why)) if why.contains("cannot be reused")));
 
     let mut outsider = client(&cluster, gone, leader);
     let vote = || Some(pb::Ballot { term: 1_000, node: gone, committed: false });
@@ -234,7 +234,7 @@ async fn removal_that_loses_quorum_is_rejected() {
         Err(MembershipError::NotAllowed(text)) => assert!(text.contains(why), "{text}"),
         other => panic!("{other:?}"),
     };
-    refused(replica.remove_node(NodeId(0)).await, "begin at 1");
+    refused(replica.remove_node(NodeId(0)).await, "start at 1");
 
     // With one of three nodes down, only that node may be removed.
     Box::pin(cluster.stop_node(followers[0])).await;
@@ -269,7 +269,7 @@ async fn removing_unused_id_bans_it_permanently() {
     assert_eq!(code(issued.pre_vote(vote()).await), Some(Code::PermissionDenied));
     Box::pin(cluster.start_node(4)).await;
     let added = cluster.node(leader).add_node(NodeId(4), member(4)).await;
-    assert!(matches!(added, Err(MembershipError::NotAllowed(why)) if why.contains("not given again")));
+    assert!(matches!(added, Err(MembershipError::NotAllowed(why)) if why.contains("cannot be reused")));
 }
 
 /// The node acknowledges heartbeats but cannot help commit an entry.
@@ -284,7 +284,7 @@ async fn hung_disk_does_not_count_toward_quorum() {
         other => panic!("{other:?}"),
     }
     let to_hanging = replica.transfer_leader(Some(NodeId(followers[0]))).await;
-    let reason = "it lacks the end of the log, or its disk does not take what is written";
+    let reason = "its log is behind, or its disk is not completing writes";
     assert_eq!(to_hanging, not_ready(followers[0], reason));
     cluster.write(leader, "unharmed").await;
 
@@ -374,7 +374,7 @@ async fn unreachable_node_is_not_added() {
     for rejected in join_all(asked.iter().map(|asked| asked.add_node(NodeId(4), member(4)))).await {
         match rejected {
             Err(MembershipError::NotAllowed(why)) => {
-                assert!(why.contains("node 4 does not answer at node-4.invalid:1"), "{why}");
+                assert!(why.contains("cannot reach node 4 at node-4.invalid:1"), "{why}");
                 assert!(why.contains("Nothing was changed"), "{why}");
             }
             other => panic!("{other:?}"),
@@ -382,7 +382,7 @@ async fn unreachable_node_is_not_added() {
     }
     cluster.redirect(4, followers[0]);
     let misled = cluster.node(leader).add_node(NodeId(4), member(4)).await;
-    let other = "node 4 does not answer at node-4.invalid:1: another node does";
+    let other = "cannot reach node 4 at node-4.invalid:1: that address belongs to another node";
     assert!(matches!(&misled, Err(MembershipError::NotAllowed(why)) if why.contains(other)), "{misled:?}");
     assert_eq!(cluster.node(leader).status().last_log, before);
     assert_eq!(ids(cluster.node(leader).members().into_keys()), [1, 2, 3]);
@@ -405,7 +405,7 @@ async fn lagging_node_stays_learner_until_retry() {
     assert!(tokio::time::timeout(Duration::from_millis(500), added).await.is_err());
     assert_eq!(ids(inner.voters()), [1, 2, 3]);
     let said = inner.describe_add_progress(NodeId(4));
-    assert!(said.contains("node 4 is a learner now") && said.contains("remove-node 4"), "{said}");
+    assert!(said.contains("node 4 was added as a learner") && said.contains("remove-node 4"), "{said}");
 
     // An immediate retry is rejected. Once the node is reachable again, a retry completes the change.
     assert!(matches!(replica.add_node(NodeId(4), member(4)).await, Err(MembershipError::NotAllowed(_))));
@@ -423,7 +423,7 @@ async fn leadership_is_not_transferred_to_stopping_nodes() {
     }
     assert_eq!(replica.transfer_leader(None).await, Err(TransferError::NoEligibleVoter));
     let to_stopping = replica.transfer_leader(Some(NodeId(followers[0]))).await;
-    assert_eq!(to_stopping, not_ready(followers[0], "it is about to stop"));
+    assert_eq!(to_stopping, not_ready(followers[0], "it is shutting down"));
     assert_eq!(replica.status().role, Role::Leader);
     cluster.write(leader, "still").await;
 }
@@ -461,7 +461,7 @@ async fn leader_with_failed_audit_trail_transfers_leadership() {
     let (former, next) = (cluster.node(leader), cluster.node(followers[0]));
     until("another leader", || next.status().role == Role::Leader).await;
     let back = next.transfer_leader(Some(NodeId(leader))).await;
-    assert_eq!(back, not_ready(leader, "its audit trail takes no records"));
+    assert_eq!(back, not_ready(leader, "its audit trail is not accepting records"));
     cluster.write(leader, "through-the-former-one").await;
     assert_eq!(former.status().role, Role::Follower);
 }

@@ -47,7 +47,7 @@ async fn peer_unseal_is_opt_in_and_rate_limited() {
     cluster.stop_node(asking).await;
 
     let rejected = request_unseal(&cluster, asking, giving).await.unwrap_err();
-    assert!(rejected.contains("peer unseal is off"), "{rejected}");
+    assert!(rejected.contains("peer unseal is disabled"), "{rejected}");
     allow(&cluster, giving, 2);
     for _ in 0..2 {
         let given = request_unseal(&cluster, asking, giving).await.unwrap();
@@ -85,7 +85,7 @@ async fn peer_unseal_requires_membership_and_quorum() {
     cluster.stop_node(followers[1]).await;
     cluster.stop_node(followers[0]).await;
     let rejected = request_unseal(&cluster, followers[1], leader).await.unwrap_err();
-    assert!(rejected.contains("quorum") || rejected.contains("no answer"), "{rejected}");
+    assert!(rejected.contains("quorum") || rejected.contains("no response"), "{rejected}");
     assert_eq!(cluster.custody[&leader].transfers.load(Ordering::Relaxed), 9, "nothing was counted");
 }
 

@@ -55,8 +55,8 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.write(3, "through-the-old-one").await;
     run_upgrade_check(&cluster).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.contains("node 3 runs conclave test, which knows level 1 and not level 3"), "{said}");
-    assert!(refused(cluster.node(1).hold_upgrade().await).contains("level 1 cannot be held"));
+    assert!(said.contains("node 3 runs conclave test, which supports level 1 but not level 3"), "{said}");
+    assert!(refused(cluster.node(1).hold_upgrade().await).contains("level 1 (cluster version) does not support holds"));
     until_all_have(&cluster, Level::FIRST).await;
 
     replace_binary(&mut cluster, 3, Levels::SUPPORTED).await;
@@ -75,12 +75,15 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.levels.insert(3, Levels::LEGACY);
     let old = cluster.try_start(3).await;
     assert!(matches!(old, Err(StartError::DataDir(DataDirError::Level(_)))), "{old:?}");
-    assert!(refused(cluster.node(1).revert_upgrade(SECOND).await).contains("node 3 does not answer"));
+    assert!(refused(cluster.node(1).revert_upgrade(SECOND).await).contains("node 3 is not responding"));
     cluster.levels.insert(4, Levels::LEGACY);
     Box::pin(cluster.start_node(4)).await;
     let (leader, _) = cluster.leader_and_followers().await;
     let added = cluster.node(leader).add_node(NodeId(4), member(4)).await;
-    assert!(matches!(&added, Err(MembershipError::NotAllowed(why)) if why.contains("another release")), "{added:?}");
+    assert!(
+        matches!(&added, Err(MembershipError::NotAllowed(why)) if why.contains("runs a release that supports")),
+        "{added:?}"
+    );
     Box::pin(cluster.stop_node(4)).await;
 
     cluster.levels.insert(3, Levels::SUPPORTED);
@@ -138,7 +141,7 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
     // The mismatch stands while the digests are from different hours.
     tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.starts_with("node 3 has another state"), "{said}");
+    assert!(said.starts_with("node 3's state differs"), "{said}");
 
     tell(right, &[]).await;
     assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, Level::NEWEST);

@@ -112,7 +112,7 @@ fn tampering_is_detected_despite_valid_checksum() {
     let mut longer = body.to_vec();
     longer.push(0);
     let rejected = Keyring::decode(&with_checksum(longer)).unwrap_err();
-    assert_eq!(rejected, KeyringFormatError::Rule("it has bytes after its end"));
+    assert_eq!(rejected, KeyringFormatError::Rule("it has trailing bytes"));
 }
 
 #[test]
@@ -290,9 +290,9 @@ fn wraps_are_verified_individually() {
     };
     let found = outcomes(&[&three, &two, &one]);
     assert_eq!(found[0], "");
-    assert!(found[1].ends_with("by others than its owner"), "{}", found[1]);
-    assert_eq!(found[2], "it gave a key that does not open barrier term 1");
-    assert_eq!(outcomes(&[&one]), ["", "it is not at hand", "it is not at hand"]);
+    assert!(found[1].ends_with("to users other than its owner"), "{}", found[1]);
+    assert_eq!(found[2], "it returned a key that does not decrypt barrier term 1");
+    assert_eq!(outcomes(&[&one]), ["", "it is not available", "it is not available"]);
 }
 
 #[test]
@@ -384,7 +384,7 @@ fn unseal_identifies_wrong_share() {
     let right = Share::parse(&shares[0].to_text()).unwrap();
     let given = Shamir::from_shares(vec![right, shares[1].forged()], None).unwrap();
     let rejected = keyring.unseal(&[&given]).unwrap_err().to_string();
-    assert!(rejected.ends_with("share 2 is not the one that was dealt"), "{rejected}");
+    assert!(rejected.ends_with("share 2 does not match the share that was issued"), "{rejected}");
 }
 
 #[test]
@@ -396,11 +396,14 @@ fn unseal_error_names_provider_and_cause() {
 
     let outsider = keyring.unseal(&[&other]).unwrap_err().to_string();
     assert!(outsider.contains(keyfile.id()) && outsider.contains(other.id()), "{outsider}");
-    assert!(keyring.unseal(&[]).unwrap_err().to_string().contains("the providers at hand are: none"));
+    assert!(keyring.unseal(&[]).unwrap_err().to_string().contains("the available providers are: none"));
 
     fs::set_permissions(keyfile.path(), fs::Permissions::from_mode(0o644)).unwrap();
     let unsafe_mode = keyring.unseal(&[&other, &keyfile]).unwrap_err().to_string();
-    assert!(unsafe_mode.contains(keyfile.id()) && unsafe_mode.contains("by others than its owner"), "{unsafe_mode}");
+    assert!(
+        unsafe_mode.contains(keyfile.id()) && unsafe_mode.contains("to users other than its owner"),
+        "{unsafe_mode}"
+    );
 
     fs::remove_file(keyfile.path()).unwrap();
     let missing = keyring.unseal(&[&keyfile]).unwrap_err().to_string();

@@ -135,7 +135,7 @@ mod tests {
 
         let rejected = CertificateRejection::new(&display_name(&leaf), ClientCertificateError::Expired(issued));
         assert!(
-            rejected.text.contains("spiffe://corp/billing cannot be used: it ended on Sep 21"),
+            rejected.text.contains("spiffe://corp/billing cannot be used: it expired on Sep 21"),
             "{}",
             rejected.text
         );

@@ -367,6 +367,6 @@ mod tests {
         let with = |bearer| FetchRequest { bearer: Some(bearer), message: Some(&message), ..asked(&address, &ca, 4) };
         assert_eq!(fetch(&with(&credential), |_, _| true).await.unwrap(), b"good");
         assert!(matches!(fetch(&with(&broken), |_, _| true).await, Err(FetchError::Credential)));
-        assert_eq!(format!("{:?}", with(&credential)), format!("Asked({address})"));
+        assert_eq!(format!("{:?}", with(&credential)), format!("FetchRequest({address})"));
     }
 }

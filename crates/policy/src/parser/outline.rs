@@ -139,6 +139,6 @@ mod tests {
         assert_eq!((error.line, error.column), (2, Policy::MAX_DEPTH + 1));
         let fits = format!("[{}1]", "\"\",".repeat(Policy::MAX_STRINGS));
         assert!(read(&fits).is_ok());
-        assert!(read(&format!("[\"\",{}", &fits[1..])).unwrap_err().what.contains("more than 10000 texts"));
+        assert!(read(&format!("[\"\",{}", &fits[1..])).unwrap_err().what.contains("more than 10000 strings"));
     }
 }

@@ -21,7 +21,7 @@ fn deeply_nested_document_is_rejected() {
         let padding = " ".repeat(20_480_usize.saturating_sub(deep.len() + 1_000 * close.len() + 1));
         let text = format!("{deep}1{}{padding}", close.repeat(1_000));
         assert!(text.len() >= 20_000);
-        assert_eq!(refused(&text), "the policy is more than 8 objects and lists deep");
+        assert_eq!(refused(&text), "the policy is nested more than 8 objects and lists deep");
     }
     // The nesting is in a part that the parser would otherwise skip.
     let hidden = format!(
@@ -29,16 +29,16 @@ fn deeply_nested_document_is_rejected() {
         "[".repeat(900),
         "]".repeat(900)
     );
-    assert_eq!(refused(&hidden), "the policy is more than 8 objects and lists deep");
+    assert_eq!(refused(&hidden), "the policy is nested more than 8 objects and lists deep");
     let never_closed = "[".repeat(1_000_000);
-    assert_eq!(refused(&never_closed), "the policy is more than 8 objects and lists deep");
+    assert_eq!(refused(&never_closed), "the policy is nested more than 8 objects and lists deep");
 }
 
 #[test]
 fn too_many_statements_are_rejected() {
     let all = vec![format!("{{{REST}}}"); 10_000].join(",");
     let what = refused(&format!(r#"{{"Statement":[{all}]}}"#));
-    assert_eq!(what, "the policy has more than 10000 texts");
+    assert_eq!(what, "the policy has more than 10000 strings");
     // Empty statements stay below the limit on strings.
     let all = vec!["{}"; 10_000].join(",");
     assert_eq!(refused(&format!(r#"{{"Statement":[{all}]}}"#)), "a statement has no Resource");
@@ -50,7 +50,7 @@ fn too_many_statements_are_rejected() {
 fn too_many_values_are_rejected() {
     let values = vec!["\"x\""; 100_000].join(",");
     let text = format!(r#"{{"Statement":{{{REST},"Condition":{{"StringEquals":{{"a:b":[{values}]}}}}}}}}"#);
-    assert_eq!(refused(&text), "the policy has more than 10000 texts");
+    assert_eq!(refused(&text), "the policy has more than 10000 strings");
 }
 
 #[test]
@@ -60,8 +60,8 @@ fn nul_does_not_terminate_strings() {
     for (member, what) in [
         (r#""Sid":"a\u0000""#, "Sid"),
         (r#""Condition":{"StringEquals\u0000":{"a:b":"c"}}"#, "is not a condition operator"),
-        (r#""Condition":{"Bool":{"a:b":"true\u0000"}}"#, "can compare"),
-        (r#""Condition":{"IpAddress":{"a:b":"10.0.0.1\u0000"}}"#, "can compare"),
+        (r#""Condition":{"Bool":{"a:b":"true\u0000"}}"#, "invalid for the condition operator"),
+        (r#""Condition":{"IpAddress":{"a:b":"10.0.0.1\u0000"}}"#, "invalid for the condition operator"),
     ] {
         let what_is = refused(&format!(r#"{{"Statement":{{{REST},{member}}}}}"#));
         assert!(what_is.contains(what), "{member} {what_is}");
@@ -97,7 +97,7 @@ fn unusual_unicode_is_literal_or_rejected() {
     );
     // An escaped element name is the same name, so this is a duplicate.
     let twice = format!(r#"{{"Statement":{{{REST},"\u0045ffect":"Deny"}}}}"#);
-    assert!(refused(&twice).contains("Effect comes twice"));
+    assert!(refused(&twice).contains("Effect appears twice"));
     let right_to_left = format!("{{\"Id\":\"\u{202e}\u{10ffff}\u{1f512}\",\"Statement\":{{{REST}}}}}");
     assert!(Policy::parse(&right_to_left, Kind::Identity).is_ok());
     // A non-ASCII character counts as one character, in patterns and in error positions.
@@ -112,7 +112,7 @@ fn duplicate_and_unknown_elements_report_position() {
     for (text, line, what) in [
         ("{\n\"Statement\": [],\n\"Id\":\"\"}", 2, "the policy has no statements"),
         ("{\"Version\":\"2012-10-17\",\n\n\"version\":1}", 3, "\"version\" is not an element of a policy"),
-        ("{\"Statement\":{\n\"Effect\":\"Allow\",\n\"Effect\":\"Deny\"}}", 3, "Effect comes twice"),
+        ("{\"Statement\":{\n\"Effect\":\"Allow\",\n\"Effect\":\"Deny\"}}", 3, "Effect appears twice"),
         (
             "{\"Statement\":[{\"Effect\":\"Allow\",\"Action\":\"*\",\"Resource\":\"*\"},\n{\"Resourse\":1}]}",
             2,
@@ -126,7 +126,7 @@ fn duplicate_and_unknown_elements_report_position() {
         (
             "{\"Version\":\"2012-10-17\",\"Statement\":{\"Effect\":\"Allow\",\"Action\":\"*\",\"Resource\":\"arn:aws:a:${aws:username}:c:d\"}}",
             1,
-            "a variable stands before the last part of a resource",
+            "a policy variable is allowed only in the last part of a resource ARN",
         ),
     ] {
         let error = Policy::parse(text, Kind::Identity).unwrap_err();

@@ -115,7 +115,7 @@ impl UnknownLevel {
         let this = own.introducing(known.newest);
         let rejection = format!(
             "this data has level {level}: conclave {first} to {last} can read that cluster version, but this \
-                 binary is {this}. Nothing was changed"
+             binary is {this}. Nothing was changed"
         );
         if level > known.newest {
             return rejection;
@@ -321,11 +321,18 @@ mod tests {
         let next = newest + 1;
         assert_eq!(
             refused(next, 1, newest),
-            format!("this data has level {next}: conclave 0.10 to 0.12. This is 0.9. Nothing was changed")
+            format!(
+                "this data has level {next}: conclave 0.10 to 0.12 can read that cluster version, but this binary is \
+                 0.9. Nothing was changed"
+            )
         );
-        assert!(refused(next, 1, newest - 1).contains("This is 0.8."));
+        assert!(refused(next, 1, newest - 1).contains("this binary is 0.8."));
         let old = refused(newest, next, next + 2);
-        assert!(old.contains("conclave 0.9 to 0.11. This is 0.12.") && old.contains("upgrade finalize"), "{old}");
+        assert!(
+            old.contains("conclave 0.9 to 0.11 can read that cluster version, but this binary is 0.12.")
+                && old.contains("upgrade finalize"),
+            "{old}"
+        );
     }
 
     #[test]

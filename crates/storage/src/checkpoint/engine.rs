@@ -177,7 +177,7 @@ mod tests {
                 _ => panic!("a text of {parts} parts"),
             });
             let contained = contained.unwrap_err();
-            assert!(contained.to_string().contains("was to read a record: a "), "{contained}");
+            assert!(contained.to_string().contains("while trying to read a record: a "), "{contained}");
         }
     }
 }

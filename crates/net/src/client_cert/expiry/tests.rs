@@ -195,7 +195,7 @@ async fn expiry_closes_connection_and_rejects_reconnect() {
         loop {
             // A call that races with the connection closing is not sent.
             match call(channel.clone()).await {
-                Err(error) if error.contains("spiffe://corp/old cannot be used: it ended on") => break,
+                Err(error) if error.contains("spiffe://corp/old cannot be used: it expired on") => break,
                 _ => tokio::task::yield_now().await,
             }
         }

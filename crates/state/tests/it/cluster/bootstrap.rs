@@ -103,7 +103,7 @@ fn value_under_unknown_key_conflicts() {
 }
 
 #[test]
-#[should_panic(expected = "log index 1 comes after 1")]
+#[should_panic(expected = "log index 1 is not greater than the last applied index 1")]
 fn non_increasing_log_index_panics() {
     let mut node = Node::new();
     let proposal = node.proposal(Command::Bootstrap(bootstrap_command()));

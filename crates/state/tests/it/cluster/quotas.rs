@@ -76,7 +76,7 @@ fn first_override_creates_single_quota_record() {
             *quotas = std::sync::Arc::default();
         }
     });
-    assert_eq!(emptied.unwrap_err().why, "sets none");
+    assert_eq!(emptied.unwrap_err().why, "contains no quotas");
 }
 
 #[test]

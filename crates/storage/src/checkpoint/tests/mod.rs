@@ -160,7 +160,7 @@ fn unknown_format_is_rejected() {
     fs::write(marker, text).unwrap();
     let rejected = place.open().unwrap_err();
     assert!(matches!(rejected, StateStoreError::UnknownFormat(_)));
-    assert!(rejected.to_string().ends_with("is a state store of an unknown format"), "{rejected}");
+    assert!(rejected.to_string().ends_with("has an unknown format"), "{rejected}");
 }
 
 #[test]
