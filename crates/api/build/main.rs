@@ -1,4 +1,4 @@
-//! Writes Rust for what `proto/` declares: an input for each request, and the tables that fronts go by.
+//! Generates Rust from `proto/`: an input type for each request, and the descriptor tables that drive the frontends.
 //!
 //! A new operation may need entries in [`declarations`] and [`audit_fields`]. The other modules generate the code.
 

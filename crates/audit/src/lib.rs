@@ -1,13 +1,12 @@
-//! The audit trail: records of all requests and of the cluster's own actions.
+//! The audit trail: a tamper-evident record of all requests and of the cluster's own actions.
 //!
-//! ```text
-//! service -> Record -> Trail::add -> Ticket     the answer waits for the ticket where it must
-//! fronts  -> Search -> Trail::find -> Page      newest first
-//! ```
+//! The service adds a [`Record`] with [`Trail::add`] and receives a [`Ticket`], which it awaits if the record must be
+//! durable before the response. The API frontends pass a [`Search`] to [`Trail::find`] and receive a [`Page`], newest
+//! first.
 //!
-//! A record is typed and has no place for a secret value. Its CloudTrail form is made by its reader.
+//! A record is typed and has no field for a secret value. It is converted to CloudTrail's format when it is read.
 //!
-//! [`NodeTrail`] keeps the records of a node, and copies of those of the others:
+//! [`NodeTrail`] stores a node's own records and copies of the other nodes' records:
 //!
 //! ```text
 //! record       the record type and its encoding; cloudtrail renders it as a CloudTrail event

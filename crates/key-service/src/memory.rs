@@ -3,8 +3,8 @@
 //! Many machines allow little locked memory, so keys share pages: a slab is mapped, locked and divided into reusable
 //! 32-byte slots. Slabs are never unmapped, so memory use follows the peak number of keys.
 //!
-//! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_lock_failure`] and is
-//! visible in [`status`], but no request fails.
+//! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_lock_failure`] and
+//! is visible in [`status`], but no request fails.
 
 use std::fmt;
 use std::io;

@@ -1,4 +1,4 @@
-//! The PKCS#11 provider against SoftHSM, a token in software: `cargo xtask test` provides it.
+//! Tests the PKCS#11 provider against SoftHSM, a software token that `cargo xtask test` provides.
 //!
 //! `CONCLAVE_TEST_TOOLS` locates its library. Each test creates its own token.
 

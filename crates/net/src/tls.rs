@@ -268,8 +268,8 @@ pub fn client_port_server_config(
     ServerTls::new(&[&version::TLS13, &version::TLS12], Side::Client(Current::new(port)))
 }
 
-/// Configures a client of the client port, with standard host name verification. ALPN offers `h2` and [`CONCLAVE_H2`]; clear
-/// or replace it for other protocols. All inputs are PEM.
+/// Configures a client of the client port, with standard host name verification. ALPN offers `h2` and [`CONCLAVE_H2`];
+/// clear or replace it for other protocols. All inputs are PEM.
 ///
 /// # Errors
 /// [`TlsError`] if an input cannot be parsed or the key does not match the certificate.

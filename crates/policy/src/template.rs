@@ -118,8 +118,8 @@ impl Template {
         looks_per_byte(&self.tokens)
     }
 
-    /// Runs `test` with the variables' values. Returns false if a variable has no value, and `indeterminate_result` if one is
-    /// ambiguous.
+    /// Runs `test` with the variables' values. Returns false if a variable has no value, and `indeterminate_result` if
+    /// one is ambiguous.
     pub(crate) fn test(
         &self,
         context: &Context<'_>,

@@ -1,4 +1,5 @@
-//! Commands. A command carries everything that `apply` needs, and nothing that `apply` must not see.
+//! The commands of the state machine. A command carries everything that `apply` needs and nothing that `apply` must not
+//! see.
 //!
 //! Time, IDs and ciphertext are chosen by the proposer, so every node computes the same state. A proposal also carries
 //! the log index at which it was authorized. If the caller's permissions, the resource policy or a key has changed

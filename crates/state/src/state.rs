@@ -1,8 +1,8 @@
-//! The whole replicated state, in persistent maps: a clone is O(1) and is a consistent read.
+//! The replicated state. It is built from persistent maps, so a clone is O(1) and gives a consistent snapshot.
 //!
 //! Values that follow from records, such as a replica's view of its primary or the next rotation date, are computed and
-//! never stored. A record that belongs to a secret must be handled in `State::purge` and `State::copy_dependent_records`; the
-//! compiler does not detect an omission there.
+//! never stored. A record that belongs to a secret must be handled in `State::purge` and
+//! `State::copy_dependent_records`; the compiler does not detect an omission there.
 
 use std::sync::Arc;
 

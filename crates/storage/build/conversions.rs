@@ -8,8 +8,8 @@
 //! * A `oneof` also maps to an enum, with one variant per field. An empty message becomes a unit variant, and a message
 //!   in [`INLINE`] becomes a struct variant with the message's fields.
 //!
-//! [`NAMES`] lists the names that differ, and [`MANUAL_CONVERSIONS`] lists the types that the codec converts manually. The output
-//! is `conversions.rs` in `OUT_DIR`. It converts each field through the `InSchema` trait.
+//! [`NAMES`] lists the names that differ, and [`MANUAL_CONVERSIONS`] lists the types that the codec converts manually.
+//! The output is `conversions.rs` in `OUT_DIR`. It converts each field through the `InSchema` trait.
 
 use protox::prost_reflect::{
     DescriptorError, DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor,

@@ -1,5 +1,5 @@
-//! The trail on disk: hash-chained runs of records, compressed archives and their index, encryption keys, and salvage of
-//! a damaged log.
+//! The trail on disk: hash-chained runs of records, compressed archives and their index, encryption keys, and salvage
+//! of a damaged log.
 
 pub(crate) mod archive;
 pub(crate) mod archive_index;

@@ -13,9 +13,9 @@
 //!
 //! # Batching under load
 //! A sync costs about half the CPU time of a read. A batch is therefore submitted immediately only if few requests are
-//! in flight or most of them are waiting for it. Otherwise it collects more records, until at most [`MAX_BATCH_INTERVAL`] after the
-//! start of the previous batch. A batch without waiters is held for up to [`LINGER`], and is usually written together
-//! with the intents of the next requests.
+//! in flight or most of them are waiting for it. Otherwise it collects more records, until at most
+//! [`MAX_BATCH_INTERVAL`] after the start of the previous batch. A batch without waiters is held for up to [`LINGER`],
+//! and is usually written together with the intents of the next requests.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

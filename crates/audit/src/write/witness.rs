@@ -10,8 +10,8 @@
 //! sender. It writes the remaining intents to its own log. If no final record arrives within the maximum request time,
 //! the witness treats them as its own unfinished requests.
 //!
-//! A note consists of three little-endian `u64` fields (see [`BatchMark`]), followed by frames encrypted with the cluster's
-//! barrier key.
+//! A note consists of three little-endian `u64` fields (see [`BatchMark`]), followed by frames encrypted with the
+//! cluster's barrier key.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};

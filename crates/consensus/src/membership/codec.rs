@@ -23,8 +23,9 @@ pub(crate) fn encode(membership: &Membership) -> Vec<u8> {
 
 pub(crate) fn decode(bytes: &[u8]) -> Result<Membership, Malformed> {
     let Some((FIRST_VERSION..=VERSION, rest)) = bytes.split_first() else {
-        return Err(Malformed("unknown membership version"));
+        return Err(Malformed("the membership has an unknown format version"));
     };
-    let message = pb::Membership::decode(rest).map_err(|_| Malformed("cannot decode the membership"))?;
+    let message =
+        pb::Membership::decode(rest).map_err(|_| Malformed("the membership is not a valid protobuf message"))?;
     wire::membership_from(message)
 }

@@ -432,7 +432,7 @@ impl Raft for PeerService {
         use pb::change_membership_request::Change;
         use pb::change_membership_response::Result as Answer;
         self.member(&request)?;
-        let changed = match request.into_inner().change.ok_or(Malformed("missing membership change"))? {
+        let changed = match request.into_inner().change.ok_or(Malformed("the request has no membership change"))? {
             Change::Add(add) => {
                 let member = Member { peer_address: add.peer_address, client_address: add.client_address };
                 Box::pin(self.inner.add_node_here(NodeId(add.id), member)).await
@@ -601,7 +601,7 @@ impl PeerService {
 
 async fn next_part(parts: &mut Streaming<pb::SnapshotRequest>) -> Result<Option<pb::snapshot_request::Part>, Status> {
     match parts.message().await? {
-        Some(request) => Ok(Some(request.part.ok_or(Malformed("empty snapshot part"))?)),
+        Some(request) => Ok(Some(request.part.ok_or(Malformed("a snapshot part is empty"))?)),
         None => Ok(None),
     }
 }

@@ -57,7 +57,7 @@ pub(crate) fn vote_to(vote: &Vote) -> pb::Ballot {
 }
 
 pub(crate) fn vote_from(vote: Option<pb::Ballot>) -> Result<Vote, Malformed> {
-    let vote = vote.ok_or(Malformed("missing vote"))?;
+    let vote = vote.ok_or(Malformed("the vote is missing"))?;
     Ok(Vote { leader_id: LeaderId { term: vote.term, node_id: NodeId(vote.node) }, committed: vote.committed })
 }
 
@@ -113,7 +113,7 @@ pub(crate) fn entry_to(entry: Entry) -> pb::Entry {
 }
 
 pub(crate) fn entry_from(entry: pb::Entry) -> Result<Entry, Malformed> {
-    let log_id = log_id_from(entry.id.ok_or(Malformed("log entry has no ID"))?);
+    let log_id = log_id_from(entry.id.ok_or(Malformed("a log entry has no ID"))?);
     let payload = match entry.payload {
         None => EntryPayload::Blank,
         // A slice of the read buffer would pin the whole buffer for as long as the log caches the entry.
@@ -170,11 +170,11 @@ pub(crate) fn stream_result_from(response: pb::AppendResponse) -> Result<StreamA
     match response.kind() {
         Kind::Success | Kind::Partial => Ok(Ok(response.log_id.map(log_id_from))),
         Kind::Conflict => {
-            let log_id = response.log_id.ok_or(Malformed("conflict response has no log ID"))?;
+            let log_id = response.log_id.ok_or(Malformed("the conflict response has no log ID"))?;
             Ok(Err(StreamAppendError::Conflict(log_id_from(log_id))))
         }
         Kind::HigherVote => Ok(Err(StreamAppendError::HigherVote(vote_from(response.vote)?))),
-        Kind::Unspecified => Err(Malformed("append response has no kind")),
+        Kind::Unspecified => Err(Malformed("the append response has no kind")),
     }
 }
 
@@ -197,7 +197,7 @@ pub(crate) fn append_response_from(response: pb::AppendResponse) -> Result<Appen
         Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(response.log_id.map(log_id_from))),
         Kind::Conflict => Ok(AppendEntriesResponse::Conflict),
         Kind::HigherVote => Ok(AppendEntriesResponse::HigherVote(vote_from(response.vote)?)),
-        Kind::Unspecified => Err(Malformed("append response has no kind")),
+        Kind::Unspecified => Err(Malformed("the append response has no kind")),
     }
 }
 
@@ -278,7 +278,7 @@ pub(crate) fn transfer_response_from(
             expected: response.expected_log_id.map(log_id_from),
             actual: response.actual_log_id.map(log_id_from),
         })),
-        Kind::Unspecified => Err(Malformed("leadership transfer response has no kind")),
+        Kind::Unspecified => Err(Malformed("the leadership transfer response has no kind")),
     }
 }
 
@@ -333,7 +333,7 @@ pub(crate) fn status_from(response: pb::LocalStatusResponse) -> Result<PeerStatu
         Ok(Wire::Follower) => Role::Follower,
         Ok(Wire::Candidate) => Role::Candidate,
         Ok(Wire::Learner) => Role::Learner,
-        Ok(Wire::Unspecified) | Err(_) => return Err(Malformed("status has no role")),
+        Ok(Wire::Unspecified) | Err(_) => return Err(Malformed("the status response has no role")),
     };
     let status = LocalStatus {
         role,

@@ -57,14 +57,18 @@ impl Token {
             |is_valid: bool, key, expected| if is_valid { Ok(()) } else { Err(InvalidToken { key, expected }) };
         // The helper process that loads the library has a different working directory.
         for (name, path) in [("module", &self.module), ("pin_file", &self.pin_file)] {
-            require(path.is_absolute(), name, "an absolute path")?;
+            require(path.is_absolute(), name, "must be an absolute path")?;
         }
-        require(TOKEN_TIMEOUT_S.contains(&self.timeout_s), "timeout_s", "1 to 600")?;
-        require(self.environment.len() <= MAX_TOKEN_VARIABLES, "environment", "at most 64 variables")?;
+        require(TOKEN_TIMEOUT_S.contains(&self.timeout_s), "timeout_s", "must be 1 to 600")?;
+        require(self.environment.len() <= MAX_TOKEN_VARIABLES, "environment", "at most 64 variables are allowed")?;
         let is_variable = |(name, value): (&String, &String)| {
             !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0')
         };
-        require(self.environment.iter().all(is_variable), "environment", "NAME = \"value\"")?;
+        require(
+            self.environment.iter().all(is_variable),
+            "environment",
+            "entries must have the form NAME = \"value\"",
+        )?;
         Ok(())
     }
 

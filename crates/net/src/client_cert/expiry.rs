@@ -1,9 +1,9 @@
 //! Enforces client certificate expiry on the client port.
 //!
 //! TLS checks a certificate only in the first handshake. A connection can outlive the certificate, and so can a TLS
-//! session that later connections resume. Sessions ([`ExpiringSessionStore`]) and connections ([`ConnectionLifetime`]) therefore expire with
-//! their certificate. The client is asked to disconnect shortly before that: it finishes its calls, reconnects and
-//! presents its current certificate, which is rejected if it has expired.
+//! session that later connections resume. Sessions ([`ExpiringSessionStore`]) and connections ([`ConnectionLifetime`])
+//! therefore expire with their certificate. The client is asked to disconnect shortly before that: it finishes its
+//! calls, reconnects and presents its current certificate, which is rejected if it has expired.
 //!
 //! rustls does not tell its session store which certificate a session belongs to. Each connection therefore wraps the
 //! shared store in its own, and the connection's verifier records the certificate's expiry there.

@@ -104,7 +104,8 @@ pub struct Route<'a> {
     pub stall_timeout: Duration,
 }
 
-/// Sends a request like [`send_request`], through a proxy if `route` has one for it. `may_reach` always applies to the server.
+/// Sends a request like [`send_request`], through a proxy if `route` has one for it. `may_reach` always applies to the
+/// server.
 ///
 /// # Errors
 /// [`FetchError`] if there is no response.

@@ -53,7 +53,8 @@ impl CompiledCondition {
         Ok(Self { key: ContextKey::new(key), operator: *operator, values: compiled, has_variables, cost })
     }
 
-    /// Returns whether the condition holds. Returns `indeterminate_result` if a key is ambiguous or the step budget is exhausted.
+    /// Returns whether the condition holds. Returns `indeterminate_result` if a key is ambiguous or the step budget is
+    /// exhausted.
     pub(crate) fn holds(&self, request: &Request<'_>, in_doubt: bool) -> bool {
         let context = request.context;
         let found = match context.find(&self.key) {

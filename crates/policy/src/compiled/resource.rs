@@ -49,8 +49,8 @@ impl ResourceSet {
         Ok(Self { is_not, patterns, cost })
     }
 
-    /// Returns whether the request's resource matches, or `indeterminate_result` if a variable is ambiguous or the step budget is
-    /// exhausted.
+    /// Returns whether the request's resource matches, or `indeterminate_result` if a variable is ambiguous or the step
+    /// budget is exhausted.
     pub(crate) fn has(&self, request: &Request<'_>, in_doubt: bool) -> bool {
         let Request { resource, context, effort, .. } = request;
         if let RequestResource::Arn(arn) = resource

@@ -1,5 +1,6 @@
-//! The evaluator against the reference, on drawn policies and requests. `CONCLAVE_TEST_SCALE` multiplies the number of
-//! cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
+//! Differential test of the evaluator against the reference implementation, on random policies and requests.
+//!
+//! `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};

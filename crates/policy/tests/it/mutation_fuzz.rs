@@ -1,6 +1,7 @@
-//! Fuzzing that runs wherever the tests run: documents of a corpus, damaged at random, a bounded number of times.
+//! Mutation fuzzing that runs with the ordinary tests: a bounded number of random mutations of a corpus.
 //!
-//! `tests/fuzz/corpus/policy` holds one document a file; what once broke the parser belongs there.
+//! `tests/fuzz/corpus/policy` holds one document per file. Add any input that has broken the parser.
+//!
 //! `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::hash::{BuildHasher, RandomState};

@@ -4,8 +4,8 @@
 //! names its [`Parent`]s, and is valid only while [`State::is_unrevoked`] holds for all of them.
 //!
 //! Every match in this module is exhaustive, so a new kind does not compile until it says how it is revoked, and what
-//! a restore and a downgrade do with it. `tests/it/security/credential_revocation/mod.rs` generates its cases from [`CredentialKind::ALL`]
-//! and [`Revocation::ALL`], and checks a running cluster against [`Revocation::revokes`].
+//! a restore and a downgrade do with it. `tests/it/security/credential_revocation/mod.rs` generates its cases from
+//! [`CredentialKind::ALL`] and [`Revocation::ALL`], and checks a running cluster against [`Revocation::revokes`].
 //!
 //! # Credentials that outlive their parent
 //! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that it was requested

@@ -1,5 +1,6 @@
-//! Random command sequences. `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the
-//! `CONCLAVE_TEST_SEED` that reproduces it.
+//! Randomized tests over sequences of commands.
+//!
+//! `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};

@@ -1,5 +1,6 @@
-//! Random histories of keys and aliases against a model that is too simple to be wrong. `CONCLAVE_TEST_SCALE`
-//! multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
+//! Model-based randomized tests of keys and aliases.
+//!
+//! `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};

@@ -1,6 +1,7 @@
-//! Random histories of secrets in several regions, each under a key of its own, against a model that is too simple to
-//! be wrong: which key opens which version where. `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure
-//! prints the `CONCLAVE_TEST_SEED` that reproduces it.
+//! Model-based randomized tests of secrets replicated to several regions, each with its own key. The model tracks which
+//! key decrypts which version in which region.
+//!
+//! `CONCLAVE_TEST_SCALE` multiplies the number of cases. A failure prints the `CONCLAVE_TEST_SEED` that reproduces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
