@@ -23,7 +23,7 @@ const PYTHON_TESTS: &[&str] = &[
     "clients::interop::",
     "clients::console::",
     "aws::iam::boto3_",
-    "aws::iam::the_aws_cli_",
+    "aws::iam::aws_cli_",
     "aws::kms::boto3_",
     "clients::kms_tools::",
     "clients::kubernetes::",
@@ -35,8 +35,8 @@ const PYTHON_TESTS: &[&str] = &[
     "rotation::applications::",
     "aws::sts::",
     "aws::sdk_coverage::boto3_",
-    "aws::sdk_coverage::the_aws_cli_",
-    "aws::sdk_coverage::awss_caching_library_",
+    "aws::sdk_coverage::aws_cli_",
+    "aws::sdk_coverage::caching_library_",
 ];
 const JAVASCRIPT_TESTS: &[&str] = &[
     "aws::cloudwatch::clients_",
@@ -73,10 +73,10 @@ const MONGODB_TESTS: &[&str] = &["clients::kms_tools::mongodb_", "rotation::rota
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
 const STORE_TESTS: &[&str] = &[
-    "audit::restore::trail_is_restored_from_a_bucket_",
+    "audit::restore::trail_restores_from_bucket_",
     "operations::backup::stores_",
-    "operations::backup::versioned_bucket_",
-    "operations::restore::restore_accepts_one_object_",
+    "operations::backup::proxied_versioned_bucket_",
+    "operations::restore::restore_from_object_",
 ];
 const RSYSLOG_TESTS: &[&str] = &["audit::sinks::rsyslog_"];
 const PROMETHEUS_TESTS: &[&str] = &["operations::prometheus::"];
@@ -88,18 +88,18 @@ const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::"];
 const DEBIAN_TESTS: &[&str] = &["operations::package::"];
 /// The tests that trace system calls.
 const STRACE_TESTS: &[&str] =
-    &["audit::completeness::the_record_", "operations::health::hanging_disk_", "faults::fsync::"];
+    &["audit::completeness::record_is_synced_", "operations::health::hanging_disk_", "faults::fsync::"];
 const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
 /// The tests that shift clocks.
-const FAKETIME_TESTS: &[&str] = &["operations::certificates::a_cluster_that_was_off_"];
+const FAKETIME_TESTS: &[&str] = &["operations::certificates::offline_cluster_"];
 /// The tests that run documentation examples that use jq.
 const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
 /// The tests that need the binary of the previous release.
-const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::the_previous_release_"];
+const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::previous_release_"];
 /// The environment variable that points to the binary of the previous release.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
 /// The tests that mount a tmpfs.
-const MOUNT_TESTS: &[&str] = &["audit::completeness::a_node_without_space_", "faults::disk_full::"];
+const MOUNT_TESTS: &[&str] = &["audit::completeness::full_audit_disk_", "faults::disk_full::"];
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct TestArgs {

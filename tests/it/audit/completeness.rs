@@ -305,7 +305,7 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_space_for_records_rejects_reads() {
+async fn full_audit_disk_rejects_reads() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
@@ -326,7 +326,7 @@ async fn a_node_without_space_for_records_rejects_reads() {
     let mut client = cluster.secrets(victim).unwrap();
     let rejected = client.get_secret_value(requests::secret_value(SECRET, None)).await.unwrap_err();
     assert_eq!(rejected.code(), Code::Unavailable);
-    assert!(rejected.message().contains("the disk of its audit trail is full"), "{rejected}");
+    assert!(rejected.message().contains("its audit trail disk is full"), "{rejected}");
     cluster.secrets(leader).unwrap().get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
     // The victim was the leader, so another node takes over.
     cluster.leader(Some(victim)).await.unwrap();
@@ -347,7 +347,7 @@ async fn a_node_without_space_for_records_rejects_reads() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_record_is_synced_before_the_response() {
+async fn record_is_synced_before_response() {
     // Use a single node, so that it writes no audit records for peers.
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.nodes().unwrap().remove(0);

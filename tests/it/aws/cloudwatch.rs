@@ -151,7 +151,7 @@ fn clients_drive_metrics_alarms_topics_and_logs() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_commands_in_the_manual_deliver_notifications() {
+fn documented_commands_deliver_notifications() {
     let receivers = Receivers::start();
     let cluster = receivers.cluster(1);
     let recipe = commands_under("Alarm on audit events")

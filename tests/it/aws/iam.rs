@@ -24,7 +24,7 @@ fn aws_error(cli: &AwsCli, arguments: &[&str]) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_aws_cli_manages_users_and_policies() {
+fn aws_cli_manages_users_and_policies() {
     let cluster = Cluster::start(3).unwrap();
     let secret = ["secretsmanager", "create-secret", "--name", "billing", "--secret-string", "hunter2"];
     let cli = AwsCli::start(&cluster).unwrap();

@@ -256,7 +256,10 @@ fn login(cluster: &Cluster, account: &str) {
 
     conclave(&["iam", "revoke-sessions", "--role-name", "app"]).success().unwrap();
     let revoked = as_ann(&["secret", "get", "db"]);
-    assert!(revoked.code == Some(1) && revoked.stderr.contains("`conclave login` begins another"), "{revoked:?}");
+    assert!(
+        revoked.code == Some(1) && revoked.stderr.contains("run `conclave login` to start a new one"),
+        "{revoked:?}"
+    );
     as_ann(&["logout"]).success().unwrap();
     assert_eq!(who(&["whoami"]), format!("arn:aws:iam::{account}:user/ann\n"));
 }

@@ -81,10 +81,10 @@ fn errors_have_suggestions_and_distinct_codes() {
     assert_eq!(run(&["secret", "get", "prod/db", "--field", "password"]).stdout, "hunter2");
     assert_eq!(run(&["secret", "get", "--secret-id", "prod/db", "--field", "port"]).stdout, "5432");
     let other = run(&["secret", "get", "prod/db", "--field", "pasword"]);
-    assert!(other.code == REFUSED && other.stderr.contains("it has password, port"), "{other:?}");
+    assert!(other.code == REFUSED && other.stderr.contains("available fields: password, port"), "{other:?}");
 
     let missing = run(&["secret", "get", "prod/bd"]);
-    assert!(missing.code == NOT_FOUND && missing.stderr.contains("near it: prod/db"), "{missing:?}");
+    assert!(missing.code == NOT_FOUND && missing.stderr.contains("similar names: prod/db"), "{missing:?}");
     let missing = run(&["secret", "get", "prod/bd", "--output", "json"]);
     let error: Value = serde_json::from_str(&missing.stderr).unwrap();
     assert_eq!(error["Error"]["Code"], "ResourceNotFoundException");

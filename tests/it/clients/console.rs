@@ -182,7 +182,7 @@ fn versions_list_diff_and_roll_back() {
     cluster.aws(&rotate.split(' ').collect::<Vec<_>>()).unwrap().run().unwrap().success().unwrap();
     let rejected = run("secret rollback prod/db --to 2");
     assert!(
-        rejected.stderr.contains("prod/db is rotated, and the database has the password of version 1"),
+        rejected.stderr.contains("prod/db has rotation enabled, and the database uses the password from version 1"),
         "{}",
         rejected.stderr
     );

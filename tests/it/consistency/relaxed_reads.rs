@@ -32,10 +32,10 @@ async fn relaxed_reads_are_opt_in() {
         let status = over_grpc(&cluster, ids[0], consistency).await.unwrap_err();
         let rejected = as_rejection(&status).unwrap();
         assert_eq!(rejected.code, "InvalidRequestException");
-        assert!(rejected.message.contains("switched off"), "{}", rejected.message);
+        assert!(rejected.message.contains("reads are disabled"), "{}", rejected.message);
         let answer = over_aws(&cluster.signed(ids[0]).unwrap(), consistency).await;
         assert_eq!((answer.status, answer.error_code().as_str()), (StatusCode::BAD_REQUEST, "InvalidRequestException"));
-        assert!(answer.body.contains("switched off"), "{}", answer.body);
+        assert!(answer.body.contains("reads are disabled"), "{}", answer.body);
     }
     for id in &ids {
         cluster.kill_9(&[*id]).unwrap();

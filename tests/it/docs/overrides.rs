@@ -202,7 +202,7 @@ pub(super) const GUIDE: &[Page] = &[
             // The nodes report their certificates within seconds.
             (
                 "conclave cluster certificates",
-                "until [ $(conclave cluster certificates | grep -c 'renews itself') = 6 ]; do sleep 0.2; done",
+                "until [ $(conclave cluster certificates | grep -c 'renews automatically') = 6 ]; do sleep 0.2; done",
             ),
             (
                 "conclave cluster authority rotate server --drop",

@@ -139,7 +139,7 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     cluster.restart(&[3]);
     cluster.until_sealed(&[3]);
     let reason = cluster.seal_statuses()[&3]["why"].as_str().unwrap().to_owned();
-    assert!(reason.contains(&provider_id()) && reason.contains("holds a PIN that the token refused"), "{reason}");
+    assert!(reason.contains(&provider_id()) && reason.contains("contains a PIN that the token rejected"), "{reason}");
     // The marker is rewritten on each rejection, so an unchanged inode shows that the PIN was not retried.
     let note = cluster.node_dir(3).join("data/refused-pin");
     let inode = || fs::metadata(&note).unwrap().ino();
@@ -153,7 +153,7 @@ fn token_auto_unseals_without_retrying_bad_pin() {
     cluster.until_sealed(&[3]);
     // A manual unseal does not retry it either.
     let by_hand = cluster.at(&[3], ["operator", "unseal"]).run().unwrap();
-    assert!(by_hand.stdout.contains("holds a PIN that the token refused"), "{by_hand:?}");
+    assert!(by_hand.stdout.contains("contains a PIN that the token rejected"), "{by_hand:?}");
     assert_eq!(inode(), first);
     assert!(!fs::read_to_string(&note).unwrap().contains("000000"));
 
@@ -189,7 +189,7 @@ async fn missing_token_falls_back_to_second_provider() {
     cluster.conclave(["secret", "create", "seal/two"]).stdin("two").run().unwrap().success().unwrap();
     let reports = operator(&cluster, &["provider", "verify"]);
     let report = &reports["providers"][1];
-    assert!(report["opens"] == false && report["error"].as_str().unwrap().contains("is not there"), "{reports}");
+    assert!(report["opens"] == false && report["error"].as_str().unwrap().contains("was not found"), "{reports}");
     operator(&cluster, &["rotate-barrier"]);
 
     // With both providers unavailable, the missing token is reported. The keyfile unseals the nodes once it is back.
@@ -200,7 +200,7 @@ async fn missing_token_falls_back_to_second_provider() {
     until_sealed(&cluster, &ids);
     let told = seal_reason(&cluster, 2);
     assert!(told.contains(&format!("pkcs11 provider {} failed", provider_id())), "{told}");
-    assert!(told.contains("token conclave is not there") && told.contains("root.keyfile"), "{told}");
+    assert!(told.contains("token conclave was not found") && told.contains("root.keyfile"), "{told}");
     for id in &ids {
         restore_keyfile(&cluster, *id);
     }

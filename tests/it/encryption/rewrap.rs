@@ -86,13 +86,13 @@ async fn read(client: SignedClient, count: usize, stop: Arc<AtomicBool>, reads: 
 /// Parses a node's log for the number of rewrapped versions at each progress report, and whether the rewrap completed.
 fn logged_progress(log: &Path) -> Result<(Vec<usize>, bool)> {
     let log = fs::read_to_string(log)?;
-    let line = Regex::new(r"(wrapping the data keys of a key anew|the data keys of a key are wrapped anew).*")?;
+    let line = Regex::new(r"rewrapping data keys")?;
     let rewrapped = Regex::new(r#"rewrapped[^0-9a-z]+(\d+)"#)?;
     let (mut counts, mut is_over) = (Vec::new(), false);
     for line in log.lines().filter(|text| line.is_match(text)) {
         let count = rewrapped.captures(line).with_context(|| format!("without a count: {line}"))?;
         counts.push(count[1].parse()?);
-        is_over |= line.contains("are wrapped anew");
+        is_over |= line.contains("finished rewrapping");
     }
     Ok((counts, is_over))
 }

@@ -81,7 +81,7 @@ async fn compaction_erases_old_ciphertext() {
     cluster.kill_9(&[silent]).unwrap();
     let status = shred_status(&cluster, &key, &["--compact"]);
     let told = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == silent).unwrap();
-    assert!(told["gone"].is_null() && told["unknown"].as_str().unwrap().contains("does not answer"), "{told}");
+    assert!(told["gone"].is_null() && told["unknown"].as_str().unwrap().contains("is not responding"), "{told}");
     cluster.restart(silent).unwrap();
     cluster.settled().await.unwrap();
     restart(&cluster, &ids);

@@ -107,7 +107,7 @@ async fn snapshot_is_retried_until_space_is_freed() {
     let node = cluster.node(victim).unwrap();
     let rejected = || {
         let text = fs::read_to_string(&node.log)?;
-        Ok(text.lines().find(|line| line.contains("snapshot refused")).map(str::to_owned))
+        Ok(text.lines().find(|line| line.contains("snapshot rejected")).map(str::to_owned))
     };
     let line = until("a snapshot to find no space", WAIT_TIMEOUT, rejected).unwrap();
     let names_it = line.contains(NO_SPACE) && line.contains(&node.data_dir.display().to_string());
@@ -170,7 +170,7 @@ async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
 
 /// Starts a node and waits until it logs that it is listening. It may have exited again by then.
 fn start_node(cluster: &Cluster, node: &Node) -> Result<()> {
-    let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("the node listens").count());
+    let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("node is listening").count());
     let before = starts()?;
     let _may_have_ended = cluster.restart_command(node.id).run()?;
     until(&format!("node {} to start on a full disk", node.id), WAIT_TIMEOUT, || {

@@ -11,7 +11,7 @@ use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 use crate::support::server::{Running, issue_arguments, server};
 
-const OLDER_COPY: &str = "is an older copy of what node";
+const OLDER_COPY: &str = "is an older copy of node";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -134,7 +134,7 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     cluster.restart(lags).unwrap();
     let mut put_back = Running::start(&server(&cluster, node.id, &[]), saved.path());
     // One peer reports the rollback. That is enough for the node to stop participating, but not for it to exit.
-    until("the doubt", WAIT_TIMEOUT, || Ok(put_back.log().contains("the voters are asked").then_some(()))).unwrap();
+    until("the doubt", WAIT_TIMEOUT, || Ok(put_back.log().contains("checking with the voters").then_some(()))).unwrap();
     assert!(put_back.exit_status().is_none(), "{}", put_back.log());
     cluster.restart(leader).unwrap();
     let ended = until("the older copy to end", WAIT_TIMEOUT, || Ok(put_back.exit_status())).unwrap();

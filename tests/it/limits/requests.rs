@@ -103,7 +103,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
 /// Each node has one thread, which these requests would occupy for minutes without a budget.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_most_expensive_listings_cause_no_election() {
+async fn expensive_listings_cause_no_election() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let client = cluster.signed(leader).unwrap();

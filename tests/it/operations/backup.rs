@@ -107,7 +107,7 @@ fn check_all(cluster: &Cluster, place: &Path) -> Result<usize> {
     for backup in &backups {
         let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&keyfile(cluster), backup]);
         let said = check.run()?.success()?;
-        assert!(said.contains("digest right"), "{said}");
+        assert!(said.contains("digest verified"), "{said}");
     }
     Ok(backups.len())
 }
@@ -296,7 +296,7 @@ async fn proxied_versioned_bucket_lists_deleted_backups() {
     store.delete(&format!("prod/{name}")).await.unwrap();
     assert_eq!(json(&["backup", "list"])["backups"][0]["name"], name);
     let status = json(&["key", "shred-status", key["KeyMetadata"]["KeyId"].as_str().unwrap()]);
-    assert_eq!(status["backups"], "1 of the scheduled ones may have it");
+    assert_eq!(status["backups"], "1 of the scheduled backups may contain it");
 
     let before = tunnels.load(Ordering::Relaxed);
     let check = cluster.conclave(["backup", "check", &format!("{place}/{name}"), "--s3-profile", PROFILE]);

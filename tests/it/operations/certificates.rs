@@ -26,7 +26,7 @@ const RENEWALS: usize = 12;
 /// Leaders that are killed while both authorities change.
 const KILLS: usize = 2;
 /// The message that a node logs after it renews a certificate.
-const RENEWED: &str = "the node has renewed a certificate";
+const RENEWED: &str = "certificate renewed";
 /// The first account of a dev cluster.
 const ACCOUNT: &str = "123456789012";
 const NAME: &str = "certificates/read";
@@ -209,7 +209,7 @@ async fn reload_ignores_invalid_certificate_files() {
     for (told, bad) in (1..).zip([&key[..key.len() / 2], other.key.expose_secret()]) {
         put(bad);
         until("the node to name the file", WAIT_TIMEOUT, || {
-            Ok((log_of(&cluster).matches("a file cannot be used, and the old one is").count() >= told).then_some(()))
+            Ok((log_of(&cluster).matches("cannot load a changed file").count() >= told).then_some(()))
         })
         .unwrap();
         until_metrics_have(|| cluster.channel(1).unwrap(), "conclave_tls_reload_failed 1").await;
@@ -233,7 +233,7 @@ async fn reload_ignores_invalid_certificate_files() {
     fs::write(&authority, site.to_pem().0).unwrap();
     until("the certificate to be shown", WAIT_TIMEOUT, || {
         let shown = cluster.conclave(["cluster", "certificates"]).envs([("CONCLAVE_CA", &authority)]).run()?;
-        Ok(shown.success()?.contains("/nodes/1/tls/server.pem: yours to renew; read again").then_some(()))
+        Ok(shown.success()?.contains("/nodes/1/tls/server.pem: renew manually; reloaded on change").then_some(()))
     })
     .unwrap();
 }
@@ -250,7 +250,7 @@ async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_was_off_past_expiry_recovers() {
+async fn offline_cluster_recovers_after_expiry() {
     let cluster = Cluster::start(3).unwrap();
     write_secret(&cluster).await;
     wait_for_auto_renewal(&cluster).await;

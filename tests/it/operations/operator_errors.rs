@@ -34,13 +34,13 @@ fn add_node_verifies_the_peer_identity() {
 
     // First nothing listens at the address, then a different node does.
     let dead = add(&cluster, 2, &peer_addr, client);
-    assert_rejected_without_change(&cluster, &dead, &format!("node 2 does not answer at {peer_addr}"));
+    assert_rejected_without_change(&cluster, &dead, &format!("cannot reach node 2 at {peer_addr}"));
     let first = cluster.node(1).unwrap();
     let other = add(&cluster, 2, &first.peer_addr, client);
-    assert_rejected_without_change(&cluster, &other, "node 2 does not answer at");
-    assert!(other.stderr.contains("node 1 does"), "{}", other.stderr);
+    assert_rejected_without_change(&cluster, &other, "cannot reach node 2 at");
+    assert!(other.stderr.contains("that address belongs to node 1"), "{}", other.stderr);
     let client_port = add(&cluster, 2, &first.client_addr, client);
-    assert_rejected_without_change(&cluster, &client_port, "--peer-addr is the port for the other nodes");
+    assert_rejected_without_change(&cluster, &client_port, "--peer-addr must be the peer port");
 
     let _server = Server::start(&cluster, &config);
     until("node 2 to answer clients", WAIT_TIMEOUT, || {
@@ -50,16 +50,16 @@ fn add_node_verifies_the_peer_identity() {
     })
     .unwrap();
     for (port, why) in
-        [(port(&first.client_addr), "node 1 answers at --client-addr"), (peer, "no certificate for clients")]
+        [(port(&first.client_addr), "belongs to node 1, not node 2"), (peer, "does not present a server certificate")]
     {
         assert_rejected_without_change(&cluster, &add(&cluster, 2, &peer_addr, port), why);
     }
     let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
     let alone = cluster.conclave(["cluster", "status"]).envs(endpoint).run().unwrap();
-    assert!(alone.code == REFUSED && alone.stderr.contains("node 2 is in no cluster yet"), "{alone:?}");
+    assert!(alone.code == REFUSED && alone.stderr.contains("node 2 is not in a cluster yet"), "{alone:?}");
     // Removing an ID that was never added says so.
     let removed = cluster.conclave(["cluster", "remove-node", "8"]).run().unwrap().success().unwrap();
-    assert!(removed.starts_with("node 8 was no member; its id can no longer be used\n"), "{removed}");
+    assert!(removed.starts_with("node 8 was not a member; its ID can no longer be used\n"), "{removed}");
 
     for _ in 0..2 {
         until("node 2 to be added", WAIT_TIMEOUT, || {
@@ -87,7 +87,7 @@ fn node_id_is_issued_only_once() {
     };
     let (again, out) = run("again", &[]);
     assert_eq!(again.code, USAGE, "{again:?}");
-    assert!(again.stderr.contains("given already") && again.stderr.contains("--reissue"), "{}", again.stderr);
+    assert!(again.stderr.contains("has already been issued") && again.stderr.contains("--reissue"), "{}", again.stderr);
     assert!(!out.exists());
     let (reissued, out) = run("reissued", &["--reissue", "--install-dir", "/etc/conclave", "--output", "json"]);
     assert_eq!(reissued.json().unwrap()["tls"], out.join("tls").display().to_string());
@@ -201,7 +201,7 @@ fn unseal_shares_are_never_echoed() {
     given_up.wait_for_text("Share 1");
     given_up.interrupt();
     assert_eq!(given_up.wait_for_exit().0, Some(130));
-    given_up.wait_for_text("Both are good");
+    given_up.wait_for_text("Both sets are valid");
 
     let unseal = || {
         // Retry, because a node that was just unsealed may not be serving yet.
@@ -246,7 +246,7 @@ fn sealing_the_cluster_requires_confirmation() {
     assert_eq!(asked.wait_for_exit().0, REFUSED);
     assert_eq!(seal::seal_statuses(&cluster)[&1]["sealed"], false);
     let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
-    asked.wait_for_text("Type `seal` to go on");
+    asked.wait_for_text("Type `seal` to continue");
     asked.type_text("seal\n");
     assert_eq!(asked.wait_for_exit().0, OK, "{}", asked.screen());
     seal::until_sealed(&cluster, &[1]);
@@ -343,7 +343,7 @@ fn dev_reports_exit_of_restarted_node() {
     let deaths = |count: usize| {
         until(&format!("{count} reports"), WAIT_TIMEOUT, || {
             let log = fs::read_to_string(cluster.dir().join("dev.log"))?;
-            Ok((log.matches("node 2 has ended").count() == count).then_some(()))
+            Ok((log.matches("node 2 has exited").count() == count).then_some(()))
         })
         .unwrap();
     };
@@ -455,7 +455,7 @@ fn commands_report_a_missing_quorum() {
         Ok(Some(cluster.conclave(["cluster", "status"]).run()?).filter(|status| status.code == REFUSED))
     })
     .unwrap();
-    assert!(status.stdout.contains("no answer"), "{status:?}");
+    assert!(status.stdout.contains("no reply"), "{status:?}");
     let backup = cluster.conclave(["backup", "create", "--to"]).args([backups.path()]).run().unwrap();
     for failed in [status, backup] {
         assert!(failed.code == REFUSED && failed.stderr.contains("quorum"), "{failed:?}");

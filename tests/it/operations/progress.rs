@@ -14,7 +14,7 @@ fn backup_progress_requires_a_terminal() {
     let (place, keyfile) = (TempDir::new().unwrap(), Restored::new(&cluster).keyfile());
     let file = backup(&cluster, place.path());
     for (command, phase) in [
-        (cluster.conclave(["backup", "create", "--to"]).args([place.path()]), "reading it back: "),
+        (cluster.conclave(["backup", "create", "--to"]).args([place.path()]), "verifying the backup: "),
         (cluster.conclave(["backup", "check"]).args([&file]), "checking the backup: "),
         (cluster.conclave(["restore", "--check", "--keyfile"]).args([&keyfile, &file]), "reading backups: "),
     ] {

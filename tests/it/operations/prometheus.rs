@@ -61,7 +61,7 @@ async fn prometheus_queries_work_and_detect_node_loss() {
     make_requests(&cluster).await;
 
     let dashboard: Value = serde_json::from_str(&file("dashboard.json")).unwrap();
-    for title in ["Nodes that serve", "Sealed nodes", "Age of the last backup", "Next certificate ends in"] {
+    for title in ["Nodes with quorum", "Sealed nodes", "Last backup age", "Next certificate expiry"] {
         let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == title).unwrap();
         assert_eq!(panel["fieldConfig"]["defaults"]["color"]["mode"], "thresholds", "{title}");
     }

@@ -122,7 +122,7 @@ async fn restore_keeps_credentials_revoked() {
     rejects_unreadable_backups(&node, &first, place.path());
     killed_restores_leave_no_node(&node, &first);
     let told = node.restore(&first, &node.keyfile()).run().unwrap().success().unwrap();
-    assert!(told.contains("they stay ended") && told.contains("To revoke all: --revoke-credentials"), "{told}");
+    assert!(told.contains("they stay revoked") && told.contains("To revoke all: --revoke-credentials"), "{told}");
     node.start();
 
     assert_eq!(get(&node, NAME), "one");
@@ -160,7 +160,7 @@ fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, place: &Path) 
     fs::write(&cut, &whole[..whole.len() / 2]).unwrap();
     let right = place.join("right.keyfile");
     fs::copy(node.keyfile(), &right).unwrap();
-    for (file, keyfile, why) in [(backup, &wrong, "does not open this backup"), (&*cut, &right, "cut short")] {
+    for (file, keyfile, why) in [(backup, &wrong, "cannot decrypt this backup"), (&*cut, &right, "is truncated")] {
         let rejected = node.restore(file, keyfile).run().unwrap();
         assert!(rejected.code == Some(1) && rejected.stderr.contains(why), "{rejected:?}");
         assert!(node.directories().iter().all(|directory| !directory.exists()));
@@ -197,7 +197,10 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
         for mut old in cluster.ids().unwrap().into_iter().map(start).collect::<Vec<_>>() {
             let ended = until("the end of an old node", WAIT_TIMEOUT, || Ok(old.exit_status())).unwrap();
             let log = old.log();
-            assert!(!ended.success() && log.contains("the cluster went on without this node (epoch 2"), "{log}");
+            assert!(
+                !ended.success() && log.contains("the cluster was restored from a backup without this node (epoch 2"),
+                "{log}"
+            );
         }
     }
     let after = status(node);
@@ -207,7 +210,7 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_increment_restores_later_writes() {
+async fn incremental_backup_restores_later_writes() {
     let mut cluster = Cluster::start(1).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
@@ -240,12 +243,12 @@ async fn an_increment_restores_later_writes() {
     let mut node = Restored::new(&cluster);
     let check = cluster.conclave(["backup", "check", "--keyfile"]).args([&node.keyfile(), &increment]);
     let said = check.run().unwrap().success().unwrap();
-    assert!(said.contains(&format!("digest right; {} secrets", LARGE + 1)), "{said}");
+    assert!(said.contains(&format!("digest verified; {} secrets", LARGE + 1)), "{said}");
     let aside = place.path().join("aside/full");
     fs::create_dir(place.path().join("aside")).unwrap();
     fs::rename(&full, &aside).unwrap();
     for rejected in [check.run().unwrap(), node.restore(place.path(), &node.keyfile()).run().unwrap()] {
-        let needs = format!("needs {} beside it", full.file_name().unwrap().display());
+        let needs = format!("requires {} in the same destination", full.file_name().unwrap().display());
         assert!(rejected.code == Some(1) && rejected.stderr.contains(&needs), "{rejected:?}");
     }
     fs::rename(&aside, place.path().join("renamed")).unwrap();
@@ -284,11 +287,11 @@ async fn clone_and_recover_leave_the_cluster_intact() {
     let mut clone = Restored::new(&cluster);
     for options in [&[][..], &["--check"]] {
         let beside = clone.restore(&file, &clone.keyfile()).args(options).run().unwrap();
-        assert!(beside.code == Some(1) && beside.stderr.contains("still serves"), "{beside:?}");
+        assert!(beside.code == Some(1) && beside.stderr.contains("is still serving"), "{beside:?}");
     }
     let check = cluster.conclave(["restore", "--check", "--keyfile"]).args([&clone.keyfile(), &file]);
     let checked = check.run().unwrap().success().unwrap();
-    assert!(checked.contains("blocked") && checked.contains("still serves"), "{checked}");
+    assert!(checked.contains("blocked") && checked.contains("is still serving"), "{checked}");
     let rehearsed = clone.restore(&file, &clone.keyfile()).args(["--rehearse"]).run().unwrap().success().unwrap();
     assert!(rehearsed.contains("one was read") && !clone.directories()[0].exists(), "{rehearsed}");
     clone.restore(&file, &clone.keyfile()).args(["--as-new-cluster"]).run().unwrap().success().unwrap();
@@ -314,7 +317,7 @@ async fn new_provider_triggers_a_decryptable_backup() {
     fs::write(place.path().join("emptied.backup"), "").unwrap();
     let add = cluster.conclave(["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2"]);
     let output = add.run().unwrap().success().unwrap();
-    assert!(output.contains("1 scheduled backups open only with keyfile"), "{output}");
+    assert!(output.contains("1 scheduled backups decrypt only with keyfile"), "{output}");
     let shown = until("a backup with the shares", WAIT_TIMEOUT, || {
         Ok(Some(show()?).filter(|shown| shown["kept"][1]["opens_with"].to_string().contains("shares")))
     })
@@ -346,5 +349,5 @@ async fn restore_from_object_finds_newer_backups() {
     let checked = check(&format!("{prefix}/{}", older["name"].as_str().unwrap())).json().unwrap();
     assert!(checked["index"] == older["log_index"] && checked["ended_since"].is_object(), "{checked}");
     let missing = check(&format!("{prefix}/missing"));
-    assert!(missing.code == Some(1) && missing.stderr.contains("has no backup"), "{missing:?}");
+    assert!(missing.code == Some(1) && missing.stderr.contains("contains no backups"), "{missing:?}");
 }

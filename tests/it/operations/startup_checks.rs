@@ -107,7 +107,11 @@ fn stale_keyring_is_reported_and_replaceable() {
     let data = cluster.node_dir(2).join("data");
     let (log, aside) = (data.join("log"), cluster.path().join("log-of-2"));
     fs::rename(&log, &aside).unwrap();
-    assert_start_fails(&cluster, 2, &["node 2 has had data in", "its log is gone", "conclave server --rejoin"]);
+    assert_start_fails(
+        &cluster,
+        2,
+        &["node 2 previously stored data in", "its log is missing", "conclave server --rejoin"],
+    );
     fs::rename(&aside, &log).unwrap();
     let file = cluster.node_dir(2).join("conclave.toml");
     let text = fs::read_to_string(&file).unwrap();
@@ -145,7 +149,7 @@ fn startup_checks_file_ownership() {
         return;
     }
     chown_all(&cluster.node_dir(2), NOBODY);
-    assert_start_fails(&cluster, 2, &["this is root", "runuser -u nobody -- conclave server --config"]);
+    assert_start_fails(&cluster, 2, &["this process runs as root", "runuser -u nobody -- conclave server --config"]);
 
     fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o711)).unwrap();
     as_user(&cluster, NOBODY).success().unwrap();
@@ -173,7 +177,7 @@ fn check_detects_startup_errors() {
     let peer = text.lines().rfind(|line| line.starts_with("listen = ")).unwrap();
     let data = cluster.node_dir(2).join("data").display().to_string();
     for (changed, reason) in [
-        (format!("{text}\n[log]\nfilter = \"warning\"\n"), "there is no level warning: warn"),
+        (format!("{text}\n[log]\nfilter = \"warning\"\n"), "unknown level warning: use warn"),
         (format!("{text}\n[log]\nfilter = \"info,,==\"\n"), "[log] filter `info,,==`"),
         (format!("{text}\n[notify]\nca = \"/none\"\n"), "cannot read /none"),
         (format!("{text}\n[audit.syslog]\naddress = \"127.0.0.1:1\"\nca = \"/none\"\n"), "[audit.syslog]"),
@@ -184,7 +188,10 @@ fn check_detects_startup_errors() {
             "from",
         ),
         (text.replace(peer, client), "are the same port"),
-        (text.replace(&format!("data_dir = \"{data}\""), "data_dir = \"/none\""), "[node] data_dir /none is not there"),
+        (
+            text.replace(&format!("data_dir = \"{data}\""), "data_dir = \"/none\""),
+            "[node] data_dir /none does not exist",
+        ),
     ] {
         assert_ne!(changed, text, "{reason}");
         fs::write(&file, changed).unwrap();
@@ -212,7 +219,7 @@ async fn unjoined_node_suggests_add_node() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     cluster.start(&[1, 2]);
-    let advice = "node 2 is in no cluster yet: `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
+    let advice = "node 2 is not in a cluster yet: run `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
     let asked = cluster.at(&[2], ["cluster", "status"]).run().unwrap();
     assert!(asked.code != Some(0) && asked.stderr.contains(advice), "{asked:?}");
     until("the advice in the log", WAIT_TIMEOUT, || Ok(cluster.logged(2).contains(advice).then_some(()))).unwrap();

@@ -79,10 +79,10 @@ fn errors_never_quote_key_material() {
         for single_line in [key.replace('\n', " "), key.replace('\n', "\\n")] {
             check_with(&key_file, &single_line, secret, "line breaks are missing");
             check_with(&certificate_file, &format!("{certificate}{single_line}"), secret, "line breaks are missing");
-            check_with("conclave.toml", &single_line, secret, "invalid TOML in line 1");
+            check_with("conclave.toml", &single_line, secret, "invalid TOML on line 1");
         }
     }
     let root_key = fs::read_to_string(cluster.path().join("operator/root.keyfile")).unwrap();
     let digits = root_key.lines().last().unwrap();
-    check_with("conclave.toml", digits, digits, "invalid TOML in line 1");
+    check_with("conclave.toml", digits, digits, "invalid TOML on line 1");
 }

@@ -25,7 +25,7 @@ fn boto3_drives_the_whole_api() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_aws_cli_drives_the_whole_api() {
+fn aws_cli_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     run_scenario(&mut AwsCli::start(&cluster).unwrap());
 }
@@ -46,7 +46,7 @@ fn rust_sdk_drives_the_whole_api() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn awss_caching_library_caches_and_refreshes() {
+fn caching_library_caches_and_refreshes() {
     let cluster = Cluster::start(1).unwrap();
     let mut client = Boto3::start(&cluster).unwrap();
     let mut call = |operation, body| client.call(operation, HOME, &body).unwrap();

@@ -101,7 +101,7 @@ fn passphrase_unseals_and_can_be_replaced() {
     let list = operator(&["provider", "list"], &[]).json().unwrap();
     let old = provider_ids(&list, "passphrase").remove(0);
     assert_fails_with(&operator(&add, &[OTHER_PASSPHRASE, OTHER_PASSPHRASE]), "wrong passphrase");
-    assert_fails_with(&operator(&add, &[PASSPHRASE, "too short"]), "12 bytes or more");
+    assert_fails_with(&operator(&add, &[PASSPHRASE, "too short"]), "must be at least 12 bytes long");
     let added = operator(&add, &[PASSPHRASE, OTHER_PASSPHRASE]).json().unwrap();
     assert_eq!(provider_ids(&added, "passphrase").len(), 2, "{added}");
 
@@ -121,7 +121,7 @@ fn passphrase_unseals_and_can_be_replaced() {
     let remove = ["provider", "remove", &old, "--with-passphrase"];
     assert_fails_with(
         &operator(&remove, &[PASSPHRASE]),
-        "no provider that would be left was shown to open the root key",
+        "none of the remaining providers was verified to unwrap the root key",
     );
     operator(&remove, &[OTHER_PASSPHRASE]).success().unwrap();
     let left = operator(&["provider", "list"], &[]).json().unwrap();
@@ -176,15 +176,15 @@ fn shares_unseal_and_bad_ones_are_identified() {
     let give = |shares: &[&str]| cluster.unseal("--with-shares", &(shares.join("\n") + "\n"));
 
     assert_fails_with(&give(&[&mistyped(&shares[0])]), "the share is mistyped");
-    assert_fails_with(&give(&[&forged(&shares[2])]), "share 3 is not the one that was dealt");
+    assert_fails_with(&give(&[&forged(&shares[2])]), "share 3 does not match the share that was issued");
     let (_, outsider) = ManualCluster::init(&arguments, "");
-    assert_fails_with(&give(&[&texts(&outsider["shares"])[3]]), "and the keyring has no such set");
+    assert_fails_with(&give(&[&texts(&outsider["shares"])[3]]), "which is not in the keyring");
     // None of the bad shares displaced or consumed a valid one.
     let two = give(&[&shares[2], &shares[0]]);
-    assert_fails_with(&two, "2 of 3 shares given");
+    assert_fails_with(&two, "2 of 3 shares entered");
     cluster.until_sealed(&ids);
-    assert_fails_with(&give(&[&forged(&shares[4])]), "share 5 is not the one that was dealt");
-    assert_fails_with(&give(&[&shares[0]]), "share 1 was given already");
+    assert_fails_with(&give(&[&forged(&shares[4])]), "share 5 does not match the share that was issued");
+    assert_fails_with(&give(&[&shares[0]]), "share 1 has already been submitted");
     give(&[&shares[4]]).success().unwrap();
     assert_serves(&cluster);
 
@@ -193,10 +193,13 @@ fn shares_unseal_and_bad_ones_are_identified() {
         let line = ["operator", "provider", "verify", "--with-shares"];
         cluster.conclave(line).stdin(shares.join("\n") + "\n").run().unwrap()
     };
-    assert_fails_with(&verify(&[&shares[0], &shares[1]]), "2 shares are given, and 3 are needed");
+    assert_fails_with(&verify(&[&shares[0], &shares[1]]), "not enough shares: 2 provided, 3 required");
     assert_fails_with(&verify(&[&shares[0], &mistyped(&shares[1]), &shares[2]]), "share 2: it is mistyped");
     let forged = forged(&shares[1]);
-    assert_fails_with(&verify(&[&shares[0], &forged, &shares[2], &shares[3]]), "share 2 is not the one that was dealt");
+    assert_fails_with(
+        &verify(&[&shares[0], &forged, &shares[2], &shares[3]]),
+        "share 2 does not match the share that was issued",
+    );
     verify(&[&shares[4], &shares[1], &shares[2]]).success().unwrap();
 }
 
@@ -246,7 +249,7 @@ fn confirmed_shares_replace_a_passphrase() {
 
     // After an interrupted rekey, both the passphrase and the new shares are valid.
     let (given_up, first) = rekey(&cluster, "--with-passphrase", PASSPHRASE, 0..2);
-    assert_fails_with(&given_up, "the new shares were not typed in");
+    assert_fails_with(&given_up, "the new shares were not confirmed");
     let verify = |with: &str, lines: &str| {
         let line = ["operator", "provider", "verify", with, "--output", "json"];
         cluster.conclave(line).stdin(lines).run().unwrap().json().unwrap()
@@ -287,7 +290,7 @@ async fn live_cluster_migrates_between_providers() {
     // keyfile -> passphrase
     let add = [&["provider", "add", "passphrase"][..], &MEMORY].concat();
     operator(&add, &[PASSPHRASE]).success().unwrap();
-    assert_fails_with(&operator(&["provider", "remove", &keyfile], &[]), "Give `--with-passphrase`");
+    assert_fails_with(&operator(&["provider", "remove", &keyfile], &[]), "Pass `--with-passphrase`");
     let mistyped = operator(&["provider", "remove", &keyfile, "--with-passphrase"], &[OTHER_PASSPHRASE]);
     assert_fails_with(&mistyped, "wrong passphrase");
     operator(&["provider", "remove", &keyfile, "--with-passphrase"], &[PASSPHRASE]).success().unwrap();
@@ -295,7 +298,10 @@ async fn live_cluster_migrates_between_providers() {
     until_sealed(&cluster, &ids);
     let seal = seal_statuses(&cluster).remove(&2).unwrap();
     assert!(
-        seal["why"].as_str().unwrap().contains("waits for a passphrase: `conclave operator unseal --with-passphrase`"),
+        seal["why"]
+            .as_str()
+            .unwrap()
+            .contains("waiting for a passphrase: run `conclave operator unseal --with-passphrase`"),
         "{seal}"
     );
     operator(&["unseal", "--with-passphrase"], &[PASSPHRASE]).success().unwrap();
@@ -303,7 +309,7 @@ async fn live_cluster_migrates_between_providers() {
         assert_readable(&cluster, *id).await;
     }
 
-    assert_fails_with(&operator(&["rotate-barrier"], &[]), "Give `--with-passphrase`");
+    assert_fails_with(&operator(&["rotate-barrier"], &[]), "Pass `--with-passphrase`");
 
     // passphrase -> shares
     let add = ["provider", "add", "shamir", "--shares", "3", "--threshold", "2", "--with-passphrase"];

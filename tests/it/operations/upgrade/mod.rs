@@ -190,7 +190,8 @@ async fn upgrade_and_roll_back(level: u32) {
     }
     let status = new.upgrade(&cluster, "status").success().unwrap();
     assert!(
-        status.starts_with(&format!("level {level}. ")) && status.ends_with(&format!(". Next: node {last}\n")),
+        status.starts_with(&format!("cluster version: level {level}. "))
+            && status.ends_with(&format!(". Next: node {last}\n")),
         "{status}"
     );
     let refused = |reason: &str| {
@@ -199,7 +200,7 @@ async fn upgrade_and_roll_back(level: u32) {
     };
     refused(&format!("node {last} runs conclave "));
     stop(&cluster, last);
-    refused(&format!("node {last} does not answer"));
+    refused(&format!("node {last} is not responding"));
     new.start(&cluster, last);
     cluster.settled().await.unwrap();
 
@@ -224,7 +225,7 @@ async fn upgrade_and_roll_back(level: u32) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_previous_release_upgrades_and_rolls_back() {
+async fn previous_release_upgrades_and_rolls_back() {
     let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());
     let provision = Provision::from_environment().unwrap();
     let old = Release { binary: &previous, settings: &[] };
