@@ -217,17 +217,17 @@ pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
     if error.is::<Different>() {
         return ExitCode::from(3);
     }
-    let told = ErrorReport::of(error);
+    let details = ErrorReport::of(error);
     // Server messages can quote text from other users, so escape them. Local messages may span several lines.
-    let message = if told.refusal.is_some() { stdio::escape(&told.text) } else { told.text.clone() };
-    let text = match (output, &told.hint) {
-        (Output::Json, _) => told.json().to_string(),
+    let message = if details.refusal.is_some() { stdio::escape(&details.text) } else { details.text.clone() };
+    let text = match (output, &details.hint) {
+        (Output::Json, _) => details.json().to_string(),
         (_, Some(hint)) => format!("error: {message}\nhint: {hint}"),
         (_, None) => format!("error: {message}"),
     };
     // A closed stderr must not change the exit code.
     let _closed = stdio::write_document(&mut stdio::stderr(), &text);
-    ExitCode::from(told.status())
+    ExitCode::from(details.status())
 }
 
 #[cfg(test)]
@@ -299,14 +299,14 @@ mod tests {
     #[test]
     fn json_error_includes_all_fields() {
         let error = with_hint(refused(ErrorCode::ResourceNotFound), "look elsewhere".to_owned());
-        let told = ErrorReport::of(&error);
-        assert_eq!(told.text, "ResourceNotFoundException: No. (request r-1)");
+        let details = ErrorReport::of(&error);
+        assert_eq!(details.text, "ResourceNotFoundException: No. (request r-1)");
         let expected = json!({ "Error": {
             "Code": "ResourceNotFoundException",
             "Message": "No.",
             "Hint": "look elsewhere",
             "RequestId": "r-1",
         }});
-        assert_eq!(told.json(), expected);
+        assert_eq!(details.json(), expected);
     }
 }

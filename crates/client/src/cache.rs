@@ -81,8 +81,8 @@ impl Cached {
     /// Waits until the value has changed since the previous call, or since this handle was created. This method is
     /// cancel safe.
     pub async fn changed(&self) {
-        let told = self.kept.wait_for_change(self.seen.load(Ordering::Relaxed)).await;
-        self.seen.store(told, Ordering::Relaxed);
+        let latest = self.kept.wait_for_change(self.seen.load(Ordering::Relaxed)).await;
+        self.seen.store(latest, Ordering::Relaxed);
     }
 
     /// Fetches the value now, for example after a database has rejected the password. Concurrent callers share one

@@ -32,7 +32,7 @@ pub trait Listing: Send + 'static {
     fn go_on(message: &mut Self::Message, marker: String);
 
     #[doc(hidden)]
-    fn page(answer: <Self::Message as Method>::Response) -> Paged<Self::Entry>;
+    fn page(reply: <Self::Message as Method>::Response) -> Paged<Self::Entry>;
 }
 
 /// The entries on a page, and the marker for the next page.
@@ -94,7 +94,7 @@ impl Client {
 /// Implements `Listing`, given the request type, its protobuf message and the field that holds it, the marker field,
 /// and the conversion from a response to a page.
 macro_rules! listing {
-    ($request:ty, $message:ty $(, $inner:tt)?: $marker:ident, |$answer:ident| $page:expr => $entry:ty) => {
+    ($request:ty, $message:ty $(, $inner:tt)?: $marker:ident, |$reply:ident| $page:expr => $entry:ty) => {
         impl crate::listing::Listing for $request {
             type Entry = $entry;
             type Message = $message;
@@ -107,7 +107,7 @@ macro_rules! listing {
                 message.$marker = Some(marker);
             }
 
-            fn page($answer: <$message as proto::Method>::Response) -> crate::listing::Paged<Self::Entry> {
+            fn page($reply: <$message as proto::Method>::Response) -> crate::listing::Paged<Self::Entry> {
                 $page
             }
         }
@@ -119,9 +119,9 @@ pub(crate) use listing;
 macro_rules! listings {
     ($($request:ty, $message:ty: $list:ident by $convert:expr => $entry:ty, $marker:ident, $next:ident;)+) => {$(
         crate::listing::listing! {
-            $request, $message, 0: $marker, |answer| {
-                let entries = answer.$list.into_iter().map($convert).collect::<Result<_, crate::Error>>()?;
-                Ok((entries, answer.$next))
+            $request, $message, 0: $marker, |reply| {
+                let entries = reply.$list.into_iter().map($convert).collect::<Result<_, crate::Error>>()?;
+                Ok((entries, reply.$next))
             } => $entry
         }
     )+};
@@ -131,7 +131,7 @@ pub(crate) use listings;
 /// Implements `Listing` for protobuf requests whose entries are returned unconverted.
 macro_rules! messages {
     ($marker:ident: $($package:ident $request:ident: $list:ident as $entry:ty;)+) => {$(
-        listing! { $package::v1::$request, Self: $marker, |answer| Ok((answer.$list, answer.$marker)) => $entry }
+        listing! { $package::v1::$request, Self: $marker, |reply| Ok((reply.$list, reply.$marker)) => $entry }
     )+};
 }
 
@@ -202,8 +202,8 @@ messages! {
 
 // Within each page, the secrets come first, followed by the errors.
 listing! {
-    BatchGetSecretValue, secrets::v1::BatchGetSecretValueRequest, 0: next_token, |answer| {
-        let page = batch(answer)?;
+    BatchGetSecretValue, secrets::v1::BatchGetSecretValueRequest, 0: next_token, |reply| {
+        let page = batch(reply)?;
         let entries = page.secrets.into_iter().map(Ok).chain(page.errors.into_iter().map(Err)).collect();
         Ok((entries, page.next_token))
     } => Result<Secret, UnreadSecret>

@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn proxy_status_may_leave_outcome_unknown() {
-        for (status, fate) in [
+        for (status, expected_outcome) in [
             (Status::unavailable("proxy"), TRANSIENT_INDETERMINATE),
             (Status::unknown("proxy"), TRANSIENT_INDETERMINATE),
             (Status::internal("the response cannot be decoded"), AttemptOutcome::Indeterminate { passing: false }),
@@ -185,7 +185,7 @@ mod tests {
             (Status::permission_denied("proxy"), AttemptOutcome::Refused),
             (Status::unauthenticated("the certificate has expired"), NOT_APPLIED),
         ] {
-            assert_eq!(AttemptOutcome::from_status(&status), fate, "{status:?}");
+            assert_eq!(AttemptOutcome::from_status(&status), expected_outcome, "{status:?}");
         }
     }
 }

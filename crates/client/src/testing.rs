@@ -270,7 +270,7 @@ impl TestCluster {
         let mut watcher = Watcher {
             cluster: self.clone(),
             changed: self.changed.subscribe(),
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             untold: VecDeque::new(),
             is_synced: false,
             request,
@@ -361,7 +361,7 @@ fn serve<M: Method + Default>(
 struct Watcher {
     cluster: TestCluster,
     changed: watch::Receiver<u64>,
-    told: BTreeMap<String, u64>,
+    reported: BTreeMap<String, u64>,
     untold: VecDeque<pb::WatchSecretsResponse>,
     is_synced: bool,
     request: pb::WatchSecretsRequest,
@@ -392,7 +392,7 @@ impl Watcher {
             return Err(code);
         }
         let mut events = Vec::new();
-        self.told.retain(|name, _| {
+        self.reported.retain(|name, _| {
             let is_there = state.secrets.contains_key(name);
             if !is_there {
                 events.push(Event::Gone(pb::Gone { arn: arn(name), name: name.clone() }));
@@ -400,7 +400,9 @@ impl Watcher {
             is_there
         });
         for (name, stored) in &state.secrets {
-            if watch_covers(&self.request, name) && self.told.insert(name.clone(), stored.index) != Some(stored.index) {
+            if watch_covers(&self.request, name)
+                && self.reported.insert(name.clone(), stored.index) != Some(stored.index)
+            {
                 let value_refused = stored.refusal.is_some();
                 let with_value = self.request.include_values && !value_refused;
                 let value = with_value.then(|| stored.respond(name, stored.index));

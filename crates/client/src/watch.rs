@@ -174,8 +174,8 @@ impl Stream for Watch {
     type Item = Result<WatchEvent, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let told = ready!(self.events.as_mut().poll_next(cx));
-        Poll::Ready(told.map(|(event, position)| {
+        let polled = ready!(self.events.as_mut().poll_next(cx));
+        Poll::Ready(polled.map(|(event, position)| {
             self.position = position;
             event
         }))

@@ -173,41 +173,41 @@ fn raw_fields(value: &str) -> Option<Vec<(String, &str)>> {
 mod tests {
     use super::*;
 
-    fn told(before: &str, after: &str) -> Vec<String> {
+    fn summary(before: &str, after: &str) -> Vec<String> {
         between(before, after).iter().map(|change| format!("{} {}", change.kind().0, change.place)).collect()
     }
 
     #[test]
     fn diffs_objects_by_field_text_by_line() {
-        assert_eq!(told(r#"{"z":"1","b":2,"gone":3}"#, r#"{"z":"2","b":2,"a":[]}"#), ["~ z", "+ a", "- gone"]);
-        assert_eq!(told("one\ntwo\n", "one\n2\n"), ["- line 2", "+ line 2"]);
-        assert_eq!(told(r#"{"a":1}"#, r#"{"a": 1}"#), ["- line 1", "+ line 1"]);
-        assert_eq!(told(r#"{"port":1,"pw":"a"}"#, r#"{"port":"1","pw":"b"}"#), ["~ port", "~ pw"]);
-        assert_eq!(told("same", "same"), [""; 0]);
+        assert_eq!(summary(r#"{"z":"1","b":2,"gone":3}"#, r#"{"z":"2","b":2,"a":[]}"#), ["~ z", "+ a", "- gone"]);
+        assert_eq!(summary("one\ntwo\n", "one\n2\n"), ["- line 2", "+ line 2"]);
+        assert_eq!(summary(r#"{"a":1}"#, r#"{"a": 1}"#), ["- line 1", "+ line 1"]);
+        assert_eq!(summary(r#"{"port":1,"pw":"a"}"#, r#"{"port":"1","pw":"b"}"#), ["~ port", "~ pw"]);
+        assert_eq!(summary("same", "same"), [""; 0]);
     }
 
     #[test]
     fn large_diff_collapses_to_one_change() {
         let after = format!("first\n{}last", "\n".repeat(60_000));
-        assert_eq!(told("first\nold\nlast", &after), ["~ lines 2-60001"]);
-        assert_eq!(told("first\nlast", &after), ["+ lines 2-60001"]);
-        assert_eq!(told(&after, "first\nlast"), ["- lines 2-60001"]);
+        assert_eq!(summary("first\nold\nlast", &after), ["~ lines 2-60001"]);
+        assert_eq!(summary("first\nlast", &after), ["+ lines 2-60001"]);
+        assert_eq!(summary(&after, "first\nlast"), ["- lines 2-60001"]);
         assert_eq!(between("", &after)[0].after.as_deref(), Some(&after));
     }
 
     #[test]
     fn small_edit_in_long_value_is_exact() {
         let half = "\n".repeat(MAX_LINES);
-        assert_eq!(told(&format!("{half}a\n{half}"), &format!("{half}b\n{half}")), ["- line 4097", "+ line 4097"]);
-        assert_eq!(told("a\nb\nc\nd", "b\nc\nx\nd\n"), ["- line 1", "- line 4", "+ line 3", "+ line 4"]);
-        assert_eq!(told("a\n", "a\na\n"), ["+ line 2"]);
+        assert_eq!(summary(&format!("{half}a\n{half}"), &format!("{half}b\n{half}")), ["- line 4097", "+ line 4097"]);
+        assert_eq!(summary("a\nb\nc\nd", "b\nc\nx\nd\n"), ["- line 1", "- line 4", "+ line 3", "+ line 4"]);
+        assert_eq!(summary("a\n", "a\na\n"), ["+ line 2"]);
     }
 
     #[test]
     fn oversized_object_is_diffed_as_text() {
         let object = |count| format!("{{{}}}", vec![r#""a":0"#; count].join(","));
         assert!(json_fields(&object(MAX_FIELDS)).is_some());
-        assert_eq!(told("{}", &object(MAX_FIELDS + 1)), ["- line 1", "+ line 1"]);
+        assert_eq!(summary("{}", &object(MAX_FIELDS + 1)), ["- line 1", "+ line 1"]);
     }
 
     #[test]

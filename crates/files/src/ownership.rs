@@ -89,17 +89,20 @@ mod tests {
     #[test]
     fn advice_lists_all_files_in_one_command() {
         let paths = [Path::new("/etc/conclave/tls/node.key"), Path::new("/etc/con clave/root.keyfile")];
-        let said = ownership_advice(&paths, 0, 65_534);
-        assert!(said.contains("belong to user root"), "{said}");
-        assert!(said.ends_with(": /etc/conclave/tls/node.key '/etc/con clave/root.keyfile'`, as root"), "{said}");
+        let message = ownership_advice(&paths, 0, 65_534);
+        assert!(message.contains("belong to user root"), "{message}");
+        assert!(message.ends_with(": /etc/conclave/tls/node.key '/etc/con clave/root.keyfile'`, as root"), "{message}");
         assert!(ownership_advice(&paths, 7, 7).contains("`chmod u+r /etc/conclave/tls/node.key "));
         assert!(directory_advice(Path::new("/root"), 0, 65_534).contains("put the files where"));
     }
 
     #[test]
     fn root_is_not_advised_to_chown() {
-        let said = ownership_advice(&[Path::new("/etc/conclave/root.keyfile")], 65_534, 0);
-        assert!(said.contains(&format!("runuser -u {} --", user(65_534))) && !said.contains("chown"), "{said}");
+        let message = ownership_advice(&[Path::new("/etc/conclave/root.keyfile")], 65_534, 0);
+        assert!(
+            message.contains(&format!("runuser -u {} --", user(65_534))) && !message.contains("chown"),
+            "{message}"
+        );
     }
 
     #[test]

@@ -322,28 +322,28 @@ async fn serve(
     if matches!(ended, Ok(ExitReason::Stopped)) {
         replica.resign().await;
     }
-    let patience = if matches!(ended, Ok(ExitReason::Sealed)) { SEAL_STEP_TIMEOUT } else { Duration::MAX };
-    if tokio::time::timeout(patience, stop_serving(&stop_clients, clients)).await.is_err() {
+    let step_timeout = if matches!(ended, Ok(ExitReason::Sealed)) { SEAL_STEP_TIMEOUT } else { Duration::MAX };
+    if tokio::time::timeout(step_timeout, stop_serving(&stop_clients, clients)).await.is_err() {
         tracing::warn!("sealing before all client connections have closed");
     }
     let settled = trail::settle_notes(trail.clone(), config.audit.durable);
-    if tokio::time::timeout(patience.min(AUDIT_FLUSH_TIMEOUT), settled).await.is_err() {
+    if tokio::time::timeout(step_timeout.min(AUDIT_FLUSH_TIMEOUT), settled).await.is_err() {
         tracing::warn!("stopping before the intent records held for peers were persisted");
     }
     // Acknowledged writes are already durable. Interrupting a checkpoint here is equivalent to a crash, and sealing
     // must not wait for the disk.
     RAFT_IS_STOPPED.store(true, Ordering::Relaxed);
-    if tokio::time::timeout(patience, replica.stop()).await.is_err() {
+    if tokio::time::timeout(step_timeout, replica.stop()).await.is_err() {
         tracing::warn!("sealing before the checkpoint was written");
     }
     stop_serving(&stop_peers, peers).await;
     // Requests wait for their audit records only if they change state or return a value, so others may be unflushed.
-    match tokio::time::timeout(patience.min(AUDIT_FLUSH_TIMEOUT), trail.flush().durable()).await {
+    match tokio::time::timeout(step_timeout.min(AUDIT_FLUSH_TIMEOUT), trail.flush().durable()).await {
         Ok(Ok(())) => {}
         Ok(Err(reason)) => tracing::warn!(%reason, "the last audit records were lost"),
         Err(_) => tracing::warn!("stopping before the last audit records reached the disk"),
     }
-    if tokio::time::timeout(patience.min(AUDIT_FLUSH_TIMEOUT), sinks.drain()).await.is_err() {
+    if tokio::time::timeout(step_timeout.min(AUDIT_FLUSH_TIMEOUT), sinks.drain()).await.is_err() {
         tracing::warn!(
             "an audit sink has not confirmed the last records; they will be sent again after the next start"
         );

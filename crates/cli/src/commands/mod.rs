@@ -106,8 +106,8 @@ fn connect_in(
 /// Warns once per process if an ignored environment variable points to a different cluster.
 fn warn_ignored_env(connection: &Connection) {
     static WARNED: Once = Once::new();
-    if let Some(unheeded) = &connection.details.unheeded {
-        WARNED.call_once(|| warn(unheeded));
+    if let Some(ignored_setting) = &connection.details.ignored_setting {
+        WARNED.call_once(|| warn(ignored_setting));
     }
 }
 

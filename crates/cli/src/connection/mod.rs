@@ -119,7 +119,7 @@ pub(crate) struct Details {
     /// Used when the caller has no certificate.
     pub(crate) access_key: Option<AccessKey>,
     /// Warning about an ignored setting that may point to a different cluster.
-    pub(crate) unheeded: Option<String>,
+    pub(crate) ignored_setting: Option<String>,
     /// Why settings are missing, if there is a more specific reason than that they were not provided.
     pub(crate) problem: Option<String>,
 }
@@ -151,10 +151,10 @@ impl Connection {
         let given = Self::from_options(options.clone(), environment);
         match (&given.endpoints, named) {
             (Some(_), Some(name)) if !is_by_option && environment.text(ENDPOINTS).is_some() => {
-                let unheeded = format!(
+                let ignored_setting = format!(
                     "{CLUSTER}={name} is ignored because {ENDPOINTS} is set: unset it, or pass --cluster {name}"
                 );
-                given.with(|details| details.unheeded = Some(unheeded))
+                given.with(|details| details.ignored_setting = Some(ignored_setting))
             }
             (Some(_), None) => given,
             (Some(_), Some(_)) if is_by_option => given,
@@ -163,7 +163,7 @@ impl Connection {
                 [] => given,
                 [only] => {
                     let warning = given.details.problem.map(|problem| format!("using the cluster {only}: {problem}"));
-                    Self::remembered(only, options, environment).with(|details| details.unheeded = warning)
+                    Self::remembered(only, options, environment).with(|details| details.ignored_setting = warning)
                 }
                 several => {
                     let several = several.join(", ");
@@ -251,7 +251,7 @@ impl Connection {
             Err(problem) => (None, Some(problem)),
         };
         let region = options.region.or_else(|| environment.text(REGION)).or(cluster.region);
-        let details = Details { cluster: Some(name.to_owned()), access_key, unheeded: None, problem };
+        let details = Details { cluster: Some(name.to_owned()), access_key, ignored_setting: None, problem };
         Self {
             endpoints: options.endpoints.or(Some(cluster.endpoints)),
             ca: options.ca.or(Some(cluster.ca)),
@@ -416,7 +416,7 @@ pub(crate) mod tests {
         home.remember("prod", "prod:1");
         let connection = home.connection(none());
         assert_eq!(connection.endpoints.as_deref(), Some("dev:1"));
-        assert!(connection.details.unheeded.unwrap().contains("--cluster prod"));
+        assert!(connection.details.ignored_setting.unwrap().contains("--cluster prod"));
         let connection = home.connection(prod());
         assert_eq!(connection.require_certificate().unwrap().cert, Path::new("/prod/cert"));
         let elsewhere = ConnectionOptions { endpoints: Some("prod:2".to_owned()), ..prod() };

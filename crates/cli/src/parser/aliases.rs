@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn bare_subcommand_suggests_full_command() {
-        let told = |line: &str| read(&words(line)).unwrap_err().to_string();
+        let error_text = |line: &str| read(&words(line)).unwrap_err().to_string();
         for (line, command) in [
             ("conclave get prod/db", "`conclave secret get`"),
             ("conclave list", "`conclave secret list`"),
@@ -141,9 +141,9 @@ mod tests {
             ("conclave status", "`conclave cluster status`"),
             ("conclave unseal", "`conclave operator unseal`"),
         ] {
-            assert!(told(line).contains(command), "{}", told(line));
+            assert!(error_text(line).contains(command), "{}", error_text(line));
         }
-        assert!(told("conclave secert").contains("'secret'"));
-        assert!(!told("conclave key status").contains("cluster status"));
+        assert!(error_text("conclave secert").contains("'secret'"));
+        assert!(!error_text("conclave key status").contains("cluster status"));
     }
 }

@@ -21,7 +21,7 @@ async fn until(mut holds: impl FnMut() -> bool) {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(WAIT_TIMEOUT, wait).await.expect("it does not come to that");
+    timeout(WAIT_TIMEOUT, wait).await.expect("timed out waiting for the condition");
 }
 
 #[tokio::test(start_paused = true)]

@@ -205,8 +205,11 @@ async fn random_password_is_a_secret_value() {
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
     let password = client.get_random_password(GetRandomPassword::default()).await.unwrap();
-    let said = password.expose_str().unwrap();
-    assert!(said.contains("password_length: None") && said.contains("require_each_included_type: None"), "{said}");
+    let echoed = password.expose_str().unwrap();
+    assert!(
+        echoed.contains("password_length: None") && echoed.contains("require_each_included_type: None"),
+        "{echoed}"
+    );
     let request = GetRandomPassword::default()
         .password_length(9)
         .exclude_characters("x")
@@ -217,9 +220,12 @@ async fn random_password_is_a_secret_value() {
         .include_space()
         .require_each_included_type(false);
     let password = client.get_random_password(request).await.unwrap();
-    let said = password.expose_str().unwrap();
-    assert!(said.contains("Some(9)") && said.contains(r#"Some("x")"#) && said.contains("Some(false)"), "{said}");
-    assert_eq!(said.matches("true").count(), 5, "{said}");
+    let echoed = password.expose_str().unwrap();
+    assert!(
+        echoed.contains("Some(9)") && echoed.contains(r#"Some("x")"#) && echoed.contains("Some(false)"),
+        "{echoed}"
+    );
+    assert_eq!(echoed.matches("true").count(), 5, "{echoed}");
     assert!(!format!("{password:?}").contains("Some"));
 }
 

@@ -19,7 +19,10 @@ fn readme_examples_match_this_file() {
     let examples: Vec<&str> = blocks.filter_map(|block| block.strip_prefix("rust\n")).collect();
     assert!(examples.len() > 7, "the examples were not found");
     for example in examples {
-        assert!(here.contains(strip_indentation(example).trim_end()), "this example is another one:\n{example}");
+        assert!(
+            here.contains(strip_indentation(example).trim_end()),
+            "this README example does not match the test:\n{example}"
+        );
     }
 }
 

@@ -99,10 +99,10 @@ pub(crate) struct Node {
     _tasks: JoinSet<()>,
 }
 
-/// The server side of a watch, which stays open until `tell` is dropped.
+/// The server side of a watch, which stays open until `event_sender` is dropped.
 pub(crate) struct ServedWatch {
     pub(crate) request: pb::WatchSecretsRequest,
-    pub(crate) tell: mpsc::UnboundedSender<Result<pb::WatchSecretsResponse, Status>>,
+    pub(crate) event_sender: mpsc::UnboundedSender<Result<pb::WatchSecretsResponse, Status>>,
 }
 
 #[derive(Clone)]
@@ -235,9 +235,9 @@ impl Secrets for Script {
         request: Request<pb::WatchSecretsRequest>,
     ) -> Result<Response<Self::WatchSecretsStream>, Status> {
         self.next(&request, Call::default()).await?;
-        let (tell, mut told) = mpsc::unbounded_channel();
-        self.watches.send(ServedWatch { request: request.into_inner(), tell }).unwrap();
-        Ok(Response::new(Box::pin(poll_fn(move |cx| told.poll_recv(cx)))))
+        let (event_sender, mut event_receiver) = mpsc::unbounded_channel();
+        self.watches.send(ServedWatch { request: request.into_inner(), event_sender }).unwrap();
+        Ok(Response::new(Box::pin(poll_fn(move |cx| event_receiver.poll_recv(cx)))))
     }
 
     async fn rotate_secret(

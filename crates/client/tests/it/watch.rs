@@ -10,7 +10,7 @@ use crate::server::{ARN, CREATED, Node, Reaction, ServedWatch, dead_address};
 impl ServedWatch {
     fn send_event(&self, index: u64, event: Event) {
         let message = pb::WatchSecretsResponse { index, history: b"h".to_vec(), event: Some(event) };
-        self.tell.send(Ok(message)).unwrap();
+        self.event_sender.send(Ok(message)).unwrap();
     }
 }
 
@@ -43,33 +43,33 @@ async fn watch_resumes_on_another_node() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
-    let (told, watching) = tokio::join!(version(&mut watch), async {
+    let (received, watching) = tokio::join!(version(&mut watch), async {
         let watching = first.next_watch().await;
         watching.send_event(5, changed("v-1"));
         watching
     });
-    assert_eq!((told.as_str(), &watching.request.secret_ids[..]), ("v-1", &["prod/db".to_owned()][..]));
+    assert_eq!((received.as_str(), &watching.request.secret_ids[..]), ("v-1", &["prod/db".to_owned()][..]));
     assert_eq!((watching.request.after_index, watching.request.include_values), (None, false));
     assert_eq!(*watch.position(), WatchPosition { index: 5, history: b"h".to_vec() });
 
     // The node shuts down.
     drop(watching);
-    let (told, watching) = tokio::join!(version(&mut watch), async {
+    let (received, watching) = tokio::join!(version(&mut watch), async {
         let watching = second.next_watch().await;
         watching.send_event(8, changed("v-2"));
         watching
     });
-    assert_eq!((told.as_str(), watching.request.after_index), ("v-2", Some(5)));
+    assert_eq!((received.as_str(), watching.request.after_index), ("v-2", Some(5)));
     assert_eq!(watching.request.history, b"h");
 
     // A rejection after the first message, such as an expired session, is not final. The next stream decides.
-    watching.tell.send(Err(proto::to_wire_error(&ErrorCode::ExpiredToken.into(), "r"))).unwrap();
-    let (told, _watching) = tokio::join!(version(&mut watch), async {
+    watching.event_sender.send(Err(proto::to_wire_error(&ErrorCode::ExpiredToken.into(), "r"))).unwrap();
+    let (received, _watching) = tokio::join!(version(&mut watch), async {
         let watching = first.next_watch().await;
         watching.send_event(9, changed("v-3"));
         watching
     });
-    assert_eq!(told, "v-3");
+    assert_eq!(received, "v-3");
 }
 
 #[tokio::test]
@@ -92,12 +92,12 @@ async fn nodes_without_watch_support_are_skipped() {
     let old = || Reaction::Error(ErrorCode::UnknownOperation);
     let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, []).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
-    let (told, _watching) = tokio::join!(version(&mut watch), async {
+    let (received, _watching) = tokio::join!(version(&mut watch), async {
         let watching = second.next_watch().await;
         watching.send_event(5, changed("v-1"));
         watching
     });
-    assert_eq!(told, "v-1");
+    assert_eq!(received, "v-1");
 
     let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, [old()]).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");

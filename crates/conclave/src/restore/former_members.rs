@@ -28,9 +28,9 @@ pub(super) async fn ensure_stopped(
     }
     let responses = join_all(questions).await;
     let mut silent = Vec::new();
-    for ((_, member), answer) in remains.members().zip(responses) {
+    for ((_, member), readiness) in remains.members().zip(responses) {
         let at = &member.client_address;
-        match answer {
+        match readiness {
             Some(true) => anyhow::bail!(
                 "cluster {} is still serving at {at}. Stop its nodes, or pass --as-new-cluster",
                 BackupName::short(cluster)

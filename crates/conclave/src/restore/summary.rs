@@ -229,7 +229,7 @@ mod tests {
             blockers: Vec::new(),
             now: time(9, 0, 0),
         };
-        let told = |summary: &Summary| {
+        let rendered = |summary: &Summary| {
             let mut out = Vec::new();
             summary.write(&mut out).unwrap();
             String::from_utf8(out).unwrap()
@@ -245,10 +245,10 @@ not restored  node settings: copy [oidc], [rotation], [audit], [notify], [consol
 not restored  region list: the node serves eu-central-1, us-east-1; the first is the default. Set with --region
 not restored  STS and console sessions: clients must sign in again
 ";
-        assert_eq!(told(&summary), expected);
+        assert_eq!(rendered(&summary), expected);
         summary.ended = None;
         summary.now = Timestamp::from_millis(summary.now.as_millis() + 86_400_000);
-        assert!(told(&summary).contains("not known     credentials revoked after 2026-12-24T02:00:07Z will"));
+        assert!(rendered(&summary).contains("not known     credentials revoked after 2026-12-24T02:00:07Z will"));
         assert_eq!(summary.json()["lost_after"], "2026-12-24T02:00:07Z");
     }
 }

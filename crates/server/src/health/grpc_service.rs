@@ -133,7 +133,7 @@ async fn handle_request<F: Fn() -> bool + Send + Sync + 'static>(
     request: Request,
 ) -> Response {
     match tokio::time::timeout(REQUEST_TIMEOUT, server.oneshot(request)).await {
-        Ok(Ok(answer)) => answer.into_response(),
+        Ok(Ok(reply)) => reply.into_response(),
         Ok(Err(never)) => match never {},
         Err(_) => Status::deadline_exceeded("timed out waiting for the request").into_http::<Body>(),
     }

@@ -101,7 +101,7 @@ mod tests {
             pace.wait(v4(number), now);
         }
         assert!(pace.until.lock().unwrap().len() <= MAX_TRACKED_ADDRESSES + 1);
-        assert_eq!(pace.wait(v4(20_000), now), MAX_DELAY, "others share one");
+        assert_eq!(pace.wait(v4(20_000), now), MAX_DELAY, "untracked addresses share one bucket");
         assert_eq!(pace.wait(v4(20_000), now + Duration::from_secs(60)), Duration::ZERO);
     }
 }

@@ -100,7 +100,7 @@ async fn serve_on_dedicated_port(State(metrics): State<Arc<OnceLock<Arc<Metrics>
 pub(crate) struct Metrics {
     pub(crate) sources: MetricSources,
     /// The cached text and when it was rendered.
-    told: Mutex<Option<(Instant, String)>>,
+    cached: Mutex<Option<(Instant, String)>>,
 }
 
 impl std::fmt::Debug for Metrics {
@@ -111,20 +111,20 @@ impl std::fmt::Debug for Metrics {
 
 impl Metrics {
     pub(crate) fn new(sources: MetricSources) -> Arc<Self> {
-        Arc::new(Self { sources, told: Mutex::default() })
+        Arc::new(Self { sources, cached: Mutex::default() })
     }
 
     async fn text(self: &Arc<Self>) -> String {
         // Holding the lock makes concurrent scrapes share one rendering.
-        let mut told = self.told.lock().await;
-        if let Some((_, text)) = told.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
+        let mut cached = self.cached.lock().await;
+        if let Some((_, text)) = cached.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
             return text.clone();
         }
         let metrics = self.clone();
         // Collecting metrics does blocking file I/O.
         let text =
             tokio::task::spawn_blocking(move || metrics.sources.collect_metrics().text()).await.unwrap_or_default();
-        *told = Some((Instant::now(), text.clone()));
+        *cached = Some((Instant::now(), text.clone()));
         text
     }
 }
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn dedicated_port_disables_client_port_metrics() {
-        let answer = |moved| on_client_port(&AtomicBool::new(moved), || "metrics".to_owned()).status();
-        assert_eq!((answer(false), answer(true)), (StatusCode::OK, StatusCode::NOT_FOUND));
+        let status_code = |moved| on_client_port(&AtomicBool::new(moved), || "metrics".to_owned()).status();
+        assert_eq!((status_code(false), status_code(true)), (StatusCode::OK, StatusCode::NOT_FOUND));
     }
 }

@@ -539,8 +539,8 @@ mod tests {
         };
         assert_eq!(kept(&term), *term.sealed);
         assert_eq!(kept(&root), *root.sealed);
-        assert_eq!(kept(&term), *root.sealed, "one with the old root key");
-        assert_eq!(kept(&revision(0, &first)), *root.sealed, "one with fewer terms");
+        assert_eq!(kept(&term), *root.sealed, "keyring with the old root key");
+        assert_eq!(kept(&revision(0, &first)), *root.sealed, "keyring with fewer terms");
         // A restored older copy is replaced, but never by a keyring with fewer terms.
         std::fs::write(&path, &term.sealed).unwrap();
         assert_eq!(kept(&revision(0, &first)), *term.sealed);

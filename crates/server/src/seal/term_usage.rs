@@ -235,7 +235,7 @@ mod tests {
         for _ in 0..4 {
             let barrier = barrier();
             let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
-            assert!(barrier.sealed_by_active_term() >= highest + sealed, "less than was sealed");
+            assert!(barrier.sealed_by_active_term() >= highest + sealed, "the count must not be too low");
             assert!(!count.needs_reservation(&count.lock()));
             for _ in 0..10 {
                 barrier.seal(SealedKind::LogPayload, b"", b"");

@@ -95,7 +95,7 @@ mod tests {
         assert_eq!([0, 1, 2, 3, 4].map(|minute| record(2, minute)), [true, true, true, true, false]);
         assert!(record(3, 5), "another node");
         assert!(!record(2, 59));
-        assert!(record(2, 60), "the first is an hour ago");
+        assert!(record(2, 60), "the first transfer is now an hour old");
         assert!(!record(2, 60));
         let text = std::fs::read_to_string(dir.path().join("terms-given.jsonl")).unwrap();
         assert_eq!(text.lines().count(), 6);

@@ -74,7 +74,7 @@ mod tests {
 
     use super::*;
 
-    fn said(error: StartError) -> String {
+    fn explanation(error: StartError) -> String {
         format!("{:#}", explain_start_error(error, Path::new("/d"), Path::new("/k/keyring")))
     }
 
@@ -87,12 +87,12 @@ mod tests {
             (StartError::State(panicked), "/d/state is damaged", "panicked while trying to open"),
             (StartError::Gap { purged: 9, checkpoint: None }, "/d is damaged", "after entry 9"),
         ] {
-            let said = said(error);
+            let explanation = explanation(error);
             for part in [store, found, "--rejoin", "Replace a node"] {
-                assert!(said.contains(part), "{part}: {said}");
+                assert!(explanation.contains(part), "{part}: {explanation}");
             }
         }
-        let locked = said(StartError::Log(LogError::Locked("/d/log".into())));
+        let locked = explanation(StartError::Log(LogError::Locked("/d/log".into())));
         assert!(!locked.contains("--rejoin"), "{locked}");
     }
 
@@ -111,8 +111,11 @@ mod tests {
             (StartError::Raft(format!("cannot write: {full}")), "its disk is full"),
             (panicked("Permission denied (os error 13)"), "chown"),
         ] {
-            let said = said(error);
-            assert!(said.contains(part) && !said.contains("is damaged") && !said.contains("--rejoin"), "{said}");
+            let explanation = explanation(error);
+            assert!(
+                explanation.contains(part) && !explanation.contains("is damaged") && !explanation.contains("--rejoin"),
+                "{explanation}"
+            );
         }
     }
 }

@@ -181,13 +181,13 @@ fn relative_paths(config: &Config) -> Vec<String> {
         .into_iter()
         .chain([written])
         .filter_map(|(name, path)| Some((name, path.filter(|path| path.is_relative())?)));
-    let told = relative.map(|(name, path)| {
+    let warnings = relative.map(|(name, path)| {
         format!(
             "{name} = \"{}\" is relative and will be resolved against the server's working directory",
             path.display()
         )
     });
-    told.collect()
+    warnings.collect()
 }
 
 #[cfg(test)]
@@ -222,8 +222,11 @@ mod tests {
             assert_eq!(check(&config, &args()).is_ok(), differ, "{client} {peer}");
         }
         config.keys.keyfile = Some("root.keyfile".into());
-        let told = check(&config, &args()).unwrap();
-        assert!(told.len() == 1 && told[0].starts_with("[keys] keyfile = \"root.keyfile\" is relative"), "{told:?}");
+        let warnings = check(&config, &args()).unwrap();
+        assert!(
+            warnings.len() == 1 && warnings[0].starts_with("[keys] keyfile = \"root.keyfile\" is relative"),
+            "{warnings:?}"
+        );
         config.node.data_dir = dir.path().join("none");
         assert!(refused(&config, &args()).contains("does not exist"));
         config.client.key = PathBuf::new();

@@ -109,14 +109,14 @@ impl Certificates {
 
     /// Returns warnings about expired and expiring certificates.
     pub(crate) fn expiry_warnings(&self, now: SystemTime) -> Vec<String> {
-        let told = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
+        let warnings_for = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
             let (path, end, advice) = (path.display(), date(*valid.end()), care.advice());
             match days {
                 Some(days) => format!("certificate {path} expires in {days} days, on {end}: {advice}"),
                 None => format!("certificate {path} expired on {end}: {advice}"),
             }
         };
-        expiring(&self.all(), now).map(told).collect()
+        expiring(&self.all(), now).map(warnings_for).collect()
     }
 
     /// Logs certificates that are not yet valid, then logs expiring ones once a day. Never returns.
@@ -178,12 +178,13 @@ mod tests {
         let certificates = Certificates::default();
         certificates.update(vec![one("server", 365, REPLACE), one("node", 90, RenewalMethod::Automatic)], false);
         let all = certificates.all();
-        let told =
-            |day: u32| expiring(&all, started + day * DAY).map(|(told, days)| (told.name, days)).collect::<Vec<_>>();
-        assert_eq!(told(67), []);
-        assert_eq!(told(70), [("node", Some(20))]);
-        assert_eq!(told(345), [("server", Some(20)), ("node", None)]);
-        assert_eq!(told(366), [("server", None), ("node", None)]);
+        let warnings_for = |day: u32| {
+            expiring(&all, started + day * DAY).map(|(certificate, days)| (certificate.name, days)).collect::<Vec<_>>()
+        };
+        assert_eq!(warnings_for(67), []);
+        assert_eq!(warnings_for(70), [("node", Some(20))]);
+        assert_eq!(warnings_for(345), [("server", Some(20)), ("node", None)]);
+        assert_eq!(warnings_for(366), [("server", None), ("node", None)]);
         let doubts = certificates.expiry_warnings(started + 345 * DAY);
         assert!(doubts[0].starts_with("certificate server.pem expires in 20 days, on 2027-09-21T"), "{doubts:?}");
         assert!(doubts[1].starts_with("certificate node.pem expired on 2026-12-20T"), "{doubts:?}");

@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(at(0, 90), 60 * DAY);
         assert!(at(128, 90) > 62 * DAY && at(128, 90) < 63 * DAY);
         assert!(at(255, 90) > 64 * DAY && at(255, 90) < 65 * DAY);
-        assert_eq!(at(7, 365), at(7, 90), "one of an operator has another length");
+        assert_eq!(at(7, 365), at(7, 90), "an operator-issued certificate has a different lifetime");
         assert_eq!(at(0, 9), 6 * DAY);
     }
 

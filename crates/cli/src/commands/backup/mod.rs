@@ -159,9 +159,9 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Cr
     out.flush()?;
     // The last chunk is the file trailer, which ends with the hash of all preceding bytes.
     let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_TRAILER_BYTES);
-    let (before, told) = last.split_at(end.context("the backup is truncated")?);
+    let (before, expected_digest) = last.split_at(end.context("the backup is truncated")?);
     hash.update(before);
-    anyhow::ensure!(hash.finalize()[..] == *told, "the backup was corrupted in transit");
+    anyhow::ensure!(hash.finalize()[..] == *expected_digest, "the backup was corrupted in transit");
     let header = header.context("the backup is empty")?;
     Ok(CreatedBackup { name: BackupName::of(&header), header, bytes })
 }

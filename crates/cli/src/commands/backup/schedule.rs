@@ -114,20 +114,20 @@ pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Res
 }
 
 async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
-    let told = client.backups().describe_backups(DescribeBackupsRequest {}).await?;
-    output.print(&json_of(&told), |out| match &told.schedule {
-        Some(schedule) => write(out, schedule, &told),
+    let described = client.backups().describe_backups(DescribeBackupsRequest {}).await?;
+    output.print(&json_of(&described), |out| match &described.schedule {
+        Some(schedule) => write(out, schedule, &described),
         None => writeln!(out, "{NO_SCHEDULE}"),
     })
 }
 
-fn write(out: &mut dyn Write, schedule: &BackupSchedule, told: &DescribeBackupsResponse) -> io::Result<()> {
+fn write(out: &mut dyn Write, schedule: &BackupSchedule, described: &DescribeBackupsResponse) -> io::Result<()> {
     let every = schedule.every_seconds.map(|seconds| format!("every {}", span(seconds)));
     let times: Vec<String> = schedule.full.iter().cloned().chain(every).collect();
     writeln!(out, "to      {}", schedule.place)?;
     writeln!(out, "runs    {}", times.join(", and "))?;
     writeln!(out, "keep    {}", span(schedule.keep_seconds))?;
-    let BackupStatus { last, failure, overdue } = told.status.clone().unwrap_or_default();
+    let BackupStatus { last, failure, overdue } = described.status.clone().unwrap_or_default();
     match last {
         Some(MadeBackup { name, at_ms, secrets, bytes, .. }) => {
             let (at, size) = (format_timestamp(Timestamp::from_millis(at_ms)), size(bytes));
@@ -141,11 +141,11 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, told: &DescribeBackupsR
     if overdue {
         writeln!(out, "        overdue: two scheduled backups were missed")?;
     }
-    told.kept.iter().try_for_each(|kept| writeln!(out, "{:>6}  decrypt with: {}", kept.count, kept.opens_with))
+    described.kept.iter().try_for_each(|kept| writeln!(out, "{:>6}  decrypt with: {}", kept.count, kept.opens_with))
 }
 
-fn json_of(told: &DescribeBackupsResponse) -> Value {
-    let status = told.status.clone().unwrap_or_default();
+fn json_of(described: &DescribeBackupsResponse) -> Value {
+    let status = described.status.clone().unwrap_or_default();
     let last = status.last.map(|last| {
         json!({
             "name": last.name,
@@ -155,7 +155,7 @@ fn json_of(told: &DescribeBackupsResponse) -> Value {
             "bytes": last.bytes,
         })
     });
-    let schedule = told.schedule.as_ref().map(|schedule| {
+    let schedule = described.schedule.as_ref().map(|schedule| {
         json!({
             "to": schedule.place,
             "endpoint_url": schedule.endpoint_url,
@@ -168,7 +168,7 @@ fn json_of(told: &DescribeBackupsResponse) -> Value {
         })
     });
     let kept: Vec<Value> =
-        told.kept.iter().map(|kept| json!({ "backups": kept.count, "opens_with": kept.opens_with })).collect();
+        described.kept.iter().map(|kept| json!({ "backups": kept.count, "opens_with": kept.opens_with })).collect();
     json!({
         "schedule": schedule,
         "last": last,

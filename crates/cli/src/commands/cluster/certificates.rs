@@ -337,7 +337,7 @@ mod tests {
             authorities: vec![waits],
             clients: vec![EndingClient { name: "spiffe://corp/billing".to_owned(), ends_ms: 20_818 * DAY_MS }],
         };
-        let said = |all: &ClusterCertificates| {
+        let rendered = |all: &ClusterCertificates| {
             let mut out = Vec::new();
             write_all(&mut out, all).unwrap();
             String::from_utf8(out).unwrap()
@@ -347,10 +347,10 @@ mod tests {
                         reloaded on change\n\
                         the previous node CA is still trusted: no new certificate yet on node 3\n\
                         client spiffe://corp/billing   expires 2026-12-31   recently active; needs a new certificate\n";
-        assert_eq!(said(&all), expected);
+        assert_eq!(rendered(&all), expected);
         assert_eq!(all_json(&all)["certificates"][1]["ends"], "2026-12-31T00:00:00Z");
         (all.authorities[0].authority, all.authorities[0].waits_for) = ("server".to_owned(), Vec::new());
-        assert!(said(&all).contains("authority rotate server --drop"));
+        assert!(rendered(&all).contains("authority rotate server --drop"));
     }
 
     #[test]

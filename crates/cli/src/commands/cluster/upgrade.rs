@@ -186,7 +186,7 @@ mod tests {
         NodeLevels { id, result: Ok(levels) }
     }
 
-    fn said(status: &UpgradeStatus) -> String {
+    fn rendered(status: &UpgradeStatus) -> String {
         let mut out = Vec::new();
         write_status(&mut out, status).unwrap();
         String::from_utf8(out).unwrap()
@@ -198,14 +198,14 @@ mod tests {
         let mixed = UpgradeStatus { level: 3, held: false, rises_in: None, nodes };
         let expected = "cluster version: level 3. Nodes 1 and 2 run 0.10 (levels 2-4), \
                         node 3 runs 0.9 (levels 1-3). Next: node 3\n";
-        assert_eq!(said(&mixed), expected);
+        assert_eq!(rendered(&mixed), expected);
         assert_eq!(status_json(&mixed)["next"], 3);
 
         let silent = NodeLevels { id: 9, result: Err("node 9 is unreachable".to_owned()) };
         let nodes = vec![node(1, "0.9", 1, 3), node(2, "0.9", 1, 3), node(3, "0.9", 1, 3), silent];
         let whole = UpgradeStatus { nodes, ..mixed };
         assert_eq!(
-            said(&whole),
+            rendered(&whole),
             "cluster version: level 3. Nodes 1, 2 and 3 run 0.9 (levels 1-3), node 9 is unreachable\n"
         );
         assert_eq!(status_json(&whole)["nodes"][3]["error"], "node 9 is unreachable");
@@ -216,14 +216,14 @@ mod tests {
         let rises_in = Some(Duration::from_secs(3_601));
         let upgraded = UpgradeStatus { level: 3, held: false, rises_in, nodes: vec![node(1, "0.10", 2, 4)] };
         assert_eq!(
-            said(&upgraded),
+            rendered(&upgraded),
             "cluster version: level 3. Node 1 runs 0.10 (levels 2-4). Level 4 takes effect within 2 h\n"
         );
         let held = UpgradeStatus { held: true, rises_in: None, ..upgraded };
-        assert!(said(&held).contains(". Held: run `conclave cluster upgrade finalize` to move to level 4"));
+        assert!(rendered(&held).contains(". Held: run `conclave cluster upgrade finalize` to move to level 4"));
         let reverted = UpgradeStatus { level: 2, ..held };
         assert!(
-            said(&reverted)
+            rendered(&reverted)
                 .ends_with("\nnode 1 still has level 3 files: run `conclave cluster upgrade revert` again\n")
         );
     }
@@ -233,7 +233,7 @@ mod tests {
         for first in [node(1, "0.9", 1, 3), node(1, "0.10", 2, 4)] {
             let status =
                 UpgradeStatus { level: 3, held: true, rises_in: None, nodes: vec![first, node(2, "0.9", 1, 3)] };
-            assert!(said(&status).contains(". Held: "), "{}", said(&status));
+            assert!(rendered(&status).contains(". Held: "), "{}", rendered(&status));
         }
     }
 }

@@ -177,14 +177,14 @@ pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
                 if let Some(key_id) = source_key_id {
                     request = request.source_key_id(key_id);
                 }
-                let anew = keys(&connection)?.re_encrypt(request).await?;
-                let blob = BASE64.encode(&anew.ciphertext_blob);
+                let reencrypted = keys(&connection)?.re_encrypt(request).await?;
+                let blob = BASE64.encode(&reencrypted.ciphertext_blob);
                 let json = json!({
                     "CiphertextBlob": blob,
-                    "SourceKeyId": anew.source_key_id,
-                    "KeyId": anew.key_id,
-                    "SourceKeyMaterialId": anew.source_key_material_id,
-                    "DestinationKeyMaterialId": anew.destination_key_material_id,
+                    "SourceKeyId": reencrypted.source_key_id,
+                    "KeyId": reencrypted.key_id,
+                    "SourceKeyMaterialId": reencrypted.source_key_material_id,
+                    "DestinationKeyMaterialId": reencrypted.destination_key_material_id,
                 });
                 output.print(&json, |out| writeln!(out, "{blob}"))
             }

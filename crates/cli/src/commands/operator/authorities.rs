@@ -190,7 +190,7 @@ mod tests {
             assert_eq!(text(&authorities.current(role).unwrap()), text(&next));
             assert_ne!(text(&authorities.next(role, SystemTime::now()).unwrap()), text(&next));
         }
-        assert_eq!(read_text(&operator.client_ca()).unwrap(), clients, "the authority of clients vouches for it");
+        assert_eq!(read_text(&operator.client_ca()).unwrap(), clients, "the client CA must not change");
         assert!(Authorities::find(None, Some(&temp.path().join("ca.pem"))).is_err());
     }
 

@@ -540,7 +540,7 @@ pub(super) mod tests {
             let hosts = hosts.iter().map(|host| (*host).to_owned()).collect();
             reissue_node(&operator, &temp.path().join(out), NodeId(2), hosts)
         };
-        assert!(reissue("early", &[]).unwrap_err().is::<Usage>(), "nothing to issue again");
+        assert!(reissue("early", &[]).unwrap_err().is::<Usage>(), "the ID has not been issued yet");
         issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
         reissue("b", &[]).unwrap();
         let made = |path: &Path| {

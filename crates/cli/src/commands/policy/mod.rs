@@ -78,14 +78,14 @@ async fn arn_of(identity: &Identity, given: String) -> anyhow::Result<String> {
     if kind != Some("role") {
         match identity.get_user(GetUserRequest { user_name: Some(name.clone()) }).await {
             Err(error) if kind.is_none() && error.code() == Some(ErrorCode::NoSuchEntity) => {}
-            answer => return Ok(answer?.user.map(|user| user.arn).unwrap_or_default()),
+            result => return Ok(result?.user.map(|user| user.arn).unwrap_or_default()),
         }
     }
     match identity.get_role(GetRoleRequest { role_name: name.clone() }).await {
         Err(error) if kind.is_none() && error.code() == Some(ErrorCode::NoSuchEntity) => {
             anyhow::bail!("no user or role is named {name}")
         }
-        answer => Ok(answer?.role.map(|role| role.arn).unwrap_or_default()),
+        result => Ok(result?.role.map(|role| role.arn).unwrap_or_default()),
     }
 }
 

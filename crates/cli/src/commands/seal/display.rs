@@ -81,8 +81,8 @@ pub(super) fn reports(reports: &[pb::ProviderReport], output: Output) -> anyhow:
         .collect();
     output.print(&json!({ "providers": json }), |out| {
         reports.iter().try_for_each(|report| {
-            let said = if report.error.is_empty() { "unwraps the root key" } else { report.error.as_str() };
-            writeln!(out, "{}: {said}", provider_text(&name(report)))
+            let rendered = if report.error.is_empty() { "unwraps the root key" } else { report.error.as_str() };
+            writeln!(out, "{}: {rendered}", provider_text(&name(report)))
         })
     })
 }
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn counts_backups_needing_other_providers() {
-        let said = |need_old_providers, lack_new_providers| {
+        let rendered = |need_old_providers, lack_new_providers| {
             let (revision, barrier_term, kept_backups) = (2, 1, 30);
             let (providers, shares) = (Vec::new(), Vec::new());
             let changed = pb::ChangeKeyringResponse {
@@ -180,10 +180,15 @@ mod tests {
             write_retained_backups(&mut out, &changed).unwrap();
             String::from_utf8(out).unwrap()
         };
-        assert!(said(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups decrypt with the same providers"));
+        assert!(
+            rendered(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups decrypt with the same providers")
+        );
         let old = || vec![pb::KeptBackups { count: 12, opens_with: "keyfile 9f3a".to_owned() }];
-        for said in [said(old(), Vec::new()), said(Vec::new(), old())] {
-            assert!(said.starts_with("12 scheduled backups decrypt only with keyfile 9f3a\nkeep those keys"), "{said}");
+        for rendered in [rendered(old(), Vec::new()), rendered(Vec::new(), old())] {
+            assert!(
+                rendered.starts_with("12 scheduled backups decrypt only with keyfile 9f3a\nkeep those keys"),
+                "{rendered}"
+            );
         }
     }
 

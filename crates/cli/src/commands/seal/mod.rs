@@ -57,11 +57,11 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
 
 /// Returns the ID of the node at a client address, if it reports one, or the reason why it is unreachable.
 pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::Result<Result<Option<u64>, String>> {
-    let told = Nodes::only_at(address, connection)?.query_all().await;
-    let told = told.into_iter().next().context("--client-addr is empty")?;
-    Ok(match &told.status {
-        Err(error) if told.is_unreachable() => Err(error.message().to_owned()),
-        _ => Ok(told.id),
+    let replies = Nodes::only_at(address, connection)?.query_all().await;
+    let reply = replies.into_iter().next().context("--client-addr is empty")?;
+    Ok(match &reply.status {
+        Err(error) if reply.is_unreachable() => Err(error.message().to_owned()),
+        _ => Ok(reply.id),
     })
 }
 
@@ -115,26 +115,26 @@ fn new_shares(shares: u8, threshold: u8) -> pb::add_provider::Provider {
 }
 
 async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyhow::Result<()> {
-    let told = nodes.discover().await;
-    let json = |told: &NodeSealStatus| {
-        let mut json = status_json(&told.address, told.status.as_ref());
-        if let Some(id) = told.id {
+    let replies = nodes.discover().await;
+    let json = |reply: &NodeSealStatus| {
+        let mut json = status_json(&reply.address, reply.status.as_ref());
+        if let Some(id) = reply.id {
             json["id"] = id.into();
         }
         json
     };
-    output.print(&json!({ "nodes": told.iter().map(json).collect::<Vec<_>>() }), |out| {
-        told.iter().try_for_each(|told| match &told.status {
-            Ok(status) => write_status(out, &told.address, status),
-            Err(_) if told.is_departed => writeln!(out, "{}: {DEPARTED}", told.name()),
-            Err(error) => writeln!(out, "{}: {}", told.name(), error.message()),
+    output.print(&json!({ "nodes": replies.iter().map(json).collect::<Vec<_>>() }), |out| {
+        replies.iter().try_for_each(|reply| match &reply.status {
+            Ok(status) => write_status(out, &reply.address, status),
+            Err(_) if reply.is_departed => writeln!(out, "{}: {DEPARTED}", reply.name()),
+            Err(error) => writeln!(out, "{}: {}", reply.name(), error.message()),
         })
     })?;
     // Existing scripts list some of the nodes and expect a failure only if one of those does not respond.
-    let silent = |told: &&NodeSealStatus| told.status.is_err() && !told.was_found && !told.is_departed;
-    let silent = told.iter().filter(silent).count();
+    let silent = |reply: &&NodeSealStatus| reply.status.is_err() && !reply.was_found && !reply.is_departed;
+    let silent = replies.iter().filter(silent).count();
     anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
-    let sealed = told.iter().filter(|told| told.is_sealed()).count();
+    let sealed = replies.iter().filter(|reply| reply.is_sealed()).count();
     anyhow::ensure!(sealed == 0 || !exit_code, "{sealed} of the nodes are sealed");
     Ok(())
 }
@@ -142,13 +142,13 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
 /// Seals all nodes. One serving node seals the serving members. Nodes that are already sealed are contacted directly,
 /// so that they do not auto-unseal when a provider becomes available again.
 async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()> {
-    let mut told = nodes.discover().await;
-    told.retain(|told| !told.is_departed);
+    let mut replies = nodes.discover().await;
+    replies.retain(|reply| !reply.is_departed);
     if !yes {
-        prompt::confirm(&seal_prompt(&told), "seal")?;
+        prompt::confirm(&seal_prompt(&replies), "seal")?;
     }
     let mut sealed = Vec::new();
-    for node in &told {
+    for node in &replies {
         sealed.push(match &node.status {
             Ok(status) if status.sealed => {
                 SealOutcome::from_sealed(&node.address, status.node, nodes.seal(&node.address).await)
@@ -159,7 +159,7 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
             Err(_) => continue,
         });
     }
-    if sealed.len() < told.len() || sealed.is_empty() {
+    if sealed.len() < replies.len() || sealed.is_empty() {
         let response = nodes.any(|mut node| async move { node.seal(pb::SealRequest {}).await }).await?;
         // A serving node reports on all members. Its results replace those of the direct requests that failed.
         sealed.retain(|one| one.id.is_some() && one.error.is_empty());
@@ -176,8 +176,8 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
 }
 
 /// Returns the confirmation prompt for sealing the cluster.
-fn seal_prompt(told: &[NodeSealStatus]) -> String {
-    let statuses = || told.iter().filter_map(|told| told.status.as_ref().ok());
+fn seal_prompt(replies: &[NodeSealStatus]) -> String {
+    let statuses = || replies.iter().filter_map(|reply| reply.status.as_ref().ok());
     let providers = statuses().map(|status| &status.providers).find(|providers| !providers.is_empty());
     let ways = providers.into_iter().flatten().filter_map(|provider| match provider.kind() {
         pb::ProviderKind::Passphrase => Some("`conclave operator unseal --with-passphrase`"),
@@ -189,7 +189,7 @@ fn seal_prompt(told: &[NodeSealStatus]) -> String {
     ways.sort_unstable();
     ways.dedup();
     let ways = if ways.is_empty() { "`conclave operator unseal`".to_owned() } else { ways.join(" or ") };
-    format!("This seals the whole cluster (nodes: {}). It will serve no requests until you run {ways}.", told.len())
+    format!("This seals the whole cluster (nodes: {}). It will serve no requests until you run {ways}.", replies.len())
 }
 
 /// The result of sealing one node.

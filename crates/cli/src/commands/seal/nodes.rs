@@ -113,27 +113,27 @@ impl Nodes {
 
     /// Requests the seal status of every node, following member lists so that one address is enough to find them all.
     pub(super) async fn discover(&mut self) -> Vec<NodeSealStatus> {
-        let mut told = Vec::new();
+        let mut replies = Vec::new();
         loop {
-            told.extend(join_all(self.nodes.iter().skip(told.len()).map(Node::query_status)).await);
-            for (node, told) in self.nodes.iter_mut().zip(&told) {
-                node.id = told.id;
+            replies.extend(join_all(self.nodes.iter().skip(replies.len()).map(Node::query_status)).await);
+            for (node, reply) in self.nodes.iter_mut().zip(&replies) {
+                node.id = reply.id;
             }
-            if !self.add_new_members(&told) {
+            if !self.add_new_members(&replies) {
                 break;
             }
         }
         // A node may be reachable at two addresses.
         let mut seen = BTreeSet::new();
-        told.retain(|node| node.id.is_none_or(|id| seen.insert(id)));
-        mark_departed(&mut told);
-        told
+        replies.retain(|node| node.id.is_none_or(|id| seen.insert(id)));
+        mark_departed(&mut replies);
+        replies
     }
 
     /// Adds reported members that are not yet known. Returns whether there were any.
-    fn add_new_members(&mut self, told: &[NodeSealStatus]) -> bool {
+    fn add_new_members(&mut self, replies: &[NodeSealStatus]) -> bool {
         let known = self.nodes.len();
-        for member in told.iter().filter_map(|told| told.status.as_ref().ok()).flat_map(|status| &status.members) {
+        for member in replies.iter().filter_map(|reply| reply.status.as_ref().ok()).flat_map(|status| &status.members) {
             let is_known = |node: &Node| node.id == Some(member.id) || node.address == member.address;
             if !self.nodes.iter().any(is_known) {
                 // Skip an address that cannot be dialed. That node's operators will notice the problem.
@@ -247,16 +247,16 @@ impl Node {
 
 /// Marks unreachable nodes that the unsealed nodes do not list as members. Does nothing while a member is unreachable
 /// too, because the address may be an alias for that member.
-fn mark_departed(told: &mut [NodeSealStatus]) {
-    let open = told.iter().filter_map(|told| told.status.as_ref().ok()).filter(|status| !status.sealed);
+fn mark_departed(replies: &mut [NodeSealStatus]) {
+    let open = replies.iter().filter_map(|reply| reply.status.as_ref().ok()).filter(|status| !status.sealed);
     let members: BTreeMap<u64, String> =
         open.flat_map(|status| &status.members).map(|member| (member.id, member.address.clone())).collect();
-    let has_answered = |id: &u64| told.iter().any(|told| told.id == Some(*id) && !told.is_unreachable());
+    let has_answered = |id: &u64| replies.iter().any(|reply| reply.id == Some(*id) && !reply.is_unreachable());
     if members.is_empty() || !members.keys().all(has_answered) {
         return;
     }
-    for told in told.iter_mut().filter(|told| told.is_unreachable()) {
-        told.is_departed = !members.values().any(|address| *address == told.address);
+    for reply in replies.iter_mut().filter(|reply| reply.is_unreachable()) {
+        reply.is_departed = !members.values().any(|address| *address == reply.address);
     }
 }
 
@@ -279,25 +279,25 @@ mod tests {
         pb::ClientPort { id, address: format!("n{id}:7400") }
     }
 
-    fn told(address: &str, status: Result<pb::SealStatusResponse, Status>) -> NodeSealStatus {
+    fn reply(address: &str, status: Result<pb::SealStatusResponse, Status>) -> NodeSealStatus {
         let id = status.as_ref().ok().map(|status| status.node);
         NodeSealStatus { address: address.to_owned(), id, was_found: false, is_departed: false, status }
     }
 
     fn open(node: u64, members: &[u64]) -> NodeSealStatus {
         let members = members.iter().map(|id| member(*id)).collect();
-        told(&format!("n{node}:7400"), Ok(pb::SealStatusResponse { node, members, ..Default::default() }))
+        reply(&format!("n{node}:7400"), Ok(pb::SealStatusResponse { node, members, ..Default::default() }))
     }
 
     fn silent(address: &str) -> NodeSealStatus {
-        told(address, Err(Status::unavailable("Connection refused")))
+        reply(address, Err(Status::unavailable("Connection refused")))
     }
 
     #[test]
     fn distinguishes_removed_node_from_unreachable_member() {
-        let departed = |mut told: Vec<NodeSealStatus>| {
-            mark_departed(&mut told);
-            told.into_iter().filter(|told| told.is_departed).map(|told| told.address).collect::<Vec<_>>()
+        let departed = |mut replies: Vec<NodeSealStatus>| {
+            mark_departed(&mut replies);
+            replies.into_iter().filter(|reply| reply.is_departed).map(|reply| reply.address).collect::<Vec<_>>()
         };
         assert_eq!(departed(vec![open(1, &[1, 2]), silent("n3:7400"), open(2, &[1, 2])]), ["n3:7400"]);
         // Node 2 is unreachable and may be the node at that address.

@@ -37,7 +37,7 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
         opened: BTreeSet::new(),
         answers: Vec::new(),
     };
-    let told = if attended.with_shares {
+    let replies = if attended.with_shares {
         unsealing.with_shares().await?
     } else if attended.with_passphrase > 0 {
         let passphrase = prompt::passphrase()?;
@@ -45,7 +45,7 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
     } else {
         unsealing.submit(None).await?
     };
-    unsealing.end(&told).await
+    unsealing.end(&replies).await
 }
 
 struct Unsealing<'a> {
@@ -64,28 +64,29 @@ struct Unsealing<'a> {
 impl Unsealing<'_> {
     /// Prompts for shares until every reachable node is unsealed.
     async fn with_shares(&mut self) -> anyhow::Result<Vec<NodeSealStatus>> {
-        let mut told = self.nodes.discover().await;
-        let providers = told.iter().filter_map(|told| told.status.as_ref().ok()).flat_map(|status| &status.providers);
+        let mut replies = self.nodes.discover().await;
+        let providers =
+            replies.iter().filter_map(|reply| reply.status.as_ref().ok()).flat_map(|status| &status.providers);
         let mut shares = ShareReader::of(providers.map(|provider| provider.id.as_str()));
-        while told.iter().any(|told| self.is_sealed(told)) {
+        while replies.iter().any(|reply| self.is_sealed(reply)) {
             let Some(share) = shares.next()? else { break };
             let before = self.answers.len();
-            told = self.submit(Some(credential(Credential::Share(share.to_string())))).await?;
-            if self.answers[before..].iter().all(|(_, answer)| answer.is_err()) {
+            replies = self.submit(Some(credential(Credential::Share(share.to_string())))).await?;
+            if self.answers[before..].iter().all(|(_, result)| result.is_err()) {
                 shares.discard_last();
             }
         }
-        Ok(told)
+        Ok(replies)
     }
 
     /// Submits a new credential to every sealed node. Newly discovered nodes receive the earlier credentials too.
     async fn submit(&mut self, credential: Option<pb::Credential>) -> anyhow::Result<Vec<NodeSealStatus>> {
         self.given.push(credential);
-        let mut told = self.nodes.discover().await;
+        let mut replies = self.nodes.discover().await;
         loop {
             let mut has_opened = false;
             let mut was_given = false;
-            for node in told.iter().filter(|told| self.is_sealed(told)).cloned().collect::<Vec<_>>() {
+            for node in replies.iter().filter(|reply| self.is_sealed(reply)).cloned().collect::<Vec<_>>() {
                 while let Some(next) = self.next_for(&node.address) {
                     was_given = true;
                     if self.submit_to(&node.address, next).await? {
@@ -95,9 +96,9 @@ impl Unsealing<'_> {
                 }
             }
             if !was_given {
-                return Ok(told);
+                return Ok(replies);
             }
-            told = if has_opened { self.wait_for_unsealed_node().await } else { self.nodes.discover().await };
+            replies = if has_opened { self.wait_for_unsealed_node().await } else { self.nodes.discover().await };
         }
     }
 
@@ -132,24 +133,24 @@ impl Unsealing<'_> {
     async fn wait_for_unsealed_node(&mut self) -> Vec<NodeSealStatus> {
         let started = Instant::now();
         loop {
-            let told = self.nodes.discover().await;
-            let is_open = |told: &NodeSealStatus| !told.is_sealed() && !told.is_unreachable();
-            let is_alone = |told: &NodeSealStatus| told.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
-            let is_settled = told.iter().any(|told| is_open(told) && !is_alone(told));
-            let has_time = started.elapsed() < if told.iter().any(is_open) { JOIN_TIMEOUT } else { UNSEAL_TIMEOUT };
+            let replies = self.nodes.discover().await;
+            let is_open = |reply: &NodeSealStatus| !reply.is_sealed() && !reply.is_unreachable();
+            let is_alone = |reply: &NodeSealStatus| reply.status.as_ref().is_ok_and(|status| status.barrier_term == 0);
+            let is_settled = replies.iter().any(|reply| is_open(reply) && !is_alone(reply));
+            let has_time = started.elapsed() < if replies.iter().any(is_open) { JOIN_TIMEOUT } else { UNSEAL_TIMEOUT };
             if is_settled || !has_time {
-                return told;
+                return replies;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn is_sealed(&self, told: &NodeSealStatus) -> bool {
-        told.is_sealed() && !self.opened.contains(&told.address)
+    fn is_sealed(&self, reply: &NodeSealStatus) -> bool {
+        reply.is_sealed() && !self.opened.contains(&reply.address)
     }
 
     /// Prints the JSON report, if requested, and fails if any node is still sealed.
-    async fn end(self, told: &[NodeSealStatus]) -> anyhow::Result<()> {
+    async fn end(self, replies: &[NodeSealStatus]) -> anyhow::Result<()> {
         if self.output == Output::Json {
             let mut last: Vec<&(String, Result<pb::SealStatusResponse, String>)> = Vec::new();
             for response in &self.answers {
@@ -163,21 +164,21 @@ impl Unsealing<'_> {
             let nodes: Vec<Value> = last.into_iter().map(node).collect();
             self.output.print(&json!({ "nodes": nodes }), |_| Ok(()))?;
         }
-        let is_silent = |told: &&NodeSealStatus| told.is_unreachable() && !self.opened.contains(&told.address);
+        let is_silent = |reply: &&NodeSealStatus| reply.is_unreachable() && !self.opened.contains(&reply.address);
         // A node that is not on the command line may be unreachable, unless its peers report it as sealed.
-        let sealed_by_others = match told.iter().filter(is_silent).any(|told| told.was_found) {
+        let sealed_by_others = match replies.iter().filter(is_silent).any(|reply| reply.was_found) {
             true => self.nodes.sealed_members().await,
             false => BTreeSet::new(),
         };
-        let is_left = |told: &&NodeSealStatus| {
-            let is_named = !told.was_found || told.id.is_some_and(|id| sealed_by_others.contains(&id));
-            self.is_sealed(told) || (is_silent(told) && is_named && !told.is_departed)
+        let is_left = |reply: &&NodeSealStatus| {
+            let is_named = !reply.was_found || reply.id.is_some_and(|id| sealed_by_others.contains(&id));
+            self.is_sealed(reply) || (is_silent(reply) && is_named && !reply.is_departed)
         };
-        let name = |told: &NodeSealStatus| match told.is_unreachable() {
-            true => format!("{}, which is unreachable", told.name()),
-            false => told.name(),
+        let name = |reply: &NodeSealStatus| match reply.is_unreachable() {
+            true => format!("{}, which is unreachable", reply.name()),
+            false => reply.name(),
         };
-        let left: Vec<String> = told.iter().filter(is_left).map(name).collect();
+        let left: Vec<String> = replies.iter().filter(is_left).map(name).collect();
         anyhow::ensure!(left.is_empty(), "still sealed: {}", left.join("; "));
         Ok(())
     }

@@ -214,7 +214,7 @@ fn invalid_settings_never_fall_back_silently() {
     }
     let home = home("", "endpoint_url = https://cluster.test\n", &[]);
     home.file(".config/conclave/clusters/other.toml", remembered);
-    assert!(connection(&home).details.unheeded.unwrap().contains(".aws/config"));
+    assert!(connection(&home).details.ignored_setting.unwrap().contains(".aws/config"));
 }
 
 #[test]

@@ -78,7 +78,7 @@ mod tests {
         let turn = one.turn().await;
         assert!(attempts.begin(&client(1)).is_err());
         let two = attempts.begin(&client(2)).unwrap();
-        assert!(attempts.turn.try_lock().is_err(), "it is the turn of one");
+        assert!(attempts.turn.try_lock().is_err(), "the first client holds the lock");
         drop(turn);
         drop(two.turn().await);
         drop(one);

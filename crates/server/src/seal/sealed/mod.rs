@@ -246,10 +246,10 @@ struct SealedNode {
 
 impl SealedNode {
     fn set_reason(&self, why: String) {
-        let mut said = lock(&self.why);
-        if *said != why {
+        let mut current_reason = lock(&self.why);
+        if *current_reason != why {
             tracing::warn!(why, "the node is still sealed");
-            *said = why;
+            *current_reason = why;
         }
     }
 
@@ -527,7 +527,7 @@ mod tests {
     const PASSPHRASE: &[u8] = b"correct horse battery";
 
     struct Fixture {
-        front: SealedService,
+        frontend: SealedService,
         opened: mpsc::Receiver<Barrier>,
         cluster: ClusterId,
         _dir: tempfile::TempDir,
@@ -544,13 +544,13 @@ mod tests {
             let (sender, opened) = mpsc::channel(1);
             let node = SealedNode {
                 config,
-                why: Mutex::new("nobody has come".to_owned()),
+                why: Mutex::new("no unseal attempt yet".to_owned()),
                 attempts: Arc::default(),
                 shares: Mutex::default(),
                 refusals: LogRateLimiter::default(),
                 opened: sender,
             };
-            Self { front: SealedService(Arc::new(node)), opened, cluster, _dir: dir }
+            Self { frontend: SealedService(Arc::new(node)), opened, cluster, _dir: dir }
         }
 
         fn root(&self) -> ClientIdentity {
@@ -563,12 +563,12 @@ mod tests {
             credential: Option<pb::credential::Credential>,
         ) -> Result<pb::SealStatusResponse, Status> {
             let request = by(client, asked(credential));
-            self.front.unseal(request).await.map(Response::into_inner)
+            self.frontend.unseal(request).await.map(Response::into_inner)
         }
 
         /// Starts an unseal attempt and disconnects.
         async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
-            let (frontend, request) = (SealedService(self.front.0.clone()), by(client, asked(credential)));
+            let (frontend, request) = (SealedService(self.frontend.0.clone()), by(client, asked(credential)));
             let left = tokio::spawn(async move { frontend.unseal(request).await });
             tokio::task::yield_now().await;
             left.abort();
@@ -617,7 +617,7 @@ mod tests {
         world.unseal_and_leave(&nobody(), passphrase(b"incorrect horse")).await;
         let rejected = world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap_err();
         assert!(rejected.message().contains("already has an unseal attempt in progress"), "{rejected:?}");
-        let attempts = world.front.0.attempts.clone();
+        let attempts = world.frontend.0.attempts.clone();
         while attempts.begin(&nobody()).is_err() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -656,27 +656,30 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_root_sees_details_and_can_seal() {
         let world = fixture_with_passphrase();
-        let peers = world.front.0.config.node.data_dir.join("peers.json");
+        let peers = world.frontend.0.config.node.data_dir.join("peers.json");
         std::fs::write(peers, r#"{"members":{"2":"n2:7401"},"clients":{"2":"n2:7400"},"terms":{}}"#).unwrap();
         let status = async |client: &ClientIdentity| {
             let request = by(client, pb::SealStatusRequest {});
-            world.front.seal_status(request).await.unwrap().into_inner()
+            world.frontend.seal_status(request).await.unwrap().into_inner()
         };
-        let told = status(&world.root()).await;
-        assert_eq!((told.providers.len(), told.barrier_term, told.why.as_str()), (1, 1, "nobody has come"));
-        assert_eq!(told.members, [pb::ClientPort { id: 2, address: "n2:7400".to_owned() }]);
+        let reported = status(&world.root()).await;
+        assert_eq!(
+            (reported.providers.len(), reported.barrier_term, reported.why.as_str()),
+            (1, 1, "no unseal attempt yet")
+        );
+        assert_eq!(reported.members, [pb::ClientPort { id: 2, address: "n2:7400".to_owned() }]);
         let expected = pb::SealStatusResponse { node: 1, sealed: true, ..pb::SealStatusResponse::default() };
         assert_eq!(status(&nobody()).await, expected);
         let other_cluster = ClientIdentity::root(ClusterId([9; 16]), "123456789012".parse().unwrap());
         assert_eq!(status(&other_cluster).await, expected);
 
-        let marker = keyring::marker(&world.front.0.config.node.data_dir);
-        let rejected = world.front.seal(by(&nobody(), pb::SealRequest {})).await.unwrap_err();
+        let marker = keyring::marker(&world.frontend.0.config.node.data_dir);
+        let rejected = world.frontend.seal(by(&nobody(), pb::SealRequest {})).await.unwrap_err();
         assert_eq!(rejected.code(), tonic::Code::PermissionDenied);
         assert!(!marker.exists());
         let rejected = world.unseal(&nobody(), None).await.unwrap_err();
         assert_eq!(rejected.code(), tonic::Code::PermissionDenied);
-        let sealed = world.front.seal(by(&world.root(), pb::SealRequest {})).await.unwrap().into_inner();
+        let sealed = world.frontend.seal(by(&world.root(), pb::SealRequest {})).await.unwrap().into_inner();
         assert_eq!(sealed.nodes, [pb::NodeSealed { id: 1, error: String::new() }]);
         assert!(marker.exists());
         assert_eq!(status(&world.root()).await.why, SEALED_BY_OPERATOR);
