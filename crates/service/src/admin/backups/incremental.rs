@@ -11,7 +11,7 @@ use consensus::{BackupBase, Series};
 use state::BackupSchedule;
 use types::{NodeId, Timestamp};
 
-use super::schedule::Times;
+use super::schedule::{Times, is_future_dated};
 
 /// How long beyond two intervals a node remembers a full backup. Allows for the backup's own duration and for a late
 /// leader.
@@ -58,7 +58,9 @@ pub(super) fn series(schedule: &BackupSchedule, full: Option<&LastFull>, now: Ti
     let Ok(times) = Times::of(&schedule.terms) else { return Series::default() };
     let Some(every) = times.incremental_interval() else { return Series::default() };
     let is_current = |full: &&LastFull| {
-        full.schedule == schedule.since && times.next_full(full.at.min(now)).is_none_or(|next| now < next)
+        full.schedule == schedule.since
+            && !is_future_dated(full.at, now)
+            && times.next_full(full.at.min(now)).is_none_or(|next| now < next)
     };
     let since = full.filter(is_current).map(|full| BackupBase { node: full.maker, index: full.name.index });
     Series { since, remember: every.saturating_mul(2).saturating_add(GRACE) }
@@ -78,6 +80,7 @@ mod tests {
         let since = |full: &LastFull| series(&both, Some(full), NOW).since;
         assert_eq!(since(&full), Some(BackupBase { node: NodeId(2), index: 7 }));
         assert_eq!(since(&LastFull { at: before(15), ..full.clone() }), None);
+        assert_eq!(since(&LastFull { at: NOW.plus(Duration::from_hours(48)), ..full.clone() }), None);
         assert_eq!(since(&LastFull { schedule: both.since + 1, ..full.clone() }), None);
         assert_eq!(series(&both, None, NOW), Series { since: None, remember: Duration::from_mins(20) });
         for only_full in [schedule(Some(300), None), schedule(None, Some("cron(0 22 * * ? *)"))] {

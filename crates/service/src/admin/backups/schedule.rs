@@ -77,7 +77,7 @@ pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress
         return false;
     }
     match progress.and_then(|progress| progress.last.as_ref()) {
-        Some(last) if last.at.since(now) > MAX_CLOCK_SKEW => true,
+        Some(last) if is_future_dated(last.at, now) => true,
         Some(last) => times.after(last.at).is_some_and(|next| next <= now),
         // Take the first backup immediately, so that the operator sees whether the schedule works.
         None => !times.is_never(),
@@ -96,15 +96,26 @@ pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
     !keyring.providers().all(|name| opens_last(&provider_id(name)))
 }
 
+/// Returns whether `at` is too far ahead of `now` to be trusted.
+pub(super) fn is_future_dated(at: Timestamp, now: Timestamp) -> bool {
+    at.since(now) > MAX_CLOCK_SKEW
+}
+
 fn has_just_failed(progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     let failure = progress.and_then(|progress| progress.failure.as_ref());
-    failure.is_some_and(|failure| now.since(failure.at.min(now)) < RETRY_AFTER)
+    failure.is_some_and(|failure| !is_future_dated(failure.at, now) && now.since(failure.at) < RETRY_AFTER)
 }
 
 /// Returns whether two consecutive backups were missed, or the schedule will never run again.
+///
+/// The age of a future-dated backup is unknown, so one failed attempt to replace it is enough.
 pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     let Ok(times) = Times::of(&schedule.terms) else { return true };
     let last = progress.and_then(|progress| progress.last.as_ref()).map_or(schedule.at, |last| last.at);
+    let failure = progress.and_then(|progress| progress.failure.as_ref());
+    if is_future_dated(last, now) && failure.is_some_and(|failure| !is_future_dated(failure.at, now)) {
+        return true;
+    }
     let Some(first) = times.after(last.min(now)) else { return true };
     times.after(first).is_some_and(|second| second <= now)
 }
@@ -192,6 +203,22 @@ pub(crate) mod tests {
         for expression in ["cron(0 2 * * ? 2020)", "unknown"] {
             assert!(is_overdue(&schedule(None, Some(expression)), Some(&progress(Some(NOW), None)), NOW));
         }
+    }
+
+    #[test]
+    fn future_dated_failure_does_not_block_backups() {
+        let schedule = schedule(Some(300), None);
+        let failed_ahead = |by| progress(Some(before(10)), Some(NOW.plus(by)));
+        assert!(is_due(&schedule, Some(&failed_ahead(Duration::from_hours(24))), NOW));
+        assert!(!is_due(&schedule, Some(&failed_ahead(Duration::from_secs(1))), NOW));
+    }
+
+    #[test]
+    fn future_dated_backup_does_not_hide_failures() {
+        let (schedule, tomorrow) = (schedule(Some(300), None), Some(NOW.plus(Duration::from_hours(24))));
+        assert!(is_overdue(&schedule, Some(&progress(tomorrow, Some(NOW))), NOW));
+        // A retention or audit trail failure has the timestamp of the backup that it followed.
+        assert!(!is_overdue(&schedule, Some(&progress(tomorrow, tomorrow)), NOW));
     }
 
     #[test]

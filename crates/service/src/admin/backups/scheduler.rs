@@ -22,7 +22,7 @@ use types::{Principal, ProposalId, Timestamp, limits};
 
 use super::audit_export::{AuditCopier, Request};
 use super::incremental::{LastFull, series};
-use super::schedule::{is_due, is_due_for_new_provider, is_overdue};
+use super::schedule::{is_due, is_due_for_new_provider, is_future_dated, is_overdue};
 use super::{destination, retention_period};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
@@ -181,7 +181,7 @@ fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Time
 
 fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
     let failure = progress.failure.as_ref().filter(|failure| failure.reason.starts_with(AUDIT_FAILURE));
-    failure.is_some_and(|failure| now.since(failure.at) >= AUDIT_RETRY_AFTER)
+    failure.is_some_and(|failure| is_future_dated(failure.at, now) || now.since(failure.at) >= AUDIT_RETRY_AFTER)
 }
 
 /// Retries only the audit trail copy, so that a persistent failure does not fill the destination with backups.
@@ -266,6 +266,14 @@ mod tests {
     use types::ClusterId;
 
     use super::*;
+    use crate::admin::backups::schedule::tests::NOW;
+
+    #[test]
+    fn future_dated_failure_does_not_block_audit_retry() {
+        let failed = |at| BackupProgress { failure: Some(failure(AUDIT_FAILURE, at)), ..BackupProgress::default() };
+        assert!(!is_audit_retry_due(&failed(NOW), NOW));
+        assert!(is_audit_retry_due(&failed(NOW.plus(Duration::from_hours(24))), NOW));
+    }
 
     #[test]
     fn retained_backups_are_grouped_by_provider() {
