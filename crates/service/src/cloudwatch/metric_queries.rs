@@ -357,7 +357,11 @@ impl Read for ListMetrics {
                 && (ctx.now.since(series.last).as_secs() <= query.seconds || holds(series))
         };
         let left = all.series_from(&ctx.namespace, &Metric::default());
-        let left = left.skip_while(|series| query.from.is_some_and(|from| series.uid != from));
+        let mut left = left.skip_while(|series| query.from.is_some_and(|from| series.uid != from)).peekable();
+        if query.from.is_some() && left.peek().is_none() {
+            // The token's series has expired, so its position is unknown. An empty page would look like the end.
+            return Err(bad_token());
+        }
         let mut wanted: Vec<&Arc<Series>> = Vec::new();
         for series in left {
             let comparisons = query.dimensions.len() * series.metric.dimensions.len();

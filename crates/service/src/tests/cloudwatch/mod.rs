@@ -10,13 +10,13 @@ mod validation;
 
 use ::cloudwatch::{Statistic, periods};
 use api::logs::FilterLogEventsInput;
-use api::monitoring::{MetricDatumInput, PutMetricDataInput};
+use api::monitoring::{ListMetricsInput, MetricDatumInput, PutMetricDataInput};
 use api::{Output, Value, Writer};
 use state::{Command, TidyMonitoring};
-use types::{Steps, Timestamp};
+use types::{ErrorCode, Steps, Timestamp};
 
 use super::support::world::{START, World, text};
-use crate::cloudwatch::{FilterLogEvents, PutMetricData};
+use crate::cloudwatch::{FilterLogEvents, ListMetrics, PutMetricData};
 
 #[tokio::test]
 async fn downsampling_preserves_sums_until_expiry() {
@@ -43,6 +43,24 @@ async fn downsampling_preserves_sums_until_expiry() {
     }
     tidy_after(&world, 400);
     assert_eq!(world.state().monitoring().all_series().count(), 0);
+}
+
+#[tokio::test]
+async fn list_token_of_expired_series_is_rejected() {
+    let world = World::new();
+    let put = |name: &str| {
+        let datum = MetricDatumInput { metric_name: text(name), value: Some(1.0), ..Default::default() };
+        PutMetricDataInput { namespace: text("Shop"), metric_data: Some(vec![datum]) }
+    };
+    world.write::<PutMetricData>(put("orders")).await.unwrap();
+    let uid = world.state().monitoring().all_series().next().unwrap().uid;
+    let resume = || ListMetricsInput { next_token: Some(uid.to_string()), ..Default::default() };
+    assert_eq!(world.read::<ListMetrics>(resume()).await.err().map(|error| error.code), None);
+
+    tidy_after(&world, 500);
+    world.write::<PutMetricData>(put("refunds")).await.unwrap();
+    let error = world.read::<ListMetrics>(resume()).await.err();
+    assert_eq!(error.map(|error| error.code), Some(ErrorCode::InvalidNextToken));
 }
 
 fn tidy_after(world: &World, days: u64) {
