@@ -26,10 +26,10 @@ mod capacity;
 mod change_feed;
 mod registry;
 mod request;
+mod stable_hash;
 mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,6 +41,7 @@ use types::{ApiError, ErrorCode, Principal, ProposalId, SecretArn, SecretId, Sta
 
 use self::registry::{MarkedState, WatcherRegistration};
 use self::request::WatchRequest;
+use self::stable_hash::stable_hash;
 use self::visibility::{
     SecretVisibility, has_same_access, may_describe, may_have_grant, require_list_permission, view_of, visibility_of,
 };
@@ -416,9 +417,7 @@ async fn begin_history<R: Replicated>(pipeline: &Pipeline<R>, ctx: &RequestConte
 /// Returns the history ID for one principal. Another principal may see other secrets, so it must not resume from the
 /// same index.
 fn history_name(history: &History, principal: &Principal) -> Vec<u8> {
-    let mut hasher = DefaultHasher::new();
-    quota_key(principal).hash(&mut hasher);
-    [&history.id[..], &hasher.finish().to_be_bytes()].concat()
+    [&history.id[..], &stable_hash(&quota_key(principal)).to_be_bytes()].concat()
 }
 
 /// Returns the log index of the secret's last change that is relevant to the watcher. Changes that predate the history
