@@ -662,7 +662,7 @@ mod tests {
         tokio::task::spawn_blocking(move || has_started.recv()).await.unwrap().unwrap();
         left.abort();
         assert!(left.await.unwrap_err().is_cancelled());
-        assert!(providers.turn.try_lock().is_err(), "the one that was left holds it");
+        assert!(providers.turn.try_lock().is_err(), "the abandoned request still holds the lock");
         go_on.send(()).unwrap();
         providers.with_custody(|custody| custody.verify(&[])).await.unwrap();
     }

@@ -1,6 +1,6 @@
 //! The leader's SNS delivery loop.
 //!
-//! The loop starts a courier task for each subscription with pending messages, and records the deliveries that couriers
+//! The loop starts a worker task for each subscription with pending messages, and records the deliveries that workers
 //! complete. It examines each message once, however long the message stays pending.
 
 use std::collections::{BTreeMap, HashMap};
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use types::limits;
 
-use super::delivery_worker::{Couriers, Report, Route};
+use super::delivery_worker::{DeliveryWorkers, Report, Route};
 use super::propose;
 use super::receivers::Receivers;
 use crate::pipeline::Pipeline;
@@ -55,16 +55,16 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receiv
 /// The deliveries of one Raft term. Dropping it aborts those in flight.
 struct Dispatcher {
     term: u64,
-    couriers: Arc<Couriers>,
+    workers: Arc<DeliveryWorkers>,
     tasks: JoinSet<Route>,
-    /// The subscriptions that have a courier, and whether a message has arrived since it started. Such a courier is
+    /// The subscriptions that have a worker, and whether a message has arrived since it started. Such a worker is
     /// started again when it exits, because it may have decided to exit just before.
     running: HashMap<Arc<str>, bool>,
     /// The lowest message uid that has not been dispatched.
     next_uid: u64,
     reports: mpsc::Receiver<Report>,
     unrecorded: Vec<Report>,
-    /// True if a courier has panicked.
+    /// True if a worker has panicked.
     has_failed: bool,
 }
 
@@ -73,7 +73,7 @@ impl Dispatcher {
         let (sender, reports) = mpsc::channel(BATCH);
         Self {
             term,
-            couriers: Arc::new(Couriers::new(Arc::downgrade(pipeline), receivers, sender)),
+            workers: Arc::new(DeliveryWorkers::new(Arc::downgrade(pipeline), receivers, sender)),
             tasks: JoinSet::new(),
             running: HashMap::new(),
             next_uid: 0,
@@ -92,7 +92,7 @@ impl Dispatcher {
         }
     }
 
-    /// Makes sure that every subscription with a new message has a courier.
+    /// Makes sure that every subscription with a new message has a worker.
     async fn dispatch(&mut self, state: &State) {
         while let Some(exited) = self.tasks.try_join_next() {
             match exited {
@@ -129,7 +129,7 @@ impl Dispatcher {
 
     fn start(&mut self, route: Route) {
         self.running.insert(route.subscription.clone(), false);
-        self.tasks.spawn(self.couriers.clone().serve(route));
+        self.tasks.spawn(self.workers.clone().serve(route));
     }
 
     /// Records the reports in the state and in metrics. After a failure they are kept for the next call.

@@ -33,7 +33,7 @@ const FILTER_STEPS: u64 = 1 << 26;
 const FIRST_TRIES: u32 = 3;
 const SHORT_PAUSE: Duration = Duration::from_secs(20);
 const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
-/// Interval at which a courier looks for new messages during the long pause.
+/// Interval at which a worker looks for new messages during the long pause.
 const PAUSED_POLL: Duration = Duration::from_secs(2);
 const RETRY_DAYS: u32 = 1;
 
@@ -51,8 +51,8 @@ pub(super) struct Report {
     pub(super) counter: Option<Gauge>,
 }
 
-/// The resources that all couriers of a Raft term share.
-pub(super) struct Couriers {
+/// The resources that all workers of a Raft term share.
+pub(super) struct DeliveryWorkers {
     pipeline: Weak<Pipeline<Replica>>,
     receivers: Arc<Receivers>,
     attempts: FairPool<AccountId>,
@@ -114,7 +114,7 @@ impl Route {
     }
 }
 
-impl Couriers {
+impl DeliveryWorkers {
     pub(super) fn new(
         pipeline: Weak<Pipeline<Replica>>,
         receivers: Arc<Receivers>,

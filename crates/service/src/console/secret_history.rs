@@ -15,7 +15,7 @@ use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 use crate::rotation::messages::RotationProgress;
 use crate::rotation::progress::progress;
-use crate::secrets::targets::on_their_secret;
+use crate::secrets::targets::secret_targets;
 
 const WINDOWS: usize = 5;
 
@@ -31,7 +31,7 @@ pub(crate) struct SecretQuery {
     pub(super) secret: SecretTarget,
 }
 
-on_their_secret! {
+secret_targets! {
     SecretQuery;
 }
 

@@ -89,7 +89,7 @@ fn list(
     Ok(ListInlinePoliciesOutput { policy_names, marker })
 }
 
-macro_rules! reads {
+macro_rules! inline_policy_reads {
     (gets: $($get:ident),+; lists: $($list:ident),+;) => {
         $(impl Read for $get {
             async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
@@ -104,7 +104,7 @@ macro_rules! reads {
     };
 }
 
-reads! {
+inline_policy_reads! {
     gets: GetUserPolicy, GetGroupPolicy, GetRolePolicy;
     lists: ListUserPolicies, ListGroupPolicies, ListRolePolicies;
 }

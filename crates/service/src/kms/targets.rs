@@ -29,7 +29,7 @@ pub(crate) trait NamesKey {
 }
 
 /// Implements `Target` for requests that act on the key in their `key` field.
-macro_rules! on_their_key {
+macro_rules! key_targets {
     ($($request:ty $(: |$given:ident, $keys:ident| $conditions:expr)?;)+) => {
         $(impl NamesKey for $request {
             fn key(&self) -> &KeyTarget {
@@ -58,7 +58,7 @@ macro_rules! on_their_key {
     };
 }
 
-on_their_key! {
+key_targets! {
     KeyRequest;
     GetKeyPolicyRequest;
     ListGrantsRequest;
@@ -114,7 +114,7 @@ impl Target for CreateGrantRequest {
 }
 
 /// Implements `Target` for requests that use their key with an encryption context.
-macro_rules! with_their_key {
+macro_rules! crypto_targets {
     ($($request:ty),+) => {
         $(impl Target for $request {
             fn resource(&self) -> Option<&str> {
@@ -133,7 +133,7 @@ macro_rules! with_their_key {
     };
 }
 
-with_their_key!(EncryptRequest, GenerateDataKeyRequest);
+crypto_targets!(EncryptRequest, GenerateDataKeyRequest);
 
 impl Target for DecryptRequest {
     fn resource(&self) -> Option<&str> {

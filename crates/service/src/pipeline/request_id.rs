@@ -38,6 +38,6 @@ mod tests {
     fn request_ids_are_unique() {
         let ids: HashSet<_> = (0..200_000).map(|_| new_request_id()).collect();
         assert_eq!(ids.len(), 200_000);
-        assert!(ids.iter().all(|id| id[6] >> 4 == 4 && id[8] >> 6 == 0b10), "each is a UUID of version 4");
+        assert!(ids.iter().all(|id| id[6] >> 4 == 4 && id[8] >> 6 == 0b10), "every ID is a version 4 UUID");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The engine feeds the replicated state to the planner and starts runs, subject to concurrency and rate limits. A run
 //! executes one rotation step by step, committing each step before it starts the next. The rotator accesses the secret
-//! through a [`SecretStore`](::rotators::SecretStore).
+//! through a [`SecretStore`].
 //!
 //! # Correctness
 //! Nothing essential is kept in memory: a rotation's progress is in the replicated state. A new leader resumes with the

@@ -1,9 +1,9 @@
 //! Authorization targets and condition keys of rotation requests.
 
 use super::validate::{CancelRotateSecretRequest, RotateSecretRequest};
-use crate::secrets::targets::on_their_secret;
+use crate::secrets::targets::secret_targets;
 
-on_their_secret! {
+secret_targets! {
     CancelRotateSecretRequest;
 
     RotateSecretRequest: |request, keys, _ctx| {

@@ -24,7 +24,7 @@ impl DateOrders {
     /// Returns the date-sorted index of the secrets in the request's region, as of the request's state.
     ///
     /// # Errors
-    /// Any error from [`Work::yield_if_needed`](crate::work::Work::yield_if_needed).
+    /// Any error from [`RequestBudget::yield_if_needed`](crate::pipeline::budget::RequestBudget::yield_if_needed).
     pub(super) async fn order(&self, ctx: &RequestContext<'_>, date: SecretDate) -> Result<DateOrder, ApiError> {
         let followed = match self.known(&ctx.namespace, date) {
             // Rebuild if there are more changes than secrets, since those come from other accounts and regions.

@@ -62,7 +62,8 @@ fn listing<'a>(request: &'a ListSecretsRequest, ctx: &'a RequestContext<'_>, lis
 /// Returns one page of secrets and the token for the next page.
 ///
 /// # Errors
-/// InvalidNextToken, or any error from [`Work::yield_if_needed`](crate::work::Work::yield_if_needed).
+/// InvalidNextToken, or any error from
+/// [`RequestBudget::yield_if_needed`](crate::pipeline::budget::RequestBudget::yield_if_needed).
 pub(super) async fn page(
     request: &ListSecretsRequest,
     ctx: &RequestContext<'_>,

@@ -4,7 +4,7 @@ use state::{Applied, Command};
 use types::{ApiError, Namespace};
 
 use super::messages::{RestoreSecretInput, SecretOutput};
-use super::targets::on_their_secret;
+use super::targets::secret_targets;
 use crate::pipeline::audit::DeletionEvent;
 use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
@@ -17,7 +17,7 @@ pub(crate) struct RestoreSecretRequest {
     secret: SecretTarget,
 }
 
-on_their_secret! {
+secret_targets! {
     RestoreSecretRequest;
 }
 

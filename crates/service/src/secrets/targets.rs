@@ -24,7 +24,7 @@ use crate::pipeline::resource_id::{KeyTarget, SecretTarget};
 const VERSION_STAGE: &str = "secretsmanager:VersionStage";
 
 /// Implements `Target` for requests that act on the secret in their `secret` field, with optional condition keys.
-macro_rules! on_their_secret {
+macro_rules! secret_targets {
     ($($request:ty $(: |$given:ident, $keys:ident, $ctx:ident| $conditions:expr)?;)+) => {
         $(impl $crate::pipeline::authorize::Target for $request {
             fn resource(&self) -> Option<&str> {
@@ -51,9 +51,9 @@ macro_rules! on_their_secret {
     };
 }
 
-pub(crate) use on_their_secret;
+pub(crate) use secret_targets;
 
-on_their_secret! {
+secret_targets! {
     CrossAccountReplicaRequest;
     DeleteResourcePolicyRequest;
     DescribeSecretRequest;

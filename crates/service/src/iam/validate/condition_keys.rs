@@ -37,13 +37,13 @@ pub(crate) trait RequestConditionKeys {
     }
 }
 
-macro_rules! none {
+macro_rules! no_condition_keys {
     ($($asked:ty),+ $(,)?) => {
         $(impl RequestConditionKeys for $asked {})+
     };
 }
 
-none!(
+no_condition_keys!(
     (),
     AbsentResourceParams,
     AccessKeyParams,

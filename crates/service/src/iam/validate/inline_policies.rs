@@ -33,7 +33,7 @@ fn take_policy_name(constraints: &mut Constraints, given: Option<String>) -> Str
     take_name(constraints, "policyName", given, 1..=128)
 }
 
-macro_rules! inline {
+macro_rules! parse_inline_policy_requests {
     ($($take:ident, $entity:ident, $named:ident: $put:ident($put_input:ty), $get:ident($get_input:ty), $delete:ident($delete_input:ty), $list:ident($list_input:ty);)+) => {
         $(
             #[doc = concat!("Parses ", stringify!($put), ".")]
@@ -77,7 +77,7 @@ macro_rules! inline {
     };
 }
 
-inline! {
+parse_inline_policy_requests! {
     take_user, user, user_name: put_user_policy(PutUserPolicyInput), get_user_policy(GetUserPolicyInput),
         delete_user_policy(DeleteUserPolicyInput), list_user_policies(ListUserPoliciesInput);
     take_group, group, group_name: put_group_policy(PutGroupPolicyInput), get_group_policy(GetGroupPolicyInput),

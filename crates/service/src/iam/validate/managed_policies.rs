@@ -152,7 +152,7 @@ fn managed_document(text: String) -> Result<Arc<str>, ApiError> {
     }
 }
 
-macro_rules! named_policies {
+macro_rules! parse_policy_requests {
     ($($function:ident($input:ty);)+) => {$(
         #[doc = concat!("Parses ", stringify!($function), ".")]
         pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
@@ -164,12 +164,12 @@ macro_rules! named_policies {
     )+};
 }
 
-named_policies! {
+parse_policy_requests! {
     get_policy(GetPolicyInput);
     delete_policy(DeletePolicyInput);
 }
 
-macro_rules! named_versions {
+macro_rules! parse_policy_version_requests {
     ($($function:ident($input:ty);)+) => {$(
         #[doc = concat!("Parses ", stringify!($function), ".")]
         pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<PolicyVersionParams>, ApiError> {
@@ -187,7 +187,7 @@ macro_rules! named_versions {
     )+};
 }
 
-named_versions! {
+parse_policy_version_requests! {
     get_policy_version(GetPolicyVersionInput);
     delete_policy_version(DeletePolicyVersionInput);
     set_default_policy_version(SetDefaultPolicyVersionInput);
@@ -263,7 +263,7 @@ pub(crate) fn list_entities_for_policy(
     Ok(IdentityRequest::new(policy(&arn), ListEntitiesParams { page, path_prefix, kind, usage }))
 }
 
-macro_rules! attached {
+macro_rules! parse_attachment_requests {
     ($($take:ident, $entity:ident, $named:ident, $member:ident, $usage:ident: $($function:ident($input:ty)),+;)+) => {$($(
         #[doc = concat!("Parses ", stringify!($function), ".")]
         pub(crate) fn $function(input: $input, _: &Namespace) -> Result<IdentityRequest<AttachmentParams>, ApiError> {
@@ -287,7 +287,7 @@ fn permissions_boundary(constraints: &mut Constraints, given: Option<String>) ->
     take_arn(constraints, "permissionsBoundary", given)
 }
 
-attached! {
+parse_attachment_requests! {
     take_user, user, user_name, policy_arn, Permissions: attach_user_policy(AttachUserPolicyInput),
         detach_user_policy(DetachUserPolicyInput);
     take_group, group, group_name, policy_arn, Permissions: attach_group_policy(AttachGroupPolicyInput),
@@ -300,7 +300,7 @@ attached! {
         put_role_permissions_boundary(PutRolePermissionsBoundaryInput);
 }
 
-macro_rules! attachments {
+macro_rules! parse_list_attached_requests {
     ($($take:ident, $entity:ident, $named:ident: $list:ident($input:ty);)+) => {$(
         #[doc = concat!("Parses ", stringify!($list), ".")]
         pub(crate) fn $list(input: $input, _: &Namespace) -> Result<IdentityRequest<ListAttachmentsParams>, ApiError> {
@@ -314,7 +314,7 @@ macro_rules! attachments {
     )+};
 }
 
-attachments! {
+parse_list_attached_requests! {
     take_user, user, user_name: list_attached_user_policies(ListAttachedUserPoliciesInput);
     take_group, group, group_name: list_attached_group_policies(ListAttachedGroupPoliciesInput);
     take_role, role, role_name: list_attached_role_policies(ListAttachedRolePoliciesInput);

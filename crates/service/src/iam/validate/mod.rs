@@ -211,7 +211,7 @@ fn take_description(constraints: &mut Constraints, given: Option<&String>) {
     }
 }
 
-macro_rules! names {
+macro_rules! name_parsers {
     ($($function:ident = $name:ident, $what:literal;)+) => {
         $(
             /// Parses the name of an existing identity. An invalid name is reported as "not found".
@@ -222,7 +222,7 @@ macro_rules! names {
     };
 }
 
-names! {
+name_parsers! {
     user_name = UserName, "user";
     group_name = GroupName, "group";
     role_name = RoleName, "role";

@@ -72,7 +72,7 @@ pub(super) fn take_keys(constraints: &mut Constraints, given: Option<Vec<String>
     keys.into_iter().map(Arc::from).collect()
 }
 
-macro_rules! tagged {
+macro_rules! parse_tag_requests {
     ($($take:ident, $entity:ident, $named:ident: $tag:ident($tag_input:ty), $untag:ident($untag_input:ty), $list:ident($list_input:ty);)+) => {
         $(
             #[doc = concat!("Parses ", stringify!($tag), ".")]
@@ -106,7 +106,7 @@ macro_rules! tagged {
     };
 }
 
-tagged! {
+parse_tag_requests! {
     take_user, user, user_name: tag_user(TagUserInput), untag_user(UntagUserInput), list_user_tags(ListUserTagsInput);
     take_role, role, role_name: tag_role(TagRoleInput), untag_role(UntagRoleInput), list_role_tags(ListRoleTagsInput);
     take_policy, existing_policy, policy_arn: tag_policy(TagPolicyInput), untag_policy(UntagPolicyInput), list_policy_tags(ListPolicyTagsInput);

@@ -189,7 +189,7 @@ pub(crate) fn describe_key(input: DescribeKeyInput, namespace: &Namespace) -> Re
     Ok(KeyRequest { key: KeyTarget::parse_accepting(key_id, namespace, AcceptedKeyIds::All)? })
 }
 
-macro_rules! parse_key_alone {
+macro_rules! parse_key_requests {
     ($($(#[$doc:meta])* $name:ident($input:ty);)+) => {$(
         $(#[$doc])*
         pub(crate) fn $name(input: $input, namespace: &Namespace) -> Result<KeyRequest, ApiError> {
@@ -201,7 +201,7 @@ macro_rules! parse_key_alone {
     )+};
 }
 
-parse_key_alone! {
+parse_key_requests! {
     enable_key(EnableKeyInput);
     disable_key(DisableKeyInput);
     cancel_key_deletion(CancelKeyDeletionInput);

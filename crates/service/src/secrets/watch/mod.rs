@@ -312,7 +312,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
                 let gone = ctx.state().gone(due.uid).map(|gone| gone_event(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
-                    // So many secrets have been deleted since that the record of this deletion was pruned.
+                    // Later deletions have pushed the record of this one out of the state.
                     self.reset();
                 }
                 return Ok(gone.filter(|_| was_known));

@@ -259,7 +259,7 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     let mut turns = 0;
     while leader.turn().await {
         turns += 1;
-        assert!(turns < 20, "it does not come to an end");
+        assert!(turns < 20, "maintenance does not terminate");
     }
     assert_eq!((leader.oldest_and_newest(), leader.world.barrier.terms()), ((2, 2), vec![2]));
     assert_eq!(leader.terms_of_keys(), [2]);
@@ -291,7 +291,7 @@ async fn term_rotates_at_record_limit() {
     leader.turn().await;
     assert_eq!(leader.oldest_and_newest(), (1, 2));
     leader.turn().await;
-    assert_eq!(leader.terms().newest, 2, "what was sealed under the first term does not count for the second");
+    assert_eq!(leader.terms().newest, 2, "usage of the first term does not count toward the second");
 }
 
 #[tokio::test]
@@ -409,7 +409,7 @@ async fn deposed_leader_restarts_retirement() {
     }
     leader.nodes.raft_term.store(4, Ordering::Relaxed);
     assert!(leader.turn().await);
-    assert_eq!(leader.oldest_and_newest(), (1, 2), "an index of its own is taken first");
+    assert_eq!(leader.oldest_and_newest(), (1, 2), "it records its own index first");
     leader.nodes.raft_term.store(0, Ordering::Relaxed);
     assert!(!leader.turn().await);
     leader.nodes.raft_term.store(4, Ordering::Relaxed);

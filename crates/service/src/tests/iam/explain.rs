@@ -74,7 +74,7 @@ async fn explanation_names_statement_and_missing_permission() {
     let office = r#"{"Sid":"Office","Effect":"Allow","Action":"*","Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":"10.0.0.0/8"}}}"#;
     people.allow_all(office);
     let told = explained(&people, ask(ANN, "SecretsManager:getsecretvalue", Some("db"))).await;
-    assert_eq!(told.missing_context_values, ["aws:SourceIp"], "it is not the address of who asks");
+    assert_eq!(told.missing_context_values, ["aws:SourceIp"], "the caller's address is not used");
     assert_eq!((told.near_misses[0].sid.as_deref(), told.near_misses[0].number), (Some("Office"), 1));
     let key = ContextEntryInput {
         context_key_name: text("AWS:sourceip"),
@@ -192,7 +192,7 @@ async fn large_simulation_yields_and_paginates() {
     }
     other.abort();
     assert!(turns.load(Ordering::Relaxed) >= 500, "{turns:?}");
-    assert!(seen.iter().map(|result| &result.action).eq(&actions), "each once, in their order");
+    assert!(seen.iter().map(|result| &result.action).eq(&actions), "each once, in order");
     assert_eq!(seen.iter().filter(|result| result.decision == "allowed").count(), 11);
 }
 

@@ -156,7 +156,7 @@ async fn unusable_replica_key_defers_wraps_not_writes() {
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
     assert_eq!(reads(&mut world, HOME).await, [None; 4]);
     assert_eq!(reads(&mut world, ABROAD).await, [SHUT; 4]);
-    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "its key is disabled still");
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "its key is still disabled");
     switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
     // A version with no replica wrap is decrypted through the primary's wrap, as long as both keys are usable.
@@ -164,7 +164,7 @@ async fn unusable_replica_key_defers_wraps_not_writes() {
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
-    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "the data key is not to be had");
+    assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "the data key is unavailable");
     enable(&world, &here.key_id).await.unwrap();
     assert_eq!((run_key_maintenance(&world).await, run_key_maintenance(&world).await), (Turn::Step, Turn::Nothing));
     disable(&world, &here.key_id).await.unwrap();
@@ -301,7 +301,7 @@ async fn replica_key_can_change_in_its_region() {
     enable(&world, &there.key_id).await.unwrap();
     switch_region(&mut world, HOME);
     let shut = replicate(&world, "s", ABROAD, Some(&there.arn)).await;
-    assert_eq!(code(shut), Some(ErrorCode::DecryptionFailure), "nobody may read what is under its own key");
+    assert_eq!(code(shut), Some(ErrorCode::DecryptionFailure), "nobody may read values encrypted with its own key");
     switch_region(&mut world, ABROAD);
     enable(&world, &other.key_id).await.unwrap();
     switch_region(&mut world, HOME);

@@ -79,7 +79,10 @@ async fn every_operation_names_or_waives_its_resource() {
         }
     }
     unnamed.dedup();
-    assert!(unnamed.is_empty(), "declare the resource of these operations in record/resources.rs: {unnamed:#?}");
+    assert!(
+        unnamed.is_empty(),
+        "declare the resource of these operations in pipeline/audit/resources.rs: {unnamed:#?}"
+    );
 }
 
 #[tokio::test]

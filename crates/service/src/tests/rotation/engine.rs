@@ -63,12 +63,12 @@ async fn failed_step_retries_with_same_value() {
         assert_eq!((job.step, job.retry_at.is_some()), (Step::SetSecret, true));
         token.get_or_insert(job.token);
         stage.settle().await;
-        assert_eq!(stage.job().unwrap().failures, failures, "it was tried before its time");
+        assert_eq!(stage.job().unwrap().failures, failures, "it was retried too early");
         stage.world.pass_minutes(minutes + 1);
     }
     let failed = stage.until(|job| !job.is_in_progress()).await;
     assert_eq!(failed.ended.unwrap().1, RotationResult::Failed);
-    assert_eq!(&*failed.last_failure.unwrap().reason, "told to fail");
+    assert_eq!(&*failed.last_failure.unwrap().reason, "scripted failure");
     // AWSCURRENT is unchanged, and the new value is still pending.
     assert_eq!(stage.value().await, b"v1");
     let created = stage.world.get_version("a", None, Some("AWSPENDING")).await.unwrap().value;
@@ -87,7 +87,7 @@ async fn changed_password_is_retried_before_next_window() {
     stage.fail_at_test("one").await;
     assert_ne!(stage.value().await, stage.password());
     stage.settle().await;
-    assert!(!stage.job().unwrap().is_in_progress(), "it was taken up before its time");
+    assert!(!stage.job().unwrap().is_in_progress(), "it was started too early");
     stage.world.pass_minutes(26);
     stage.wait_until_finished_with(RotationResult::Succeeded).await;
     stage.assert_consistent(2).await;
@@ -306,7 +306,7 @@ async fn rotation_superseded_after_finishing_counts_as_success() {
     stage.settle().await;
     let later = RotateSecretInput { rotate_immediately: Some(false), ..RotationFixture::input("test") };
     stage.world.write::<RotateSecret>(later).await.unwrap();
-    assert_eq!(stage.job().unwrap().token.as_str(), token("one"), "a test has put an end to more than a test");
+    assert_eq!(stage.job().unwrap().token.as_str(), token("one"), "a rotation test ended a real rotation");
     stage.rotate("two").await;
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     stage.assert_consistent(3).await;

@@ -52,7 +52,7 @@ async fn put_or_cancel_interrupts_rotation() {
     stage.settle().await;
     let calls = stage.rotator.steps().len();
     tokio::time::sleep(2 * TIMEOUT).await;
-    assert_eq!(stage.rotator.steps().len(), calls, "a rotation that was cancelled went on");
+    assert_eq!(stage.rotator.steps().len(), calls, "a cancelled rotation continued");
 
     // The value that the rotation set is not discarded: the next request resumes with it.
     let taken_up = stage.world.write::<RotateSecret>(RotationFixture::input("four")).await.unwrap();
@@ -71,7 +71,7 @@ async fn stuck_rotation_can_retry_or_roll_back() {
     let progress = report.progress.unwrap();
     assert_eq!((progress.task, progress.step, progress.done.len()), ("rotation", "testSecret", 2));
     assert!(progress.retry_at.is_some() && progress.ended.is_none());
-    assert_eq!(progress.last_failure.unwrap().reason, "told to fail");
+    assert_eq!(progress.last_failure.unwrap().reason, "scripted failure");
     stage.retry().await;
     assert_eq!(stage.wait_for_result().await, RotationResult::Succeeded);
     stage.assert_consistent(2).await;
@@ -98,13 +98,13 @@ async fn concurrent_put_is_applied_to_database() {
     stage.world.put("a", &token("mine"), "v1", &[]).await.unwrap();
     assert_eq!(stage.wait_for_result().await, RotationResult::Superseded);
     stage.settle().await;
-    assert_eq!(stage.job().unwrap().task, RotationTask::Rotate, "what was sent may still take effect");
+    assert_eq!(stage.job().unwrap().task, RotationTask::Rotate, "a statement in flight may still take effect");
     stage.world.pass_minutes(1);
     stage.wait_until_finished_with(RotationResult::RolledBack).await;
     stage.assert_value_and_password(b"v1").await;
     assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token("mine"));
     stage.settle().await;
-    assert_eq!(stage.rotator.steps().last(), Some(&Step::TestSecret), "something went on after it");
+    assert_eq!(stage.rotator.steps().last(), Some(&Step::TestSecret), "a step ran afterwards");
 }
 
 #[tokio::test(start_paused = true)]

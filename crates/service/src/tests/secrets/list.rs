@@ -43,7 +43,7 @@ async fn pages(world: &World, input: &ListSecretsInput, size: i64) -> Vec<Vec<St
         let input = ListSecretsInput { max_results: Some(size), next_token, ..copy(input) };
         let output = world.read::<ListSecrets>(input).await.unwrap();
         pages.push(names(&output));
-        assert!(pages.len() < 100, "the listing does not end");
+        assert!(pages.len() < 100, "the listing does not terminate");
         next_token = output.next_token;
         if next_token.is_none() {
             return pages;

@@ -266,7 +266,7 @@ async fn values_are_audited_and_need_read_permission() {
 /// requested.
 async fn is_readable(watch: &mut Watched, with_value: bool) -> bool {
     loop {
-        let message = timeout(Duration::from_secs(5), watch.next()).await.expect("a change of the right is told");
+        let message = timeout(Duration::from_secs(5), watch.next()).await.expect("a permission change is reported");
         match message.unwrap().event {
             WatchEvent::Changed(changed) => {
                 assert_eq!(changed.value.is_some(), with_value && !changed.is_refused);

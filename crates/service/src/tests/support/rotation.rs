@@ -156,8 +156,8 @@ impl Rotator for ScriptedRotator {
             self.calls.lock().unwrap().push((invocation.step, invocation.token.clone()));
             let act = self.act(invocation.step);
             match act {
-                Some(StepBehaviour::Fail) => return Err(Failure::new("told to fail")),
-                Some(StepBehaviour::Crash) => panic!("told to crash"),
+                Some(StepBehaviour::Fail) => return Err(Failure::new("scripted failure")),
+                Some(StepBehaviour::Crash) => panic!("scripted crash"),
                 Some(StepBehaviour::HangBefore) => std::future::pending().await,
                 Some(StepBehaviour::LoseLeadership) => {
                     let mut leader = self.leader.lock().unwrap();
@@ -372,7 +372,7 @@ impl RotationFixture {
     /// Asserts that the database password matches AWSCURRENT and that there is one version for each value the secret
     /// has had.
     pub(crate) async fn assert_consistent(&self, versions: usize) {
-        assert_eq!(self.value().await, self.password(), "the database has another password");
+        assert_eq!(self.value().await, self.password(), "the database has a different password");
         let secret = self.secret("a");
         assert_eq!(secret.versions.len(), versions);
         assert_eq!(secret.pending_rotation(), None);

@@ -64,7 +64,7 @@ fn only_matching_names_and_prefixes_are_marked() {
     let by_prefix = join(&watchers, vec![Topic::Prefix("prod/".to_owned()), Topic::Prefix("prod/d".to_owned())]);
     let by_all = join(&watchers, vec![Topic::Prefix(String::new())]);
     for place in [&by_name, &by_prefix, &by_all] {
-        assert_eq!(marked(place), (vec![], true), "a new watcher has everything to look at");
+        assert_eq!(marked(place), (vec![], true), "a new watcher must check every secret");
     }
     let changed = [secret(1, "prod/db"), secret(2, "prod/web"), secret(3, "prod"), secret(4, "new")];
     watchers.mark(at(2), Some(&changed));

@@ -340,7 +340,7 @@ async fn foreign_resources_are_indistinguishable_from_missing() {
         }
         asked.extend(matrix::NAMELESS);
         let all: BTreeSet<_> = crate::operations::OPERATIONS.iter().copied().collect();
-        assert_eq!(asked, all, "each operation says in the table what it names");
+        assert_eq!(asked, all, "the table must list the resources of every operation");
         // The resources are unchanged.
         assert_eq!(tenants.get(owner, &there.secret).await.unwrap(), "value");
         assert_eq!(
@@ -575,7 +575,7 @@ async fn cross_account_read_is_audited_in_both_accounts() {
     assert!(own.shared_id.is_some() && own.shared_id == of_owner.shared_id);
     assert_eq!(of_owner.actor.account, own.account);
     let policies = [own, of_owner].map(|record| record.decision.as_ref().and_then(|decision| decision.policy.as_ref()));
-    assert!(policies.iter().any(Option::is_none), "an account sees a policy of the other one: {policies:?}");
+    assert!(policies.iter().any(Option::is_none), "an account sees the other account's policy: {policies:?}");
 }
 
 #[tokio::test]

@@ -87,7 +87,7 @@ pub(crate) fn invariant_young_versions_are_kept(before: &ObservedSecret, after: 
     for (id, _, created, _) in &before.versions {
         if now.since(*created) <= limits::MIN_VERSION_RETENTION {
             let kept = after.versions.iter().any(|(other, _, at, _)| (other, at) == (id, created));
-            assert!(kept, "{id} is gone, which was made at {created:?}");
+            assert!(kept, "{id} is missing; it was created at {created:?}");
         }
     }
 }
