@@ -9,8 +9,12 @@ use zeroize::Zeroizing;
 pub struct Plaintext(Zeroizing<Box<[u8]>>);
 
 impl Plaintext {
-    /// Takes ownership of `bytes`, releasing the vector's spare capacity first.
+    /// Takes ownership of `bytes`. A vector with spare capacity is copied and then zeroized, because shrinking it could
+    /// leave the secret in freed memory.
     pub fn new(bytes: Vec<u8>) -> Self {
+        if bytes.capacity() > bytes.len() {
+            return Self::copy_from(&Zeroizing::new(bytes));
+        }
         Self(Zeroizing::new(bytes.into_boxed_slice()))
     }
 
@@ -78,6 +82,21 @@ impl fmt::Debug for SecretBytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn vector_is_moved_or_copied_but_never_shrunk() {
+        let exact = b"hunter2".to_vec();
+        let address = exact.as_ptr();
+        assert_eq!(Plaintext::new(exact).expose_secret().as_ptr(), address);
+
+        // Shrinking in place would keep the address and free the truncated bytes without zeroizing them.
+        let mut truncated = vec![7; 4096];
+        truncated.truncate(2048);
+        let address = truncated.as_ptr();
+        let value = Plaintext::new(truncated);
+        assert_ne!(value.expose_secret().as_ptr(), address);
+        assert_eq!(value.expose_secret(), [7; 2048]);
+    }
 
     #[test]
     fn debug_prints_no_bytes() {
