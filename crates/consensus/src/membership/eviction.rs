@@ -120,8 +120,15 @@ impl EvictionState {
         *self.expelled.borrow()
     }
 
+    /// Records the eviction. The first reason is kept, unless `why` fences the node and the first reason does not.
     pub(crate) fn evict(&self, why: EvictionReason) {
-        let is_new = self.expelled.send_if_modified(|standing| standing.replace(why).is_none());
+        let is_new = self.expelled.send_if_modified(|current| {
+            let takes_effect = current.is_none_or(|first| why.is_fenced() && !first.is_fenced());
+            if takes_effect {
+                *current = Some(why);
+            }
+            takes_effect
+        });
         if is_new {
             tracing::error!(reason = %why, "this node no longer belongs to the cluster");
         }
@@ -275,4 +282,24 @@ pub(crate) fn matches_data_dir(named: Option<&str>, own: crate::data_dir::node_f
 /// Returns the error message for an attempt to reuse a removed ID.
 pub(crate) fn id_reuse_message(id: NodeId) -> String {
     format!("node {id} was removed from the cluster, and its ID cannot be reused")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_reason_can_only_add_fencing() {
+        let superseded = EvictionReason::Superseded(NextEpoch { epoch: 2, at: types::Timestamp::from_millis(1) });
+        for (first, second, expected) in [
+            (EvictionReason::OlderCopy, EvictionReason::Removed, EvictionReason::OlderCopy),
+            (superseded, EvictionReason::OlderCopy, superseded),
+            (EvictionReason::Removed, superseded, superseded),
+        ] {
+            let state = EvictionState::new();
+            state.evict(first);
+            state.evict(second);
+            assert_eq!(state.current(), Some(expected), "{first:?}, then {second:?}");
+        }
+    }
 }
