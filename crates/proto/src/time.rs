@@ -14,7 +14,7 @@ pub fn to_wire_time(time: Timestamp) -> prost_types::Timestamp {
 /// Converts a protobuf timestamp. Returns `None` if it is before 1970 or its nanoseconds are out of range.
 pub fn from_wire_time(time: &prost_types::Timestamp) -> Option<Timestamp> {
     let seconds = u64::try_from(time.seconds).ok()?;
-    let ms = u64::try_from(time.nanos / NANOS_PER_MS).ok().filter(|ms| *ms < MS_PER_SECOND)?;
+    let ms = u64::try_from(time.nanos / NANOS_PER_MS).ok().filter(|ms| time.nanos >= 0 && *ms < MS_PER_SECOND)?;
     seconds.checked_mul(MS_PER_SECOND)?.checked_add(ms).map(Timestamp::from_millis)
 }
 
@@ -29,5 +29,14 @@ mod tests {
             assert_eq!(from_wire_time(&to_wire_time(time)), Some(time));
         }
         assert_eq!(from_wire_time(&prost_types::Timestamp { seconds: -1, nanos: 0 }), None);
+    }
+
+    #[test]
+    fn out_of_range_nanos_are_rejected() {
+        let convert = |nanos| from_wire_time(&prost_types::Timestamp { seconds: 1, nanos });
+        for nanos in [i32::MIN, -999_999, -1, 1_000_000_000] {
+            assert_eq!(convert(nanos), None, "{nanos}");
+        }
+        assert_eq!(convert(999_999_999), Some(Timestamp::from_millis(1_999)));
     }
 }
