@@ -110,8 +110,7 @@ struct TrailCore {
     needs_space: AtomicBool,
     /// Concurrency limit for searches. Cluster-wide searches use the key `None`.
     searches: FairPool<Option<AccountId>>,
-    /// First sequence numbers of the damaged runs that have already been logged.
-    passed: Mutex<BTreeSet<u64>>,
+    logged_damage: LoggedDamage,
     /// Cache of the parcels recently built for peers.
     parcels: RecentParcels,
     witness: Witness,
@@ -486,7 +485,7 @@ impl TrailCore {
             store: RwLock::default(),
             needs_space: AtomicBool::new(false),
             searches: FairPool::new(SEARCHES),
-            passed: Mutex::default(),
+            logged_damage: LoggedDamage::default(),
             parcels: RecentParcels::default(),
             witness: Witness::default(),
             members: watch::Sender::new(None),
@@ -780,9 +779,10 @@ impl TrailCore {
     /// Logs a damaged run only once. Every sink encounters it, and does so repeatedly until later records exist.
     fn log_damaged_run(&self, facts: &RunSummary, error: &ReadError) {
         let (first, last) = (facts.first, facts.last());
-        if self.passed.lock().unwrap_or_else(PoisonError::into_inner).insert(first) {
+        if self.logged_damage.insert(facts) {
             tracing::error!(
                 error = error_line(error),
+                node = %facts.node,
                 first,
                 last,
                 "skipping damaged audit records; sinks will not receive them"
@@ -849,6 +849,17 @@ impl TrailCore {
     }
 }
 
+/// The damaged runs that have already been logged, by node and first sequence number.
+#[derive(Debug, Default)]
+struct LoggedDamage(Mutex<BTreeSet<(NodeId, u64)>>);
+
+impl LoggedDamage {
+    /// Returns whether the run is new.
+    fn insert(&self, run: &RunSummary) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert((run.node, run.first))
+    }
+}
+
 /// Fails if the file system of `dir` has fewer than `needed` bytes free.
 fn ensure_free_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
     let exists = |path: &&Path| path.exists();
@@ -882,4 +893,17 @@ fn error_line(error: &(dyn std::error::Error + 'static)) -> String {
         cause = error.source();
     }
     line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_runs_are_logged_once_per_node() {
+        let time = Timestamp::from_millis(0);
+        let run = |node| RunSummary { node: NodeId(node), first: 1, count: 1, earliest: time, latest: time };
+        let logged = LoggedDamage::default();
+        assert_eq!([1, 2, 1, 2].map(|node| logged.insert(&run(node))), [true, true, false, false]);
+    }
 }
