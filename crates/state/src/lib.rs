@@ -29,7 +29,7 @@ macro_rules! debug_as_name {
 }
 
 /// Implements parsing and formatting, as 32 hexadecimal digits, for a random 16-byte ID.
-macro_rules! drawn_id {
+macro_rules! random_id {
     ($name:ident) => {
         impl $name {
             /// Decodes the ID from its wire form. Returns `None` unless it is 16 bytes long, for example if the sender
@@ -40,7 +40,9 @@ macro_rules! drawn_id {
 
             /// Parses the 32 hexadecimal digits that `Display` writes.
             pub fn from_text(text: &str) -> Option<Self> {
-                u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32).map(|id| Self(id.to_be_bytes()))
+                // `from_str_radix` alone would accept a leading `+`.
+                let is_hex = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+                u128::from_str_radix(text, 16).ok().filter(|_| is_hex).map(|id| Self(id.to_be_bytes()))
             }
         }
 

@@ -66,7 +66,8 @@ pub(crate) fn boots_from_text(text: &str) -> Option<Boots> {
 }
 
 fn nonce_from_text(text: &str) -> Option<u64> {
-    u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16)
+    let is_hex = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    u64::from_str_radix(text, 16).ok().filter(|_| is_hex)
 }
 
 /// A data directory ID and its boots, as reported by the owning node.
@@ -470,5 +471,16 @@ impl ReplicaCore {
             tracing::warn!("cannot mark the data directory as permanently unusable");
         }
         self.peers.boots.condemned.send_replace(Some(reason));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::nonce_from_text;
+
+    #[test]
+    fn nonce_text_rejects_sign() {
+        assert_eq!(nonce_from_text("000000000000000a"), Some(10));
+        assert_eq!(nonce_from_text("+00000000000000a"), None);
     }
 }

@@ -21,7 +21,7 @@ use crate::store::table::Stored;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct DataId(pub [u8; 16]);
 
-drawn_id!(DataId);
+random_id!(DataId);
 
 /// One start of a node, or one increment of the counter while it was running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,6 +186,13 @@ impl Stored for NodeBoot {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_id_text_rejects_sign() {
+        let digits = "a".repeat(31);
+        assert!(DataId::from_text(&format!("0{digits}")).is_some());
+        assert!(DataId::from_text(&format!("+{digits}")).is_none());
+    }
 
     fn boots(first: u64, nonces: &[u64]) -> Boots {
         Boots::new(first, nonces.to_vec()).unwrap()

@@ -37,7 +37,7 @@ const MAX_ANCESTORS: usize = 1_000;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Lineage(pub [u8; 16]);
 
-drawn_id!(Lineage);
+random_id!(Lineage);
 
 /// The record of the most recent restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
