@@ -49,6 +49,9 @@ pub enum BackupError {
     /// An incremental backup was read without its full backup, or with the wrong one.
     #[error("the backup is incremental and needs its cluster's full backup at log index {0}")]
     NeedsFull(u64),
+    /// A full backup was used where an incremental one is required.
+    #[error("the backup is not incremental, so it cannot be combined with a full backup")]
+    NotIncremental,
     /// The encrypted contents are incomplete or failed authentication.
     #[error("the backup contents are invalid")]
     Content(#[from] SnapshotError),

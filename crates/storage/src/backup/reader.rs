@@ -67,12 +67,14 @@ impl<R: Read> BackupReader<R> {
     /// Attaches the full backup to an incremental one, so that both are read as one state.
     ///
     /// # Errors
-    /// [`BackupError::NeedsFull`] if `full` is not the backup that the header refers to.
+    /// [`BackupError::NotIncremental`] if this is a full backup, and [`BackupError::NeedsFull`] if `full` is not the
+    /// backup that the header refers to.
     pub fn with_full(self, full: Self) -> Result<Self, BackupError> {
         let (own, other) = (&self.header, &full.header);
-        let is_of_same_life = (own.cluster, own.founding) == (other.cluster, other.founding);
-        if !is_of_same_life || own.since != Some(other.index) || other.since.is_some() {
-            return Err(BackupError::NeedsFull(own.since.unwrap_or_default()));
+        let since = own.since.ok_or(BackupError::NotIncremental)?;
+        let is_same_epoch = (own.cluster, own.founding) == (other.cluster, other.founding);
+        if !is_same_epoch || since != other.index || other.since.is_some() {
+            return Err(BackupError::NeedsFull(since));
         }
         Ok(Self { full: Some(Box::new(full)), ..self })
     }

@@ -113,6 +113,7 @@ fn incremental_backup_requires_its_full_backup() {
     assert!(needs_full(BackupReader::begin(&increment[..]).unwrap().load_state(&barrier).unwrap_err()));
     assert!(needs_full(both(&increment, &cluster.backup()).unwrap_err()));
     assert!(needs_full(both(&increment, &increment).unwrap_err()));
+    assert!(matches!(both(&full, &full), Err(BackupError::NotIncremental)));
     let cut = &full[..full.len() - 1];
     assert!(matches!(both(&increment, cut).unwrap().load_state(&barrier), Err(BackupError::Truncated(_))));
     assert!(matches!(both(&increment, cut).unwrap().finish(), Err(BackupError::Truncated(_))));
