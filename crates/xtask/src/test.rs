@@ -161,62 +161,62 @@ impl TestDependencies {
         match provision::python(target) {
             Ok(python) => provided.python = Some(python),
             Err(error) if skip_missing => provided.skipped.push((PYTHON_TESTS, error)),
-            Err(error) => return Err(error.context("tests need Python; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need Python; pass --skip-missing to skip them")),
         }
         match provision::javascript(target) {
             Ok(javascript) => provided.javascript = Some(javascript),
             Err(error) if skip_missing => provided.skipped.push((JAVASCRIPT_TESTS, error)),
-            Err(error) => return Err(error.context("tests need Node.js; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need Node.js; pass --skip-missing to skip them")),
         }
         match provision::go() {
             Ok(go) => provided.go = Some(go),
             Err(error) if skip_missing => provided.skipped.push((GO_TESTS, error)),
-            Err(error) => return Err(error.context("tests need Go; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need Go; pass --skip-missing to skip them")),
         }
         match provision::strace() {
             Ok(strace) => provided.strace = Some(strace),
             Err(error) if skip_missing => provided.skipped.push((STRACE_TESTS, error)),
-            Err(error) => return Err(error.context("tests need strace; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need strace; pass --skip-missing to skip them")),
         }
         match provision::rsyslog(target) {
             Ok(rsyslog) => provided.rsyslog = Some(rsyslog),
             Err(error) if skip_missing => provided.skipped.push((RSYSLOG_TESTS, error)),
-            Err(error) => return Err(error.context("tests need rsyslog; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need rsyslog; pass --skip-missing to skip them")),
         }
         match provision::chromium() {
             Ok(chromium) => provided.chromium = Some(chromium),
             Err(error) if skip_missing => provided.skipped.push((BROWSER_TESTS, error)),
-            Err(error) => return Err(error.context("tests need Chromium; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need Chromium; pass --skip-missing to skip them")),
         }
         match provision::faketime() {
             Ok(faketime) => provided.faketime = Some(faketime),
             Err(error) if skip_missing => provided.skipped.push((FAKETIME_TESTS, error)),
-            Err(error) => return Err(error.context("tests need libfaketime; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need libfaketime; pass --skip-missing to skip them")),
         }
         match provision::jq() {
             Ok(()) => {}
             Err(error) if skip_missing => provided.skipped.push((JQ_TESTS, error)),
-            Err(error) => return Err(error.context("tests need jq; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need jq; pass --skip-missing to skip them")),
         }
         match provision::softhsm() {
             Ok(softhsm) => provided.softhsm = Some(softhsm),
             Err(error) if skip_missing => provided.skipped.push((SOFTHSM_TESTS, error)),
-            Err(error) => return Err(error.context("tests need SoftHSM; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need SoftHSM; pass --skip-missing to skip them")),
         }
         match provision::postgres(target) {
             Ok(postgres) => provided.postgres = Some(postgres),
             Err(error) if skip_missing => provided.skipped.push((POSTGRES_TESTS, error)),
-            Err(error) => return Err(error.context("tests need PostgreSQL; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need PostgreSQL; pass --skip-missing to skip them")),
         }
         match provision::pgbouncer() {
             Ok(pgbouncer) => provided.pgbouncer = Some(pgbouncer),
             Err(error) if skip_missing => provided.skipped.push((PGBOUNCER_TESTS, error)),
-            Err(error) => return Err(error.context("tests need PgBouncer; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need PgBouncer; pass --skip-missing to skip them")),
         }
         match provision::mariadb() {
             Ok(mariadb) => provided.mariadb = Some(mariadb),
             Err(error) if skip_missing => provided.skipped.push((MARIADB_TESTS, error)),
-            Err(error) => return Err(error.context("tests need MariaDB; --skip-missing runs the others")),
+            Err(error) => return Err(error.context("tests need MariaDB; pass --skip-missing to skip them")),
         }
         // Debian lacks these, or only has older versions.
         match provision::mysql(target) {
@@ -253,7 +253,7 @@ impl TestDependencies {
         }
         // Building the previous release takes as long as everything else together, so it is opt-in.
         if std::env::var_os(PREVIOUS).is_none() {
-            let reason = anyhow!("{PREVIOUS} names no program; `cargo xtask previous` builds one");
+            let reason = anyhow!("{PREVIOUS} is not set; build the previous release with `cargo xtask previous`");
             provided.skipped.push((PREVIOUS_TESTS, reason));
         }
         match provision::debian(target) {
@@ -394,7 +394,7 @@ impl BuiltTests {
         }
         provided.skipped.iter().try_for_each(|(tests, why)| {
             let tests = tests.iter().map(|tests| format!("{tests}*")).collect::<Vec<_>>().join(", ");
-            print_status(format_args!("SKIPPED: the tests named {tests}: {why:#}"))
+            print_status(format_args!("SKIPPED: {tests}: {why:#}"))
         })
     }
 }
@@ -404,7 +404,7 @@ fn has_older_databases() -> Result<bool> {
     match std::env::var(DATABASES).as_deref() {
         Err(_) | Ok("" | "newest") => Ok(false),
         Ok("all") => Ok(true),
-        Ok(other) => bail!("{DATABASES} is {other:?}, and has to be `newest` or `all`"),
+        Ok(other) => bail!("{DATABASES} must be `newest` or `all`, not {other:?}"),
     }
 }
 
@@ -444,7 +444,7 @@ fn libtest(filter: Option<&str>, provided: &TestDependencies) -> [Step; 2] {
     let crates = Step::cargo("test").args(["test", "--workspace", "--locked", "--exclude", "tests"]);
     let crates = crates.args(provided.crate_features().flat_map(|feature| ["--features", feature]));
     let crates = crates.args(filter);
-    let clusters = Step::cargo("test of clusters")
+    let clusters = Step::cargo("cluster tests")
         .args(["test", "--package", "tests", "--locked", "--features", CLUSTERS])
         .args(filter)
         .args(["--", "--test-threads", "1"])

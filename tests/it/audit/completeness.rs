@@ -21,7 +21,7 @@ use crate::support::bulk::SHORT_LOG;
 
 const SECRET: &str = "recorded";
 const READERS: usize = 8;
-/// Crashes of the node that is read from.
+/// The number of times that the serving node is killed.
 const CRASHES: usize = 5;
 /// The number of reads served before each crash.
 const READS: usize = 150;
@@ -29,7 +29,7 @@ const READS: usize = 150;
 const WATCHED_READS: usize = 100;
 const SMALL_DISK_BYTES: u64 = 24 << 20;
 
-/// Requests of all kinds.
+/// The number of mixed requests.
 const REQUESTS: usize = 400;
 const SENDERS: usize = 4;
 

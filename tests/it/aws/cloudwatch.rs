@@ -16,7 +16,7 @@ use crate::support::server::Running;
 
 /// A marker embedded in names, the webhook URL and messages.
 const CANARY: &str = "canary-of-alarms";
-/// The number of leader kills. Override with `CONCLAVE_TEST_ALARM_KILLS`.
+/// The number of leader kills.
 const KILLS: u64 = 3;
 /// The time allowed for a request to become a data point and for its period to end.
 const EVALUATION: Duration = Duration::from_secs(180);

@@ -23,7 +23,7 @@ use testkit::{Canary, Cluster, SignedClient, scaled};
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// The number of times that a role's sessions are revoked. Override with `CONCLAVE_TEST_ENDED_SESSIONS`.
+/// The number of times that a role's sessions are revoked.
 const REVOCATIONS: usize = 20;
 const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",
     "Action":["secretsmanager:GetSecretValue","sts:AssumeRole"]}}"#;

@@ -14,10 +14,10 @@ use types::ErrorCode;
 
 /// A marker embedded in values and passwords.
 const CANARY: &str = "canary-of-the-console";
-/// The number of secrets in the long list. Override with `CONCLAVE_TEST_CONSOLE_SECRETS`.
+/// The number of secrets in the long list.
 const MANY: usize = 1_020;
-/// The sampling stride over the random principals whose access is compared with `policy explain`. Override with
-/// `CONCLAVE_TEST_CONSOLE_EVERY`.
+/// The sampling stride over the random principals whose access is compared with `policy explain`.
+/// The test scale divides it.
 const SAMPLE_STRIDE: usize = 3;
 
 /// Runs a browser script, then scans the nodes' data and logs for the canary.

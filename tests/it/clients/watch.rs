@@ -23,9 +23,9 @@ use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// Writes while nodes die.
+/// The number of writes while nodes are killed.
 const WRITES: usize = 150;
-/// Times that a permission is taken away.
+/// The number of revocations.
 const REVOCATIONS: usize = 5;
 /// The minimum number of watched secrets. More are used if the writes per secret would exceed the limit below.
 const SECRETS: usize = 20;

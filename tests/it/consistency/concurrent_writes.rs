@@ -26,7 +26,7 @@ mod naive;
 
 const CLIENTS: usize = 200;
 
-/// Length of the race.
+/// The duration of the race.
 const RACE_SECONDS: u64 = 5;
 
 const SECRET: &str = "raced";

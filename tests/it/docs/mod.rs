@@ -1,6 +1,6 @@
 //! Runs the examples in the documentation, in page order and in one shell per page.
 //!
-//! Some steps need another machine, root or a phone. These are skipped, and each is listed with a reason.
+//! Some steps need another machine, root or a phone. These are skipped, and `overrides.rs` lists them with reasons.
 
 mod markdown;
 mod overrides;

@@ -17,7 +17,7 @@ use testkit::{Cluster, Node, SignedClient, WAIT_TIMEOUT, scaled, until};
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
-/// Secrets under the key.
+/// The number of secrets under the key.
 const SECRETS: usize = 1_000;
 /// The number of concurrent requests while creating them.
 const WRITERS: usize = 16;

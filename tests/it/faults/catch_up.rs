@@ -11,7 +11,7 @@ use crate::support::bulk;
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 16;
-/// The number of missed writes, which exceeds one replication message. Override with `CONCLAVE_TEST_MISSED_WRITES`.
+/// The number of missed writes, which exceeds one replication message.
 const MISSED: u64 = 1_200;
 /// The number of missed writes when the log retains few entries.
 const MISSED_WITH_SHORT_LOG: u64 = 300;

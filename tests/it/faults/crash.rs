@@ -16,7 +16,7 @@ use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 4;
-/// Crashes, one of each kind.
+/// The number of crashes: one of each kind.
 const CRASHES: usize = Crash::ALL.len();
 /// The number of acknowledged writes required after each crash.
 const PROGRESS: u64 = 20;

@@ -26,7 +26,7 @@ use uuid::Uuid;
 use crate::docs::follow;
 use crate::support::bulk;
 
-/// The number of times to kill the command, and likewise a node. Override with `CONCLAVE_TEST_BACKUP_KILLS`.
+/// The number of times to kill the command, and likewise a node.
 const KILLS: u32 = 3;
 /// Numbers of large secrets: enough to slow down a backup, and enough to force a multipart upload.
 const LARGE: usize = 100;

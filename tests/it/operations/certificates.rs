@@ -21,9 +21,9 @@ use crate::support::load::read;
 
 /// Sets the certificate lifetime to 30 seconds.
 const SHORT_LIFETIME: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
-/// Renewals that are waited for.
+/// The number of renewals to wait for.
 const RENEWALS: usize = 12;
-/// Leaders that are killed while both authorities change.
+/// The number of leader kills while both CAs rotate.
 const KILLS: usize = 2;
 /// The message that a node logs after it renews a certificate.
 const RENEWED: &str = "certificate renewed";

@@ -17,9 +17,9 @@ use crate::support::bulk;
 use crate::support::restored_node::Restored;
 use crate::support::server::{Running, server};
 
-/// The number of users, each with an access key and a session. Override with `CONCLAVE_TEST_RESTORED_KEYS`.
+/// The number of users, each with an access key and a session.
 const USERS: usize = 4;
-/// Restores that are killed.
+/// The number of restores to kill.
 const KILLS: usize = 3;
 /// The maximum delay before a restore is killed.
 const MAX_KILL_DELAY_MS: u64 = 400;

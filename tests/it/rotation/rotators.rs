@@ -19,8 +19,7 @@ use tokio::time::sleep;
 
 use crate::support::python::{generate, script};
 
-/// The number of rotations per secret. The leader is killed in every second one. Override with
-/// `CONCLAVE_TEST_ROTATIONS`.
+/// The number of rotations per secret. The leader is killed in every second one.
 const ROTATIONS: usize = 2;
 /// The interval between an application's logins.
 const LOGIN_INTERVAL: Duration = Duration::from_millis(20);

@@ -24,11 +24,11 @@ use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// Seconds of leaders that change every second.
+/// The duration of the storm, during which the leader changes every second.
 const STORM_SECONDS: u64 = 5;
-/// Secrets that are rotated through it.
+/// The number of secrets rotated during the storm.
 const SECRETS: usize = 25;
-/// Clients that read meanwhile.
+/// The number of concurrent readers.
 const READERS: usize = 16;
 /// The extra time allowed per rotation when many are due at once.
 const TIME_PER_ROTATION: Duration = Duration::from_millis(400);

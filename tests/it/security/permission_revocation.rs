@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-/// The number of revocations. Override with `CONCLAVE_TEST_REVOCATIONS`.
+/// The number of revocations.
 const REVOCATIONS: usize = 12;
 /// Leadership changes once per this many revocations.
 const LEADER_CHANGES: usize = 10;

@@ -6,7 +6,7 @@ use testkit::bulk_calls::{Call, Caller};
 use testkit::{Cluster, scaled};
 use uuid::Uuid;
 
-/// Times that each change is made.
+/// The number of times that each change is made.
 const ROUNDS: usize = 3;
 const POLICY: &str = r#"{"Version":"2012-10-17","Statement":
     {"Effect":"Allow","Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;

@@ -24,7 +24,7 @@ const WRITERS: usize = 8;
 const READERS: usize = 2;
 /// The number of acknowledged writes required after each step.
 const PROGRESS: u64 = 50;
-/// Leaders that are killed while the level rises.
+/// The number of leader kills while the cluster version is being raised.
 const FINALIZE_KILLS: u32 = 2;
 /// The amount by which the kill is delayed further in each round.
 const KILL_DELAY_STEP: Duration = Duration::from_millis(15);
