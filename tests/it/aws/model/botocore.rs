@@ -154,7 +154,7 @@ impl Model {
     }
 
     pub(super) fn member<'a>(&'a self, structure: &'a Value, name: &str) -> Result<&'a Value> {
-        let reference = structure["members"].get(name).with_context(|| format!("the model has no member {name}"))?;
+        let reference = structure["members"].get(name).with_context(|| format!("the model has no field {name}"))?;
         Ok(self.shape(reference))
     }
 }

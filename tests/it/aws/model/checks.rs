@@ -63,10 +63,10 @@ impl<'a> Checks<'a> {
         let served = seen.served;
         self.seen.insert(operation.to_owned(), seen);
         match (served, self.tables.not_served.iter().any(|(listed, _)| *listed == operation)) {
-            (true, true) => self.report_finding(format!("{operation} is served: take it off NOT_SERVED")),
+            (true, true) => self.report_finding(format!("{operation} is implemented: remove it from NOT_SERVED")),
             (false, false) => {
                 self.report_finding(format!(
-                    "{operation} is an operation of the model that is not served, and not on NOT_SERVED"
+                    "{operation} is in the model, but is neither implemented nor listed in NOT_SERVED"
                 ));
             }
             _ => {}
@@ -86,9 +86,9 @@ impl<'a> Checks<'a> {
     pub(super) async fn errors(&mut self, operation: &str) {
         for error in self.model.errors(operation) {
             match self.tables.error_test(operation, error) {
-                None => self.report_finding(format!(
-                    "{operation}: the model has {error}, and ERRORS does not say who exercises it"
-                )),
+                None => {
+                    self.report_finding(format!("{operation}: the model has {error}, but ERRORS lists no test for it"))
+                }
                 Some(ErrorTest::Here(body)) => {
                     let named =
                         self.names.iter().fold((*body).to_owned(), |body, (name, text)| body.replace(name, text));
@@ -98,11 +98,11 @@ impl<'a> Checks<'a> {
                         CallResult::Rejected { code, .. } if code == error => {}
                         CallResult::Rejected { code, message } => {
                             self.report_finding(format!(
-                                "{operation} {body} is refused with {code} ({message}), not with {error}"
+                                "{operation} {body} failed with {code} ({message}) instead of {error}"
                             ));
                         }
                         CallResult::Success(_) => {
-                            self.report_finding(format!("{operation} {body} is done, not refused with {error}"))
+                            self.report_finding(format!("{operation} {body} succeeded instead of failing with {error}"))
                         }
                     }
                 }
@@ -123,7 +123,7 @@ impl<'a> Checks<'a> {
         let response = match answered {
             CallResult::Success(response) => response,
             CallResult::Rejected { code, message } => {
-                self.report_finding(format!("{operation} {body} is refused: {code} {message}"));
+                self.report_finding(format!("{operation} {body} failed: {code} {message}"));
                 return Value::Null;
             }
         };
@@ -131,7 +131,7 @@ impl<'a> Checks<'a> {
         let shape = model.response(operation);
         if shape.is_null() {
             if response != Value::Null && response != json!({}) {
-                wrong.push(format!("answers {response}, and the model has no answer"));
+                wrong.push(format!("returned {response}, but the model defines no response"));
             }
         } else {
             validate_shape(model, shape, &response, "", &mut wrong);
@@ -155,22 +155,26 @@ impl<'a> Checks<'a> {
             let unused = reason(self.tables.not_used, operation, &name).is_some();
             match (seen.read.contains(&name), ignored) {
                 (false, false) => {
-                    found.push(format!("{at} is a member of the model that is not read, and not on IGNORED"))
+                    found.push(format!("{at} is in the model, but is neither read nor listed in IGNORED"))
                 }
-                (true, true) => found.push(format!("{at} is read: take it off IGNORED")),
+                (true, true) => found.push(format!("{at} is read: remove it from IGNORED")),
                 _ => {}
             }
             match (seen.used.contains(&name), unused || ignored) {
-                (false, false) => found.push(format!("{at} is in no call that succeeds, and not on NOT_USED")),
-                (true, true) if unused => found.push(format!("{at} is in a call that succeeds: take it off NOT_USED")),
+                (false, false) => {
+                    found.push(format!("{at} is not used by a successful call, and is not listed in NOT_USED"))
+                }
+                (true, true) if unused => {
+                    found.push(format!("{at} is used by a successful call: remove it from NOT_USED"))
+                }
                 _ => {}
             }
         }
         for name in response_field_names(self.model, operation) {
             let at = format!("{operation}.{name}");
             match (seen.shown.contains(&name), reason(self.tables.not_shown, operation, &name).is_some()) {
-                (false, false) => found.push(format!("{at} is in no answer, and not on NOT_SHOWN")),
-                (true, true) => found.push(format!("{at} is in an answer: take it off NOT_SHOWN")),
+                (false, false) => found.push(format!("{at} appears in no response, and is not listed in NOT_SHOWN")),
+                (true, true) => found.push(format!("{at} appears in a response: remove it from NOT_SHOWN")),
                 _ => {}
             }
         }
@@ -197,7 +201,7 @@ impl<'a> Checks<'a> {
         if read && !place.is_entries() {
             self.seen.entry(operation.to_owned()).or_default().read.insert(name);
         } else if !read && place.is_entries() && reason(self.tables.ignored, operation, &name).is_none() {
-            self.report_finding(format!("{operation}.{name}: an entry of another type is not refused"));
+            self.report_finding(format!("{operation}.{name}: an element of the wrong type was accepted"));
         }
         read
     }
@@ -229,9 +233,9 @@ impl<'a> Checks<'a> {
                 };
                 match (rejected, exception) {
                     (Some(message), None) => {
-                        self.report_finding(format!("{at}: a value at its {} is refused: {message}", case.bound));
+                        self.report_finding(format!("{at}: a valid value ({}) was rejected: {message}", case.bound));
                     }
-                    (None, Some(_)) => self.report_finding(format!("{at}, {}: take it off EXCEPTIONS", case.bound)),
+                    (None, Some(_)) => self.report_finding(format!("{at}, {}: remove it from EXCEPTIONS", case.bound)),
                     _ => {}
                 }
             } else if exception.is_none() {
@@ -261,7 +265,7 @@ impl<'a> Checks<'a> {
                     .report_finding(format!("{at}, {bound}: {code} ({message}), not ValidationException: {texts:?}"));
             }
             CallResult::Success(_) => {
-                return self.report_finding(format!("{at}, {bound}: done, not refused with {texts:?}"));
+                return self.report_finding(format!("{at}, {bound}: succeeded instead of failing with {texts:?}"));
             }
         };
         let counted = match count {
@@ -279,7 +283,7 @@ impl<'a> Checks<'a> {
         let told = message.rsplit_once('[').map(|(_, rest)| rest.trim_end_matches(']')).unwrap_or_default();
         let told: BTreeSet<&str> = told.split(", ").collect();
         if told != words.iter().map(String::as_str).collect() {
-            self.report_finding(format!("{at}: the words of the model are {words:?}, the error has {message:?}"));
+            self.report_finding(format!("{at}: the model's enum values are {words:?}, but the error says {message:?}"));
         }
     }
 
@@ -313,13 +317,13 @@ impl<'a> Checks<'a> {
         let modelled = self.model.is_modelled(&code);
         let beyond = self.tables.beyond.iter().any(|(of, error, _)| *of == operation && *error == code);
         if modelled && !beyond && !self.model.errors(operation).contains(&code.as_str()) {
-            self.report_finding(format!("{operation} {body}: {code} is no error that the model has for it"));
+            self.report_finding(format!("{operation} {body}: {code} is not among its errors in the model"));
         }
         let (spelled, other) =
             if modelled && self.tables.capital_messages { ("Message", "message") } else { ("message", "Message") };
         let silent = self.tables.silent.contains(&code.as_str());
         if json[spelled].is_string() == silent || json.get(other).is_some() {
-            self.report_finding(format!("{operation}: {code} needs {spelled:?} and no other member: {json}"));
+            self.report_finding(format!("{operation}: {code} needs {spelled:?} and no other field: {json}"));
         }
         CallResult::Rejected { code, message: json[spelled].as_str().unwrap_or_default().to_owned() }
     }
@@ -386,7 +390,7 @@ fn validate_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: 
                 let path = format!("{at}.{name}");
                 match members(shape).find(|(known, _)| known == name) {
                     Some((_, reference)) => validate_shape(model, model.shape(reference), value, &path, wrong),
-                    None => wrong.push(format!("{path} is no member of the model's answer")),
+                    None => wrong.push(format!("{path} is not a response field in the model")),
                 }
             }
             true
@@ -410,7 +414,7 @@ fn validate_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: 
         _ => false,
     };
     if !fits {
-        wrong.push(format!("{at} is {value}, which is not of the model's shape {shape}"));
+        wrong.push(format!("{at} is {value}, which does not match the model's shape {shape}"));
     }
 }
 

@@ -5,13 +5,13 @@ use super::tables::Tables;
 
 pub(super) const KMS: Tables = Tables {
     service: "kms",
-    sheet: "conformance sheet of keys",
+    sheet: "KMS conformance sheet",
     capital_messages: false,
     silent: &["InvalidCiphertextException"],
     beyond: &[(
         "Decrypt",
         "UnsupportedOperationException",
-        "of members that are for AWS alone; the model has no error for it",
+        "Returned for AWS-only fields, for which the model defines no error.",
     )],
     needed: &[("Decrypt", "CiphertextBlob"), ("ReEncrypt", "CiphertextBlob")],
     operations: OPERATIONS,
@@ -82,15 +82,15 @@ const OPERATIONS: &[&str] = &[
     "VerifyMac",
 ];
 
-const NO_STORES: &str = "custom key stores are clusters of AWS CloudHSM or need a proxy of AWS's own protocol";
-const SYMMETRIC_ONLY: &str = "keys are symmetric and encrypt; they neither sign nor agree";
-const OWN_MATERIAL: &str = "the cluster draws all material; none is imported";
-const ONE_REGION: &str = "a key is of one region";
-const NO_USAGE: &str = "the use of keys is in the records of requests and is not counted for each key";
-const NO_ENCLAVES: &str = "for AWS Nitro enclaves";
-const NO_SERVICES: &str = "no service of AWS is a principal here";
-const NOT_ROTATING: &str = "a rotation is one command, so none is ever seen under way";
-const ONE_POLICY: &str = "a key has one policy, so there is no second page";
+const NO_STORES: &str = "Custom key stores require AWS CloudHSM or AWS's external key store proxy protocol.";
+const SYMMETRIC_ONLY: &str = "Only symmetric encryption keys exist, so there is no signing or key agreement.";
+const OWN_MATERIAL: &str = "The cluster generates all key material. It cannot be imported.";
+const ONE_REGION: &str = "Keys are single-region.";
+const NO_USAGE: &str = "Key usage is recorded in the audit trail and is not tracked per key.";
+const NO_ENCLAVES: &str = "Applies only to AWS Nitro Enclaves.";
+const NO_SERVICES: &str = "Grants to AWS service principals are not supported.";
+const NOT_ROTATING: &str = "Key rotation is atomic, so it is never observed in progress.";
+const ONE_POLICY: &str = "A key has exactly one policy, so there is no second page.";
 
 const NOT_SERVED: &[(&str, &str)] = &[
     ("ConnectCustomKeyStore", NO_STORES),
@@ -123,7 +123,7 @@ const NOT_USED: &[(&str, &str)] = &[
     ("*.CustomKeyStoreId", NO_STORES),
     ("*.XksKeyId", NO_STORES),
     ("*.Recipient", NO_ENCLAVES),
-    ("*.DryRunModifiers", "a dry run opens the ciphertext as the call would"),
+    ("*.DryRunModifiers", "A dry run always decrypts the ciphertext, like a real call."),
     ("*.GranteeServicePrincipal", NO_SERVICES),
     ("*.RetiringServicePrincipal", NO_SERVICES),
     ("*.SourceArn", NO_SERVICES),
@@ -144,7 +144,7 @@ const NOT_SHOWN: &[(&str, &str)] = &[
     ("*.MacAlgorithms", SYMMETRIC_ONLY),
     ("*.MultiRegionConfiguration", ONE_REGION),
     ("*.PendingDeletionWindowInDays", ONE_REGION),
-    ("CreateKey.KeyMetadata.DeletionDate", "a new key is not about to go"),
+    ("CreateKey.KeyMetadata.DeletionDate", "A new key is never pending deletion."),
     ("*.CiphertextForRecipient", NO_ENCLAVES),
     ("*.GranteeServicePrincipal", NO_SERVICES),
     ("*.RetiringServicePrincipal", NO_SERVICES),
@@ -153,7 +153,7 @@ const NOT_SHOWN: &[(&str, &str)] = &[
     ("ListKeyPolicies.NextMarker", ONE_POLICY),
 ];
 
-const WINDOW: &str = "AWS documents 7 to 30 days for keys such as these, and the model's bounds are for others";
+const WINDOW: &str = "AWS documents 7 to 30 days for this key type. The model's bounds apply to other types.";
 
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("ScheduleKeyDeletion.PendingWindowInDays", "min 1", WINDOW),
@@ -167,20 +167,20 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("CreateGrant.Constraints.SourceArn", SOURCE_ARN_PATTERN, SOURCE_ARN),
 ];
 
-const NO_ECHO: &str = "a token is not repeated in an error";
-const SOURCE_ARN: &str = "a constraint of service principals, which is refused whatever it says";
-const SOURCE_ARN_PATTERN: &str = "not of the pattern ^arn:aws[a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:[0-9]{12}:.+$";
+const NO_ECHO: &str = "Errors never echo a token.";
+const SOURCE_ARN: &str = "This constraint applies to service principals and is always rejected.";
+const SOURCE_ARN_PATTERN: &str = "not matching ^arn:aws[a-z0-9-]*:[a-z0-9-]+:[a-z0-9-]*:[0-9]{12}:.+$";
 
-const NO_STATE: ErrorTest = Not("allowed in every state of a key");
-const NO_DEPENDENCY: ErrorTest = Not("of services that KMS of AWS calls, and there are none");
+const NO_STATE: ErrorTest = Not("The operation is allowed in every key state.");
+const NO_DEPENDENCY: ErrorTest =
+    Not("Reports a timeout in a service that AWS KMS depends on. Conclave has no such dependencies.");
 const OF_STORES: ErrorTest = Not(NO_STORES);
-const ONE_USAGE: ErrorTest = Not("every key encrypts and decrypts");
-const NO_TOKENS: ErrorTest = Not("what a grant token grants holds without it, so none is looked at");
-const SUPPORTED: ErrorTest = Not("every key is of the kind that the operation is for");
-const NO_QUOTA: ErrorTest = Not("no quota is in the way of it");
-const CANNOT_OPEN: ErrorTest =
-    Not("of a node that cannot open material that it has, which only damage can bring about");
-const NO_GRANT: ErrorTest = Not("a grant that is not there is a NotFoundException");
+const ONE_USAGE: ErrorTest = Not("Every key supports encryption and decryption.");
+const NO_TOKENS: ErrorTest = Not("Grants take effect without a grant token, so tokens are ignored.");
+const SUPPORTED: ErrorTest = Not("The operation supports every type of key that can be created.");
+const NO_QUOTA: ErrorTest = Not("No quota applies to this operation.");
+const CANNOT_OPEN: ErrorTest = Not("Occurs only if a node cannot decrypt its key material because of data corruption.");
+const NO_GRANT: ErrorTest = Not("A nonexistent grant returns `NotFoundException`.");
 const MISSING_ALIAS: ErrorTest = Here(r#"{"AliasName": "alias/none", "TargetKeyId": "@kept"}"#);
 
 const ERRORS: &[(&str, &str, ErrorTest)] = &[
@@ -188,7 +188,11 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("*", "KMSInternalException", Test("kms_errors_use_kms_spelling_and_names")),
     ("*", "NotFoundException", Here(r#"{"KeyId": "00000000-0000-4000-8000-000000000000"}"#)),
     ("*", "InvalidArnException", Here(r#"{"KeyId": "arn:nothing"}"#)),
-    ("DescribeKey", "InvalidArnException", Not("what takes aliases too answers NotFoundException")),
+    (
+        "DescribeKey",
+        "InvalidArnException",
+        Not("Operations that also accept aliases return `NotFoundException` instead."),
+    ),
     ("*", "DisabledException", Here(r#"{"KeyId": "@disabled"}"#)),
     ("*", "KMSInvalidStateException", Here(r#"{"KeyId": "@pending"}"#)),
     ("*", "InvalidMarkerException", Here(r#"{"KeyId": "@kept", "Marker": "made-up"}"#)),
@@ -204,7 +208,7 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("CreateKey", "XksKeyInvalidConfigurationException", OF_STORES),
     ("CreateKey", "XksKeyAlreadyInUseException", OF_STORES),
     ("CreateKey", "XksKeyNotFoundException", OF_STORES),
-    ("CreateKey", "InvalidArnException", Not("no member of the request is an ARN")),
+    ("CreateKey", "InvalidArnException", Not("The request contains no ARN.")),
     ("CreateKey", "LimitExceededException", Test("tag_and_policy_limits_are_enforced")),
     ("CreateKey", "MalformedPolicyDocumentException", Here(r#"{"Policy": "{}"}"#)),
     ("CreateKey", "TagException", Here(r#"{"Tags": [{"TagKey": "aws:a", "TagValue": ""}]}"#)),
@@ -240,13 +244,13 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("ListKeyPolicies", "KMSInvalidStateException", NO_STATE),
     ("RotateKeyOnDemand", "LimitExceededException", Test("rotation_adds_material_and_keeps_old")),
     ("RotateKeyOnDemand", "ConflictException", Not(NOT_ROTATING)),
-    ("Decrypt", "NotFoundException", Not("the ciphertext is looked at first")),
+    ("Decrypt", "NotFoundException", Not("The ciphertext is validated first.")),
     ("Decrypt", "InvalidCiphertextException", Here(r#"{"CiphertextBlob": "AAAA"}"#)),
     ("Decrypt", "IncorrectKeyException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("Decrypt", "DisabledException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("Decrypt", "KMSInvalidStateException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("Decrypt", "DryRunOperationException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
-    ("ReEncrypt", "NotFoundException", Not("the ciphertext is looked at first")),
+    ("ReEncrypt", "NotFoundException", Not("The ciphertext is validated first.")),
     ("ReEncrypt", "InvalidCiphertextException", Here(r#"{"CiphertextBlob": "AAAA", "DestinationKeyId": "@kept"}"#)),
     ("ReEncrypt", "IncorrectKeyException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
     ("ReEncrypt", "DisabledException", Test("boto3_and_the_aws_cli_use_keys_unchanged")),
@@ -273,9 +277,17 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("CreateGrant", "LimitExceededException", Test("grant_quota_is_enforced")),
     ("ListGrants", "InvalidGrantIdException", NO_GRANT),
     ("ListGrants", "KMSInvalidStateException", NO_STATE),
-    ("ListRetirableGrants", "InvalidArnException", Not("who is no principal has no grants to retire")),
+    (
+        "ListRetirableGrants",
+        "InvalidArnException",
+        Not("An invalid principal has no retirable grants, so the list is empty."),
+    ),
     ("ListRetirableGrants", "InvalidMarkerException", Here(r#"{"RetiringPrincipal": "@root", "Marker": "made-up"}"#)),
-    ("ListRetirableGrants", "NotFoundException", Not("no member of the request names what could be missing")),
+    (
+        "ListRetirableGrants",
+        "NotFoundException",
+        Not("The request does not refer to a resource that could be missing."),
+    ),
     ("RevokeGrant", "InvalidGrantIdException", NO_GRANT),
     ("RevokeGrant", "KMSInvalidStateException", NO_STATE),
     ("RevokeGrant", "DryRunOperationException", Test("grant_dry_runs_change_nothing")),
@@ -287,7 +299,7 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("RetireGrant", "DryRunOperationException", Test("grant_dry_runs_change_nothing")),
     ("TagResource", "LimitExceededException", Test("tag_and_policy_limits_are_enforced")),
     ("TagResource", "TagException", Here(r#"{"KeyId": "@kept", "Tags": [{"TagKey": "aws:a", "TagValue": ""}]}"#)),
-    ("UntagResource", "TagException", Not("the tags that a key does not have do not count")),
+    ("UntagResource", "TagException", Not("Tags that the key does not have are ignored.")),
 ];
 
 const DRY_DATA_KEY: &str = r#"{"KeyId": "@kept", "KeySpec": "AES_256", "DryRun": true}"#;

@@ -73,7 +73,7 @@ async fn finish(model: &Model, tables: &'static Tables, mut checks: Checks<'_>) 
     findings.extend(stale_lines(model, tables));
     findings.extend(missing_tests(tables));
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
-    assert!(checks.calls > 300, "the model drove {} calls only", checks.calls);
+    assert!(checks.calls > 300, "the model produced only {} calls", checks.calls);
 
     let wrong = sheet::compare(tables, &sheet::render(model, tables, &checks.seen));
     assert!(wrong.is_none(), "{}", wrong.unwrap());
@@ -97,13 +97,13 @@ async fn check_model_additions_are_reported(model: &Model, client: &SignedClient
     checks.errors("GetSecretValue").await;
     checks.members("GetSecretValue");
     for new in [
-        "BrewCoffee is an operation of the model that is not served",
-        "GetSecretValue.Sugar is a member of the model that is not read",
+        "BrewCoffee is in the model, but is neither implemented",
+        "GetSecretValue.Sugar is in the model, but is neither read",
         "GetSecretValue.VersionStage, above max 255",
-        "GetSecretValue.SecretId, not of the pattern a+",
+        "GetSecretValue.SecretId, not matching a+",
         "GetSecretValue.SecretId, below min 2",
         "GetSecretValue: the model has Spilled",
-        "GetSecretValue.Cup is in no answer",
+        "GetSecretValue.Cup appears in no response",
     ] {
         assert!(checks.findings.iter().any(|finding| finding.starts_with(new)), "{new}: {:#?}", checks.findings);
     }

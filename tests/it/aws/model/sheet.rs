@@ -40,16 +40,14 @@ pub(super) fn render(model: &Model, tables: &Tables, seen: &BTreeMap<String, Cov
             }
             None => {
                 let why = tables.not_served.iter().find(|(listed, _)| *listed == operation).map(|(_, why)| *why);
-                format!("| `{operation}` | not served: {} | | |\n", why.unwrap_or_default())
+                format!("| `{operation}` | Not supported. {} | | |\n", why.unwrap_or_default())
             }
         };
         rows.push_str(&row);
     }
-    let mut sheet = "| operation | members of the request | members of the answer | errors |\n|---|---|---|---|\n"
-        .to_owned()
-        + &rows;
+    let mut sheet = "| Operation | Request fields | Response fields | Errors |\n|---|---|---|---|\n".to_owned() + &rows;
     if !reasons.0.is_empty() {
-        sheet.push_str("\nNot exercised, because:\n\n");
+        sheet.push_str("\nReasons why items are not covered:\n\n");
         for (number, reason) in reasons.0.iter().enumerate() {
             sheet.push_str(&format!("{}. {reason}\n", number + 1));
         }
@@ -128,8 +126,8 @@ pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let come = new.iter().filter(|line| !old.contains(line)).map(|line| format!("+ {line}"));
     let changes: Vec<String> = gone.chain(come).collect();
     Some(format!(
-        "the {} in deploy/docs/reference/aws-compatibility.md is not that of this run; {REWRITE_VARIABLE}=1 cargo xtask test \
-         model:: writes it:\n{}",
+        "the {} in deploy/docs/reference/aws-compatibility.md is out of date; regenerate it with \
+         `{REWRITE_VARIABLE}=1 cargo xtask test aws::model`:\n{}",
         tables.sheet,
         changes.join("\n")
     ))

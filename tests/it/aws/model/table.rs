@@ -52,12 +52,13 @@ pub(crate) const OPERATIONS: &[&str] = &[
 /// Unsupported operations.
 const NOT_SERVED: &[(&str, &str)] = &[];
 
-const EXTERNAL: &str = "of secrets that a partner of AWS manages; AWS documents no rule for others";
+const EXTERNAL: &str = "Applies only to secrets managed by AWS partners. AWS documents no behavior for other secrets.";
 const ONE_KEY: &str =
-    "the secrets of this call are under the default key, which AWS leaves out; `tests/it/aws/kms.rs` shows others";
-const ONE_POLICY: &str = "a secret has at most one policy, so there is no second page";
-const NO_CROSS_ACCOUNT: &str = "replication to other accounts is rejected; a resource policy shares a secret instead";
-const NO_ROTATION: &str = "rotations have tests of their own, over the gRPC front and the commands";
+    "These test secrets use the default key, for which AWS omits the field. `tests/it/aws/kms.rs` covers other keys.";
+const ONE_POLICY: &str = "A secret has at most one policy, so there is no second page.";
+const NO_CROSS_ACCOUNT: &str =
+    "Cross-account replication is not supported. Share the secret with a resource policy instead.";
+const NO_ROTATION: &str = "Rotation is tested separately, through the gRPC API and the command line.";
 
 /// Request fields that the server ignores: `Operation.Field`, or `*.Field` for all operations. An entry also covers
 /// nested fields.
@@ -84,7 +85,7 @@ const NOT_SHOWN: &[(&str, &str)] = &[
     ("DescribeSecret.KmsKeyId", ONE_KEY),
     ("ListSecrets.SecretList.KmsKeyId", ONE_KEY),
     ("ListResourcePolicies.NextToken", ONE_POLICY),
-    ("*.OwningService", "no other service keeps secrets here"),
+    ("*.OwningService", "No other service manages secrets in Conclave."),
     ("AssociateCrossAccountReplica", NO_CROSS_ACCOUNT),
     ("CancelRotateSecret", NO_ROTATION),
     ("DisassociateCrossAccountReplica", NO_CROSS_ACCOUNT),
@@ -105,22 +106,22 @@ const NOT_SHOWN: &[(&str, &str)] = &[
 /// Constraints that AWS itself does not enforce as modeled: field, bound and reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("BatchGetSecretValue.Filters", "above max 10", OWN_WORDS),
-    ("BatchGetSecretValue.Filters.Key", "another word", OWN_WORDS),
+    ("BatchGetSecretValue.Filters.Key", "unknown enum value", OWN_WORDS),
     ("BatchGetSecretValue.Filters.Values", "above max 10", OWN_WORDS),
-    ("BatchGetSecretValue.Filters.Values", r"not of the pattern ^\!?[a-zA-Z0-9 :_@\/\+\=\.\-\!]*$", OWN_WORDS),
+    ("BatchGetSecretValue.Filters.Values", r"not matching ^\!?[a-zA-Z0-9 :_@\/\+\=\.\-\!]*$", OWN_WORDS),
     ("BatchGetSecretValue.MaxResults", "above max 20", OWN_WORDS),
     ("BatchGetSecretValue.SecretIdList", "above max 20", OWN_WORDS),
     ("PutResourcePolicy.ResourcePolicy", "above max 20480", OWN_WORDS),
 ];
-const OWN_WORDS: &str = "refused with another code and in words of its own";
+const OWN_WORDS: &str = "Rejected with a different error code and message.";
 
 const MISSING: ErrorTest = Here(r#"{"SecretId": "model/missing"}"#);
 const SCHEDULED: ErrorTest = Here(r#"{"SecretId": "model/scheduled"}"#);
 const ON_A_REPLICA: ErrorTest = Test("replica_rejects_every_write");
-const NO_PARAMETER: ErrorTest = Not("nothing in this request is wrong that is not a ValidationException");
+const NO_PARAMETER: ErrorTest = Not("All invalid input to this operation returns `ValidationException`.");
 const CANNOT_ENCRYPT: ErrorTest = Test("secret_access_follows_key_state");
-const NOT_DECRYPTED: ErrorTest = Not("writes compare digests and decrypt nothing");
-const NO_POLICY: ErrorTest = Not("no member of the request is a policy");
+const NOT_DECRYPTED: ErrorTest = Not("Writes compare digests and do not decrypt anything.");
+const NO_POLICY: ErrorTest = Not("The request contains no policy.");
 
 /// Modeled errors: operation or `*`, error, and how it is tested. An entry for a specific operation takes precedence
 /// over `*`.
@@ -139,12 +140,16 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("BatchGetSecretValue", "InvalidNextTokenException", Here(BATCH_BAD_TOKEN)),
     ("BatchGetSecretValue", "InvalidParameterException", Here("{}")),
     ("BatchGetSecretValue", "InvalidRequestException", Here(r#"{"SecretIdList": ["a", "a"]}"#)),
-    ("BatchGetSecretValue", "ResourceNotFoundException", Not("of one secret: it is in the answer's Errors")),
+    (
+        "BatchGetSecretValue",
+        "ResourceNotFoundException",
+        Not("A missing secret is reported in the response's `Errors` field."),
+    ),
     ("BatchGetSecretValue", "DecryptionFailure", Test("secret_access_follows_key_state")),
     ("CreateSecret", "InvalidParameterException", Here(TWO_VALUES)),
     ("CreateSecret", "InvalidRequestException", Here(r#"{"Name": "model/scheduled"}"#)),
     ("CreateSecret", "ResourceExistsException", Here(r#"{"Name": "model/kept"}"#)),
-    ("CreateSecret", "ResourceNotFoundException", Not("a key that is not there is a wrong parameter")),
+    ("CreateSecret", "ResourceNotFoundException", Not("A nonexistent key is reported as an invalid parameter.")),
     ("CreateSecret", "LimitExceededException", Test("value_size_is_limited_in_bytes")),
     ("ReplicateSecretToRegions", "InvalidParameterException", Here(OWN_REGION)),
     ("RemoveRegionsFromReplication", "InvalidParameterException", ON_A_REPLICA),
@@ -156,13 +161,17 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("RestoreSecret", "InvalidParameterException", ON_A_REPLICA),
     ("UntagResource", "InvalidParameterException", ON_A_REPLICA),
     ("DeleteSecret", "InvalidParameterException", Here(r#"{"RecoveryWindowInDays": 6}"#)),
-    ("DeleteSecret", "InvalidRequestException", Not("a secret that is scheduled for deletion gets another window")),
+    (
+        "DeleteSecret",
+        "InvalidRequestException",
+        Not("Deleting a secret that is already scheduled for deletion sets a new recovery window."),
+    ),
     ("GetRandomPassword", "InvalidParameterException", Here(r#"{"PasswordLength": 3}"#)),
     ("GetRandomPassword", "InvalidRequestException", Here(NO_CHARACTERS)),
     ("DeleteResourcePolicy", "InvalidParameterException", Here(POLICY_OF_ANOTHER_NAME)),
     ("GetSecretValue", "DecryptionFailure", Test("secret_access_follows_key_state")),
     ("ListSecrets", "InvalidParameterException", Here(r#"{"Filters": [{"Key": "name"}]}"#)),
-    ("ListSecrets", "InvalidRequestException", Not("no state that a listing depends on")),
+    ("ListSecrets", "InvalidRequestException", Not("Listing does not depend on the state of any secret.")),
     (
         "ListResourcePolicies",
         "InvalidNextTokenException",
@@ -173,18 +182,14 @@ const ERRORS: &[(&str, &str, ErrorTest)] = &[
     ("PutResourcePolicy", "PublicPolicyException", Here(OPEN_POLICY)),
     ("PutSecretValue", "InvalidParameterException", Here(TWO_VALUES_OF_KEPT)),
     ("PutSecretValue", "LimitExceededException", Test("labels_can_move_at_quota")),
-    ("RestoreSecret", "InvalidRequestException", Not("no state of a secret is in the way of its restoration")),
+    ("RestoreSecret", "InvalidRequestException", Not("A secret can be restored in any state.")),
     ("TagResource", "InvalidParameterException", Here(r#"{"SecretId": "model/kept", "Tags": [{"Key": "aws:a"}]}"#)),
     ("ValidateResourcePolicy", "MalformedPolicyDocumentException", Here(NO_POLICY_AT_ALL)),
-    (
-        "ValidateResourcePolicy",
-        "ResourceNotFoundException",
-        Not("a policy may be looked at before its secret is there"),
-    ),
+    ("ValidateResourcePolicy", "ResourceNotFoundException", Not("A policy can be validated before its secret exists.")),
     (
         "ValidateResourcePolicy",
         "InvalidRequestException",
-        Not("no state of a secret is in the way of a look at a policy"),
+        Not("A policy can be validated regardless of the secret's state."),
     ),
     ("UpdateSecret", "InvalidParameterException", Here(TWO_VALUES_OF_KEPT)),
     ("UpdateSecret", "LimitExceededException", Test("update_over_quota_changes_nothing")),

@@ -63,7 +63,7 @@ fn texts(shape: &Value) -> Vec<Case> {
         // Every pattern in the models excludes at least one of these characters.
         let strange = ["~", "\u{100}"].map(|character| character.repeat(length));
         let outside = strange.into_iter().find(|text| !is_match(shape, text));
-        at(outside.unwrap_or_default(), format!("not of the pattern {pattern}"));
+        at(outside.unwrap_or_default(), format!("not matching {pattern}"));
     }
     cases
 }
@@ -71,10 +71,11 @@ fn texts(shape: &Value) -> Vec<Case> {
 fn enum_cases(shape: &Value) -> Vec<Case> {
     let words: Vec<String> =
         shape["enum"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect();
-    let inside = words.iter().map(|word| Case { value: json!(word), bound: format!("word {word}"), fails: Vec::new() });
+    let inside =
+        words.iter().map(|word| Case { value: json!(word), bound: format!("enum value {word}"), fails: Vec::new() });
     let outside = Case {
         value: json!("no-such-word"),
-        bound: "another word".to_owned(),
+        bound: "unknown enum value".to_owned(),
         fails: vec![Violation::EnumValues(words.clone())],
     };
     inside.chain([outside]).collect()
@@ -146,7 +147,7 @@ pub(super) fn typical(model: &Model, shape: &Value) -> Value {
             let typical = |(name, reference): (&str, &Value)| (name.to_owned(), typical(model, model.shape(reference)));
             Value::Object(members(shape).map(typical).collect())
         }
-        other => panic!("no value of type {other:?} can be made: teach this function"),
+        other => panic!("cannot generate a value of type {other:?}: extend this function"),
     }
 }
 
@@ -166,7 +167,7 @@ pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &Field
         built = match step {
             Step::Entry => json!([built]),
             Step::Member(name) => {
-                let structure = structures.next().expect("a member is in a structure");
+                let structure = structures.next().expect("a field belongs to a structure");
                 if place.within.len() > 1 && !std::ptr::eq(*structure, place.within[0]) {
                     let mut around = typical(model, structure);
                     around[*name] = built;
@@ -210,7 +211,7 @@ fn nearest(shape: &Value, length: usize, at_least: bool) -> String {
         let legal = allowed.contains(length) && is_match(shape, &near(shape, *length));
         legal.then(|| near(shape, *length))
     };
-    lengths.iter().find_map(legal).unwrap_or_else(|| panic!("no text of {shape} can be made: teach `near`"))
+    lengths.iter().find_map(legal).unwrap_or_else(|| panic!("cannot generate a string for {shape}: extend `near`"))
 }
 
 /// Returns a string of `length` characters that matches the shape's pattern, if one of a few candidates does.
