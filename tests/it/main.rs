@@ -2,7 +2,7 @@
 //!
 //! Run them with `cargo xtask test`, which provides the binary and the Python environment; otherwise they are ignored.
 //! Each test starts its own cluster, which takes seconds, so a test makes several assertions.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod audit;
 mod aws;

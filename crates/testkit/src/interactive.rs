@@ -40,9 +40,9 @@ impl JsonLinesProcess {
         self.input.flush()?;
         let mut line = String::new();
         if self.output.read_line(&mut line)? == 0 {
-            bail!("`{}` exited without an answer: {:?}", self.name, self.child.wait()?);
+            bail!("`{}` exited without a response: {:?}", self.name, self.child.wait()?);
         }
-        serde_json::from_str(&line).with_context(|| format!("`{}` printed no JSON: {line:?}", self.name))
+        serde_json::from_str(&line).with_context(|| format!("`{}` printed invalid JSON: {line:?}", self.name))
     }
 }
 
@@ -76,8 +76,8 @@ mod tests {
     #[test]
     fn exit_and_invalid_json_are_reported() {
         let ended = shell("read -r line; exit 3").call(&json!(1)).unwrap_err().to_string();
-        assert!(ended.contains("without an answer"), "{ended}");
+        assert!(ended.contains("without a response"), "{ended}");
         let babbled = shell("read -r line; echo hello").call(&json!(1)).unwrap_err().to_string();
-        assert!(babbled.contains("no JSON"), "{babbled}");
+        assert!(babbled.contains("invalid JSON"), "{babbled}");
     }
 }

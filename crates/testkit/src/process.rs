@@ -259,7 +259,7 @@ mod tests {
         crate::until("a shell to stop", crate::WAIT_TIMEOUT, || Ok(is_stopped(pid).then_some(()))).unwrap();
         assert!(is_alive(pid));
         signal(pid, Signal::CONT);
-        crate::until("a shell to go on", crate::WAIT_TIMEOUT, || Ok((!is_stopped(pid)).then_some(()))).unwrap();
+        crate::until("the shell to resume", crate::WAIT_TIMEOUT, || Ok((!is_stopped(pid)).then_some(()))).unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
     }
@@ -272,9 +272,9 @@ mod tests {
         let (mut reader, _) = listener.accept().unwrap();
         sender.write_all(b"12345").unwrap();
         let unread = |bytes| move || Ok((unread_bytes(port)? == bytes).then_some(()));
-        crate::until("bytes that came", crate::WAIT_TIMEOUT, unread(5)).unwrap();
+        crate::until("the bytes to arrive", crate::WAIT_TIMEOUT, unread(5)).unwrap();
         reader.read_exact(&mut [0; 5]).unwrap();
-        crate::until("bytes that were read", crate::WAIT_TIMEOUT, unread(0)).unwrap();
+        crate::until("the bytes to be read", crate::WAIT_TIMEOUT, unread(0)).unwrap();
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
         assert!(is_alive(child.id()) && cpu_ticks(child.id()).is_ok());
         assert!(!belongs_to(child.id(), Path::new("/some/where")));
         signal(child.id(), Signal::KILL);
-        crate::until("the end of a shell", crate::WAIT_TIMEOUT, || Ok((!is_alive(child.id())).then_some(()))).unwrap();
+        crate::until("the shell to exit", crate::WAIT_TIMEOUT, || Ok((!is_alive(child.id())).then_some(()))).unwrap();
         child.wait().unwrap();
         assert!(!is_alive(child.id()));
     }

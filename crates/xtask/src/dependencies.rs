@@ -8,8 +8,8 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 use crate::step::root;
 
-/// The crates that each crate may depend on. Every crate may use `types` and `tasks`, and the crates in [`UNRESTRICTED`] may
-/// use anything.
+/// The crates that each crate may depend on. Every crate may use `types` and `tasks`, and the crates in
+/// [`UNRESTRICTED`] may use anything.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("api", &[]),

@@ -46,35 +46,35 @@ const GO_PACKAGES: [&str; 6] = [
 /// The import paths of the Go libraries.
 const GO_LIBRARIES: [&str; 3] = ["google.golang.org/grpc", "google.golang.org/protobuf", "github.com/lib/pq"];
 /// The latest major version of PostgreSQL.
-const POSTGRES: CondaPackage = CondaPackage { name: "postgresql=18", folder: "postgres-18", program: "postgres" };
+const POSTGRES: CondaPackage = CondaPackage { name: "postgresql=18", directory: "postgres-18", program: "postgres" };
 /// The major version of MongoDB that the tests were written for.
-const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", folder: "mongodb", program: "mongod" };
+const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", directory: "mongodb", program: "mongod" };
 /// AWS CLI v2. PyPI only has v1.
-const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", folder: "aws-cli", program: "aws" };
-const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", folder: "sops", program: "sops" };
+const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", directory: "aws-cli", program: "aws" };
+const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", directory: "sops", program: "sops" };
 /// The latest major version of MySQL.
-const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", folder: "mysql-9", program: "mysqld" };
+const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", directory: "mysql-9", program: "mysqld" };
 
 /// Older versions in common use. `CONCLAVE_TEST_DATABASES=all` repeats the database tests against each.
 pub(crate) const OLDER_DATABASES: [OlderDatabase; 5] = [
     OlderDatabase {
-        package: CondaPackage { name: "postgresql=17", folder: "postgres-17", program: "postgres" },
+        package: CondaPackage { name: "postgresql=17", directory: "postgres-17", program: "postgres" },
         name: "postgres",
     },
     OlderDatabase {
-        package: CondaPackage { name: "postgresql=16", folder: "postgres-16", program: "postgres" },
+        package: CondaPackage { name: "postgresql=16", directory: "postgres-16", program: "postgres" },
         name: "postgres",
     },
     OlderDatabase {
-        package: CondaPackage { name: "postgresql=15", folder: "postgres-15", program: "postgres" },
+        package: CondaPackage { name: "postgresql=15", directory: "postgres-15", program: "postgres" },
         name: "postgres",
     },
     OlderDatabase {
-        package: CondaPackage { name: "mysql-server=8.4", folder: "mysql-8.4", program: "mysqld" },
+        package: CondaPackage { name: "mysql-server=8.4", directory: "mysql-8.4", program: "mysqld" },
         name: "mysql",
     },
     OlderDatabase {
-        package: CondaPackage { name: "mysql-server=8.0", folder: "mysql-8.0", program: "mysqld" },
+        package: CondaPackage { name: "mysql-server=8.0", directory: "mysql-8.0", program: "mysqld" },
         name: "mysql",
     },
 ];
@@ -84,7 +84,7 @@ pub(crate) struct CondaPackage {
     /// The package name with a version constraint.
     name: &'static str,
     /// The installation directory under `target/`.
-    folder: &'static str,
+    directory: &'static str,
     /// The name of the executable.
     program: &'static str,
 }
@@ -374,7 +374,7 @@ pub(crate) fn mysql(target: &Path) -> Result<PathBuf> {
 
 /// Returns the `bin` directory of a conda-forge package under `target/`, installing it with micromamba if necessary.
 pub(crate) fn conda_package(target: &Path, package: &CondaPackage) -> Result<PathBuf> {
-    let directory = target.join(package.folder);
+    let directory = target.join(package.directory);
     let programs = directory.join("bin");
     if !exists(programs.join(package.program), "--version") {
         conda_forge(package.program, &directory, &[package.name])?;
@@ -434,7 +434,7 @@ pub(crate) fn aws_cli(target: &Path) -> Result<PathBuf> {
 
 /// Returns the path of sops, installing it from conda-forge if necessary.
 pub(crate) fn sops(target: &Path) -> Result<PathBuf> {
-    let directory = target.join(SOPS.folder);
+    let directory = target.join(SOPS.directory);
     let program = directory.join("bin").join(SOPS.program);
     // `sops --version` would check online for a newer release.
     if !exists(&program, "--help") {

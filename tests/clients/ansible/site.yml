@@ -1,4 +1,4 @@
-# What `tests/it/clients/ansible.rs` runs: each module makes its object, finds nothing to do, changes the object and deletes it.
+# Run by `tests/it/clients/ansible.rs`. Each module creates its resource, is idempotent, updates it and deletes it.
 - name: Roles, users, keys and secrets
   hosts: localhost
   connection: local

@@ -1,5 +1,5 @@
 //! Test client for the AWS SDK for Rust. Reads one JSON request per line and prints one JSON response per line.
-#![expect(clippy::print_stdout, reason = "it is what the program is for")]
+#![expect(clippy::print_stdout, reason = "the test reads the output")]
 
 use std::collections::HashMap;
 use std::io::BufRead;

@@ -1,5 +1,5 @@
 //! Looks up the audit events for secret reads with the AWS SDK for Rust, page by page, and prints JSON.
-#![expect(clippy::print_stdout, reason = "it is what the program is for")]
+#![expect(clippy::print_stdout, reason = "the test reads the output")]
 
 use aws_config::BehaviorVersion;
 use aws_sdk_cloudtrail::Client;

@@ -1,5 +1,5 @@
 //! Uses the `client` crate to print a secret's value and then replace it with standard input.
-#![expect(clippy::print_stdout, reason = "it is what the program is for")]
+#![expect(clippy::print_stdout, reason = "the test reads the output")]
 
 use client::{Client, PutSecretValue, SecretValue};
 

@@ -1,5 +1,5 @@
-# What `tests/it/clients/terraform.rs` applies, changes and destroys: a service that reads its secret under a key of its own, and
-# the people who may. The endpoint and the authority are those of a test's cluster.
+# Applied, updated and destroyed by `tests/it/clients/terraform.rs`: a service, its secret and KMS key, and the users
+# who may read the secret. The endpoint and the CA come from the test cluster.
 
 terraform {
   required_providers {
@@ -36,7 +36,7 @@ locals {
   reads = [{ Effect = "Allow", Action = "secretsmanager:GetSecretValue", Resource = aws_secretsmanager_secret.db.arn }]
 }
 
-# People.
+# Users.
 
 resource "aws_iam_user" "anna" {
   name          = "terraform-anna"

@@ -220,7 +220,7 @@ async fn two_machine_records_survive_node_crash() {
     }
 
     let answered = answered.lock().unwrap().clone();
-    let witnessed = until_async("the records of the witnesses", WAIT_TIMEOUT, async || {
+    let witnessed = until_async("the witnesses' records", WAIT_TIMEOUT, async || {
         let (mut own, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
         let take = |event: &Value| {
             let is_own = event["additionalEventData"]["node"] == victim;
@@ -234,7 +234,7 @@ async fn two_machine_records_survive_node_crash() {
     })
     .await
     .unwrap();
-    assert!(witnessed > 0, "every read has waited for the disk");
+    assert!(witnessed > 0, "no read was recorded through a witness");
     println!("{} reads are recorded, {witnessed} of them only by a witness", answered.len());
 }
 
@@ -243,7 +243,7 @@ async fn kill_during_reads(cluster: &Cluster, victim: u64, answered: &ServedRequ
     let count = || answered.lock().unwrap().len();
     let before = count();
     let mut readers = read_until_failure(cluster, victim, answered).await?;
-    until("values to be given", WAIT_TIMEOUT, || Ok((count() >= before + READS).then_some(())))?;
+    until("reads to succeed", WAIT_TIMEOUT, || Ok((count() >= before + READS).then_some(())))?;
     cluster.kill_9(&[victim])?;
     while let Some(ended) = readers.join_next().await {
         ended?;

@@ -144,6 +144,6 @@ fn no_secret_appears_in_audit_events() {
     let (events, written) = (events["events"].as_array().unwrap().len(), events.to_string());
     assert!(events >= 8, "{written}");
     for secret in secrets {
-        assert!(!written.contains(&secret), "a secret stands in the trail");
+        assert!(!written.contains(&secret), "the audit trail contains a secret");
     }
 }

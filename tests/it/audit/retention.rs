@@ -25,7 +25,7 @@ async fn unknown_keys_are_summarized_with_exact_counts() {
     }
 
     let lookup = ["audit", "lookup", "--error", "*", "--max-items", "1000", "--output", "json"];
-    let events = until("all requests are counted", WAIT_TIMEOUT, || {
+    let events = until("all requests to be counted", WAIT_TIMEOUT, || {
         let events = cluster.conclave(lookup).run()?.json()?["events"].as_array().unwrap().clone();
         let counted: u64 = events.iter().map(|event| event["additionalEventData"]["count"].as_u64().unwrap_or(1)).sum();
         Ok((counted == REQUESTS).then_some(events))

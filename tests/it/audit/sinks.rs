@@ -122,8 +122,8 @@ fn until_all_arrived(home: &Path, newest: &str) {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rsyslog_receives_every_record_across_restarts() {
-    let (folder, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
-    let (home, dir) = (folder.path(), folder.path().display());
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
+    let (home, dir) = (directory.path(), directory.path().display());
     let ca = CertificateAuthority::create("syslog", SystemTime::now()).unwrap();
     let server = ca.issue_server(&["127.0.0.1".to_owned()], SystemTime::now()).unwrap();
     write_private(&home.join("ca.pem"), ca.to_pem().0);

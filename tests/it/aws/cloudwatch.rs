@@ -27,25 +27,26 @@ fn script(name: &str) -> String {
 }
 
 struct Receivers {
-    folder: TempDir,
+    directory: TempDir,
     ports: Value,
     _running: Running,
 }
 
 impl Receivers {
     fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let python = Program::new(Provision::from_environment().unwrap().python().unwrap(), folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let python = Program::new(Provision::from_environment().unwrap().python().unwrap(), directory.path());
         let running =
-            Running::start(&python.args([script("python/receivers.py")]).args([folder.path()]), folder.path());
-        let ports = until("the receivers listen", WAIT_TIMEOUT, || Ok(fs::read(folder.path().join("ports.json")).ok()))
-            .unwrap();
-        Self { ports: serde_json::from_slice(&ports).unwrap(), folder, _running: running }
+            Running::start(&python.args([script("python/receivers.py")]).args([directory.path()]), directory.path());
+        let ports =
+            until("the receivers to listen", WAIT_TIMEOUT, || Ok(fs::read(directory.path().join("ports.json")).ok()))
+                .unwrap();
+        Self { ports: serde_json::from_slice(&ports).unwrap(), directory, _running: running }
     }
 
     /// Starts a cluster that is allowed to send to these receivers.
     fn cluster(&self, nodes: usize) -> Cluster {
-        let (ca, key) = (self.folder.path().join("ca.pem").display().to_string(), self.folder.path().join("key"));
+        let (ca, key) = (self.directory.path().join("ca.pem").display().to_string(), self.directory.path().join("key"));
         fs::write(&key, "0123456789abcdef\n").unwrap();
         fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
         let (port, sender) = (&self.ports["smtp"], "from = 'conclave@example.com', allow_domains = ['example.com']");
@@ -64,7 +65,7 @@ impl Receivers {
     }
 
     fn received(&self, kind: &str) -> Vec<Value> {
-        let lines = fs::read_to_string(self.folder.path().join("received")).unwrap_or_default();
+        let lines = fs::read_to_string(self.directory.path().join("received")).unwrap_or_default();
         lines
             .lines()
             .filter_map(|line| serde_json::from_str::<Value>(line).ok())
@@ -235,7 +236,7 @@ async fn notification_ids_survive_leader_crashes() {
             state_reason_data: None,
         };
         let client = MonitoringClient::new(cluster.channel(leader % 3 + 1).unwrap());
-        let set = until_async("the state is set", WAIT_TIMEOUT, async || {
+        let set = until_async("the state to be set", WAIT_TIMEOUT, async || {
             Ok(client.clone().set_alarm_state(request.clone()).await.ok())
         });
         // Vary the timing, so that kills land before the change commits, and before, during and after delivery.
@@ -256,7 +257,7 @@ async fn notification_ids_survive_leader_crashes() {
         }
         Ok((ids.len() as u64 == kills).then_some(ids))
     };
-    let ids = until("every change is told", WAIT_TIMEOUT, ids_by_change).unwrap();
+    let ids = until("every change to be notified", WAIT_TIMEOUT, ids_by_change).unwrap();
     assert!(ids.values().all(|ids| ids.len() == 1), "{ids:?}");
     let history =
         "aws cloudwatch describe-alarm-history --history-item-type Action --query 'length(AlarmHistoryItems)'";

@@ -260,7 +260,7 @@ fn only_administrator_changes_are_logged() {
             lines.len() == 1 && lines[0].contains(&format!("\"{operation}\"")) && lines[0].contains(subject),
             "{line}: {lines:?}"
         );
-        assert!(lines[0].contains(":root") && !lines[0].contains("ending"), "by whom: {lines:?}");
+        assert!(lines[0].contains(":root") && !lines[0].contains("ending"), "wrong principal: {lines:?}");
     }
     assert!(!fs::read_to_string(&log).unwrap().contains("hidden-name"));
 }

@@ -124,7 +124,7 @@ async fn wait_for_reads(readers: &mut [Reader], reads: usize) {
     let wanted: Vec<usize> = readers.iter().map(|reader| *reader.count.borrow() + reads + 1).collect();
     for (reader, wanted) in readers.iter_mut().zip(wanted) {
         let waited = timeout(EVENTUAL_TIMEOUT, reader.count.wait_for(|count| *count >= wanted)).await;
-        waited.expect("a node does not answer").unwrap();
+        waited.expect("a node did not respond").unwrap();
     }
 }
 
@@ -173,7 +173,7 @@ async fn disabling_a_key_takes_effect_everywhere_immediately() {
         for (disabled, until, enabled, end) in &rounds {
             let shut = assert_reads_between(&reads, *disabled, *until, Some("DecryptionFailure"));
             let open = assert_reads_between(&reads, *enabled, *end, None);
-            assert!(shut >= READS && open >= READS, "node {node}: {shut} shut, {open} open");
+            assert!(shut >= READS && open >= READS, "node {node}: {shut} rejected, {open} served");
         }
     }
 }

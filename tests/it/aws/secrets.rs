@@ -61,7 +61,7 @@ impl Api<'_> {
         let shown = body.to_string().chars().take(300).collect::<String>();
         let place = format!("{operation} {shown} over {}", self.front.name());
         match self.front.call(operation, body).await {
-            Ok(response) => panic!("{place} is answered, not refused with {code}: {response}"),
+            Ok(response) => panic!("{place} succeeded instead of failing with {code}: {response}"),
             Err(rejected) => {
                 assert_eq!(rejected.code, code, "{place}: {rejected:?}");
                 assert!(rejected.message.contains(message), "{place}: {:?} lacks {message:?}", rejected.message);
@@ -395,5 +395,5 @@ async fn malformed_requests_are_rejected(client: &SignedClient) {
         Err(_closed) => {}
     }
     let response = client.call("ListSecrets", &json!({})).await.unwrap();
-    assert_eq!(response.status, StatusCode::OK, "the server goes on");
+    assert_eq!(response.status, StatusCode::OK, "the server must keep serving");
 }

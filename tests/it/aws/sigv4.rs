@@ -82,6 +82,6 @@ fn assert_error(response: &AwsResponse, code: &str) {
     assert_eq!(response.error_code(), code, "{}", response.body);
     assert_eq!(response.headers["x-amzn-errortype"], code);
     assert!(response.headers.contains_key("x-amzn-requestid"));
-    assert!(response.headers.contains_key("date"), "SDKs correct their clocks by it");
+    assert!(response.headers.contains_key("date"), "SDKs need it to correct clock skew");
     assert!(!response.body.contains("value"), "{}", response.body);
 }

@@ -205,7 +205,7 @@ async fn web_identity(cluster: &Cluster, account: &str) {
     let past = |claims: &mut Value| claims["exp"] = json!(1_700_000_000);
     let future = |claims: &mut Value| claims["nbf"] = json!(9_000_000_000_u64);
     for (what, token, code) in [
-        ("no token", "a.b.c".to_owned(), "InvalidIdentityToken"),
+        ("a malformed token", "a.b.c".to_owned(), "InvalidIdentityToken"),
         ("another key", other.token("1", &claims(|_| ())), "InvalidIdentityToken"),
         ("an unknown key", provider.token("2", &claims(|_| ())), "InvalidIdentityToken"),
         (
@@ -214,8 +214,8 @@ async fn web_identity(cluster: &Cluster, account: &str) {
             "InvalidIdentityToken",
         ),
         ("another audience", provider.token("1", &claims(|it| it["aud"] = json!("vault"))), "InvalidIdentityToken"),
-        ("an old one", provider.token("1", &claims(past)), "ExpiredTokenException"),
-        ("one of the future", provider.token("1", &claims(future)), "IDPRejectedClaim"),
+        ("an expired token", provider.token("1", &claims(past)), "ExpiredTokenException"),
+        ("a token that is not valid yet", provider.token("1", &claims(future)), "IDPRejectedClaim"),
         ("another subject", provider.token("1", &claims(|it| it["sub"] = json!("eve"))), "AccessDenied"),
     ] {
         let response = assume(&token).await;

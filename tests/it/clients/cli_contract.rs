@@ -153,7 +153,7 @@ fn the_environment_is_complete(cluster: &Cluster) {
     let ca = fs::read_to_string(value("CONCLAVE_CA")).unwrap();
     for bundle in ["AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE"] {
         let text = fs::read_to_string(value(bundle)).unwrap();
-        assert!(text.contains(ca.trim()), "{bundle} lacks the cluster's authority");
+        assert!(text.contains(ca.trim()), "{bundle} lacks the cluster's CA");
     }
     for name in ["CONCLAVE_CERT", "CONCLAVE_KEY"] {
         assert!(Path::new(value(name)).is_absolute(), "{name}");
@@ -255,7 +255,7 @@ fn stopping_dev_stops_every_node(cluster: &mut Cluster) {
     assert_eq!(cluster.terminate().unwrap(), OK);
     for node in nodes {
         // Restarted nodes are not children of `dev`. It stops them anyway, but cannot reap them, so poll.
-        until("the end of a node", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        until("the node to exit", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
         signal(node.pid, Signal::KILL);
     }
 }

@@ -1,6 +1,6 @@
 //! Tests the web console in Chromium, and the commands that share its operations. The browser scripts are in
 //! `clients/javascript/console`.
-#![expect(clippy::print_stdout, reason = "the figures of a run stand in its output")]
+#![expect(clippy::print_stdout, reason = "the test prints its measurements")]
 
 use std::path::Path;
 

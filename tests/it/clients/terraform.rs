@@ -35,7 +35,7 @@ impl Drop for Provider {
 
 struct Terraform<'a> {
     cluster: &'a Cluster,
-    folder: PathBuf,
+    directory: PathBuf,
     work: tempfile::TempDir,
     /// The value of [`PROVIDERS_VARIABLE`], once the provider is running.
     providers: String,
@@ -44,21 +44,21 @@ struct Terraform<'a> {
 
 impl<'a> Terraform<'a> {
     fn new(cluster: &'a Cluster) -> Self {
-        let folder = tool("terraform").unwrap();
+        let directory = tool("terraform").unwrap();
         let work = tempfile::tempdir().unwrap();
         for file in ["main.tf", "alarms.tf"] {
             fs::copy(source_root().join("tests/clients/terraform").join(file), work.path().join(file)).unwrap();
         }
-        let mut terraform = Self { cluster, folder, work, providers: String::new(), provider: None };
+        let mut terraform = Self { cluster, directory, work, providers: String::new(), provider: None };
         terraform.start_provider();
-        let plugins = format!("-plugin-dir={}", terraform.folder.join("plugins").display());
+        let plugins = format!("-plugin-dir={}", terraform.directory.join("plugins").display());
         terraform.program("init", "").args([plugins]).run().unwrap().success().unwrap();
         terraform
     }
 
     fn start_provider(&mut self) {
         // The nested directories are the registry, the provider, its version and the platform.
-        let mut path = self.folder.join("plugins");
+        let mut path = self.directory.join("plugins");
         while path.is_dir() {
             path = fs::read_dir(&path).unwrap().next().unwrap().unwrap().path();
         }
@@ -69,7 +69,7 @@ impl<'a> Terraform<'a> {
         let provider = self.provider.insert(Provider(command.spawn().unwrap()));
         self.providers = until("the provider to listen", WAIT_TIMEOUT, || {
             let said = fs::read_to_string(&output)?;
-            anyhow::ensure!(provider.0.try_wait()?.is_none(), "the provider has ended: {said}");
+            anyhow::ensure!(provider.0.try_wait()?.is_none(), "the provider exited: {said}");
             let variable = said.lines().find_map(|line| line.trim().strip_prefix(PROVIDERS_VARIABLE));
             Ok(variable.and_then(|value| Some(value.strip_prefix("='")?.strip_suffix('\'')?.to_owned())))
         })
@@ -87,7 +87,7 @@ impl<'a> Terraform<'a> {
 
     fn program(&self, command: &str, password: &str) -> Program {
         let variable = |name| self.cluster.variable(name).unwrap();
-        self.with_environment(self.folder.join("bin/terraform"))
+        self.with_environment(self.directory.join("bin/terraform"))
             .envs([("CHECKPOINT_DISABLE", "1"), (PROVIDERS_VARIABLE, self.providers.as_str())])
             .envs([("TF_VAR_ca", variable("CONCLAVE_CA")), ("TF_VAR_endpoint", variable("AWS_ENDPOINT_URL"))])
             .envs([("TF_VAR_password", password), ("TF_VAR_webhook", WEBHOOK)])

@@ -144,7 +144,7 @@ impl ResumingWatcher {
 
     async fn until(&mut self, is_last: impl Fn(&Event) -> bool) {
         let all = async { while !is_last(&self.next().await) {} };
-        timeout(EVENTUAL_TIMEOUT, all).await.expect("the watch tells all");
+        timeout(EVENTUAL_TIMEOUT, all).await.expect("the watch should report every change");
     }
 }
 
@@ -169,7 +169,7 @@ impl WatchCommand {
         let mut lines = Vec::new();
         while !lines.last().is_some_and(|line: &String| line.ends_with(end)) {
             let line = timeout(EVENTUAL_TIMEOUT, self.lines.recv()).await.expect("the change is printed");
-            lines.push(line.expect("the command goes on"));
+            lines.push(line.expect("the command should keep running"));
         }
         lines
     }
@@ -178,7 +178,7 @@ impl WatchCommand {
     async fn interrupt(mut self) -> Option<i32> {
         signal(self.process.id(), Signal::INT);
         let end = async { while self.lines.recv().await.is_some() {} };
-        timeout(EVENTUAL_TIMEOUT, end).await.expect("the command ends");
+        timeout(EVENTUAL_TIMEOUT, end).await.expect("the command should exit");
         self.process.wait().unwrap().code()
     }
 }
@@ -285,7 +285,8 @@ async fn watcher_misses_nothing_across_crashes() {
         cluster.settled().await.unwrap();
     }
     create(&nodes, END).await;
-    let mut follower = timeout(EVENTUAL_TIMEOUT, following).await.expect("the watch tells all").unwrap();
+    let mut follower =
+        timeout(EVENTUAL_TIMEOUT, following).await.expect("the watch should report every change").unwrap();
     for (name, version) in &versions {
         assert_eq!(follower.known.get(name), Some(version), "{name}");
     }
@@ -352,7 +353,7 @@ async fn watcher_sees_nothing_after_revocation() {
                 }
             }
         });
-        let told = told.await.expect("the watcher hears of it");
+        let told = told.await.expect("the watcher should be notified");
         assert!(matches!(&told, Event::Gone(gone) if gone.name == name), "turn {turn}: {told:?}");
     }
 }

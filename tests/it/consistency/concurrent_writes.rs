@@ -158,7 +158,7 @@ fn texts(list: &Value) -> BTreeSet<String> {
 
 fn grpc_result<T>(response: Result<tonic::Response<T>, tonic::Status>) -> Result<T, (String, String)> {
     response.map(tonic::Response::into_inner).map_err(|status| {
-        let rejected = as_rejection(&status).unwrap_or_else(|| panic!("no answer of ours: {status:?}"));
+        let rejected = as_rejection(&status).unwrap_or_else(|| panic!("not a Conclave error: {status:?}"));
         (rejected.code, with_aws_field_names(&rejected.message))
     })
 }
@@ -222,8 +222,12 @@ async fn racing_writes_are_totally_ordered() {
     invariant_write_indexes_are_unique(&written);
     let states = replay(&created, &root, &written);
     let puts = written.iter().filter(|write| matches!(write.write, Write::Put { .. })).count();
-    assert!(puts > 20 && written.len() - puts > 20, "{puts} puts of {} writes are no race", written.len());
-    assert!(seen.len() > 20, "{} reads saw nothing of it", seen.len());
+    assert!(
+        puts > 20 && written.len() - puts > 20,
+        "too little contention: {puts} puts among {} writes",
+        written.len()
+    );
+    assert!(seen.len() > 20, "only {} reads observed the race", seen.len());
     for (index, labels) in &seen {
         invariant_read_matches_write_order(&states, *index, labels);
     }
@@ -273,7 +277,7 @@ async fn read_continuously(mut client: Client, over: Arc<AtomicBool>) -> Vec<(u6
         seen.push((index, labels));
         let (_, id, labels, value) = client.current().await;
         assert!(labels.contains("AWSCURRENT"), "the current value has {labels:?}");
-        assert_eq!(id, value, "the value is that of another version");
+        assert_eq!(id, value, "the value belongs to another version");
     }
     seen
 }
@@ -287,7 +291,7 @@ fn invariant_one_version_is_current(labels: &Labels) {
 /// Asserts that no two writes share a log index.
 fn invariant_write_indexes_are_unique(written: &[Acknowledged]) {
     for pair in written.windows(2) {
-        assert!(pair[0].index < pair[1].index, "{pair:?} have one index");
+        assert!(pair[0].index < pair[1].index, "{pair:?} have the same index");
     }
 }
 
@@ -313,7 +317,7 @@ fn replay(created: &pb::CreateSecretResponse, root: &str, written: &[Acknowledge
             }
             Write::Move { label, to, from } => {
                 let moved = model.update_stage(SECRET, label, Some(to), from.as_deref());
-                assert_eq!(moved, Ok(()), "{write:?} at {index} has no place in the order");
+                assert_eq!(moved, Ok(()), "{write:?} at {index} is invalid at this point in the order");
             }
         }
         states.insert(*index, labels(&model));
@@ -335,7 +339,7 @@ async fn racing_on_one_token_creates_one_version() {
         async move { grpc_result(first.create_secret(request).await).unwrap().arn }
     })
     .await;
-    assert_eq!(created.iter().collect::<BTreeSet<_>>().len(), 1, "two secrets of one name");
+    assert_eq!(created.iter().collect::<BTreeSet<_>>().len(), 1, "two secrets have the same name");
 
     // Same token and value: every client succeeds, and one version is stored.
     let shared = token(CLIENTS, 1);
@@ -374,7 +378,7 @@ async fn racing_on_one_token_creates_one_version() {
             }
         }
     }
-    assert_eq!(winners.len(), 1, "{winners:?} have all written another value under one token");
+    assert_eq!(winners.len(), 1, "{winners:?} all wrote different values with the same token");
     assert_eq!(versions(first.clone()).await, [root, shared, contested]);
     for client in &clients[..6] {
         let (_, _, _, value) = client.clone().current().await;

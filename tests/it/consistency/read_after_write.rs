@@ -52,7 +52,7 @@ async fn track_secret(secret: String, nodes: Vec<SecretsClient<Channel>>) {
             let mut reads = 0u64;
             loop {
                 let before = acknowledged.load(Ordering::SeqCst);
-                let (_, value) = read(&mut node, &secret, None).await.unwrap().expect("the secret is there");
+                let (_, value) = read(&mut node, &secret, None).await.unwrap().expect("the secret should exist");
                 let value: u64 = value.parse().unwrap();
                 assert!(value >= before, "node {position} read {value} of {secret} after {before} was acknowledged");
                 reads += 1;

@@ -25,7 +25,7 @@ impl Block {
         let mut lines = self.text.lines();
         while let Some(line) = lines.next() {
             let Some(start) = line.strip_prefix("$ ") else {
-                let command = commands.last_mut().expect("output stands below its command");
+                let command = commands.last_mut().expect("output must follow a command");
                 command.output.push_str(line);
                 command.output.push('\n');
                 continue;
@@ -35,7 +35,7 @@ impl Block {
                 if let Some(plain) = plain(&text) {
                     break plain;
                 }
-                let next = lines.next().unwrap_or_else(|| panic!("a command without an end: {text}"));
+                let next = lines.next().unwrap_or_else(|| panic!("unterminated command: {text}"));
                 text = format!("{text}\n{next}");
             };
             commands.push(Command { text, plain, output: String::new() });

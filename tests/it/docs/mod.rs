@@ -183,7 +183,7 @@ impl Page {
             return None;
         }
         let output: String = ended.output.chars().take(SHOWN_CHARS).collect();
-        Some(format!("$ {}\nended with {:?}:\n{output}", command.text, ended.status))
+        Some(format!("$ {}\nexited with {:?}:\n{output}", command.text, ended.status))
     }
 }
 
@@ -192,14 +192,14 @@ impl Page {
 fn write_example_file(block: &Block, dir: &Path) {
     let text = &block.text;
     match block.language.as_str() {
-        "python" => fs::write(dir.join(block.file().expect("the name of the program")), text).unwrap(),
+        "python" => fs::write(dir.join(block.file().expect("the example's file name")), text).unwrap(),
         "rust" => {
             let file = block.file().expect("the path of the example");
-            assert_eq!(fs::read_to_string(source_root().join(file)).unwrap(), *text, "{file} is another one");
+            assert_eq!(fs::read_to_string(source_root().join(file)).unwrap(), *text, "the example differs from {file}");
         }
         "json" => drop(serde_json::from_str::<Value>(text).unwrap()),
         "console" | "text" | "toml" | "yaml" => {}
-        other => panic!("the tests know no examples in {other:?}"),
+        other => panic!("unsupported example language {other:?}"),
     }
 }
 

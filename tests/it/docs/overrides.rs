@@ -57,7 +57,7 @@ pub(super) const README: &[Page] = &[
     Page {
         left: &[Skipped {
             heading: "Require MFA",
-            why: "they need the codes of a telephone; `aws/sts.rs` computes some",
+            why: "they need codes from an MFA device; `aws/sts.rs` computes such codes",
             commands: &[
                 "conclave iam mfa enable --user-name anna",
                 "AWS_ACCESS_KEY_ID=$ID AWS_SECRET_ACCESS_KEY=$SECRET aws sts get-session-token \
@@ -77,7 +77,7 @@ pub(super) const README: &[Page] = &[
     Page {
         left: &[Skipped {
             heading: "Rotate a database password",
-            why: "the database is invented; `rotation/rotators.rs` has real ones",
+            why: "the database is fictional; `rotation/rotators.rs` uses real ones",
             commands: &[
                 "aws secretsmanager rotate-secret --secret-id prod/app --rotation-rules AutomaticallyAfterDays=30 \
                  --rotation-lambda-arn arn:aws:lambda:us-east-1:123456789012:function:pg",
@@ -94,17 +94,17 @@ pub(super) const GUIDE: &[Page] = &[
         left: &[
             Skipped {
                 heading: "Build from source",
-                why: "the program is built, and on the search path",
+                why: "the binary is already built and on PATH",
                 commands: &["cargo build --release && PATH=$PWD/target/release:$PATH"],
             },
             Skipped {
                 heading: "Install on Debian or Ubuntu",
-                why: "it needs root; `operations/package/mod.rs` installs one in a Debian of its own",
+                why: "it needs root; `operations/package/mod.rs` installs the package in a separate Debian system",
                 commands: &["sudo apt install ./conclave_*.deb"],
             },
             Skipped {
                 heading: "Install on other distributions",
-                why: "they need root and systemd; `operations/package/mod.rs` has most of them",
+                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
                 commands: &[
                     "useradd --system --home-dir /var/lib/conclave --shell /usr/sbin/nologin conclave",
                     "install -d -m 700 /etc/conclave /var/lib/conclave",
@@ -114,7 +114,7 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "3. Start the nodes",
-                why: "they need root and systemd; `operations/package/mod.rs` has most of them",
+                why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
                 commands: &[
                     "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
                     "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
@@ -135,7 +135,7 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "Practice on one machine",
-                why: "the examples below use these nodes, which end with the shell",
+                why: "the examples below use these nodes, which exit with the shell",
                 commands: &["kill %1 %2 %3"],
             },
         ],
@@ -191,7 +191,7 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "Change the trusted client CAs",
-                why: "the authorities are invented; the tests of the crate `service` have some",
+                why: "the CAs are fictional; the `service` crate's tests cover these commands",
                 commands: &[
                     "conclave cluster client-ca add next-ca.pem",
                     "conclave cluster client-ca remove old-ca.pem",
@@ -216,7 +216,7 @@ pub(super) const GUIDE: &[Page] = &[
         left: &[
             Skipped {
                 heading: "Unseal the cluster",
-                why: "the cluster has no such provider; `seal/` has clusters with each",
+                why: "the cluster has no such provider; `encryption/seal/` covers each provider",
                 commands: &["conclave operator unseal --with-passphrase", "conclave operator unseal --with-shares"],
             },
             Skipped {
@@ -231,7 +231,7 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "Manage providers",
-                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                why: "they need interactive input or a PKCS#11 module; the `encryption` tests cover them",
                 commands: &[
                     "conclave operator provider add keyfile",
                     "conclave operator provider add pkcs11 --create-key",
@@ -241,7 +241,7 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "Replace the keyfile",
-                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                why: "they need interactive input or a PKCS#11 module; the `encryption` tests cover them",
                 commands: &[
                     "conclave operator provider add passphrase",
                     "conclave operator provider remove OLD --with-passphrase",
@@ -251,12 +251,12 @@ pub(super) const GUIDE: &[Page] = &[
             },
             Skipped {
                 heading: "Replace the shares",
-                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                why: "they need interactive input or a PKCS#11 module; the `encryption` tests cover them",
                 commands: &["conclave operator rekey --shares 7 --threshold 4 --with-shares"],
             },
             Skipped {
                 heading: "Rotate keys",
-                why: "people type passphrases, shares and ids, or a module is missing; `seal/` has tests of each",
+                why: "they need interactive input or a PKCS#11 module; the `encryption` tests cover them",
                 commands: &["conclave operator rotate-root --with-shares"],
             },
         ],

@@ -163,17 +163,17 @@ async fn sealing_erases_keys_from_memory() {
         let Some(found) = keys.in_memory(*pid) else { continue };
         assert!(
             found.contains(&"barrier term") && found.contains(&"key material"),
-            "the search finds too little: {found:?}"
+            "the memory scan missed known keys: {found:?}"
         );
-        assert!(!found.contains(&"root key"), "a node that runs needs no root key");
+        assert!(!found.contains(&"root key"), "a running node must not retain the root key");
         shown = true;
     }
-    assert!(shown || !rustix::process::geteuid().is_root(), "root may look");
+    assert!(shown || !rustix::process::geteuid().is_root(), "root must be able to read the memory");
 
     conclave(&cluster, &["operator", "seal"]);
     until_sealed(&cluster, &ids);
     for ((id, pid), keys) in ids.iter().zip(&pids).zip(&keys) {
-        assert_eq!(cluster.node(*id).unwrap().pid, *pid, "it is the same process to the system");
+        assert_eq!(cluster.node(*id).unwrap().pid, *pid, "the PID must not change");
         if let Some(found) = keys.in_memory(*pid) {
             assert_eq!(found, [""; 0], "node {id}");
         }
@@ -201,7 +201,7 @@ fn may_read(pid: u32) -> bool {
 #[test]
 fn node_memory_is_unreadable_by_its_user() {
     if !rustix::process::geteuid().is_root() {
-        println!("only root can start a node as another user: nothing is shown");
+        println!("skipped: only root can start a node as another user");
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -219,7 +219,7 @@ fn node_memory_is_unreadable_by_its_user() {
         .spawn()
         .unwrap();
     let nodes = until("the node", WAIT_TIMEOUT, || {
-        assert!(dev.try_wait()?.is_none(), "dev has ended");
+        assert!(dev.try_wait()?.is_none(), "dev exited");
         let text = fs::read_to_string(data.join("nodes.json")).ok();
         let nodes = text.and_then(|text| serde_json::from_str::<serde_json::Value>(&text).ok());
         Ok(nodes.filter(|_| data.join("env").exists()))
@@ -238,7 +238,7 @@ fn node_memory_is_unreadable_by_its_user() {
     dev.wait().unwrap();
     let (node, owner, limits) = looked.unwrap();
     assert!(!node, "the memory of the node can be read");
-    assert_eq!(owner, 0, "what is not dumpable belongs to root in /proc");
+    assert_eq!(owner, 0, "the /proc entry of a non-dumpable process belongs to root");
     let limits = limits.unwrap();
     let core = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap();
     assert_eq!(core.split_ascii_whitespace().skip(4).take(2).collect::<Vec<_>>(), ["0", "0"], "{core}");

@@ -26,9 +26,9 @@ struct Step {
 /// last step.
 const STEPS: [Step; 7] = [
     Step { what: "before the command is durable", call: "fdatasync", file: "log", when: 1 },
-    Step { what: "before the number is noted", call: "rename", file: "keyring.revision.PID.tmp", when: 1 },
-    Step { what: "before the number is durable", call: "fsync", file: "", when: 1 },
-    Step { what: "after the number is noted", call: "openat", file: "keyring.tmp", when: 1 },
+    Step { what: "before the revision is recorded", call: "rename", file: "keyring.revision.PID.tmp", when: 1 },
+    Step { what: "before the revision is durable", call: "fsync", file: "", when: 1 },
+    Step { what: "after the revision is recorded", call: "openat", file: "keyring.tmp", when: 1 },
     Step { what: "before the new file is durable", call: "fsync", file: "keyring.tmp", when: 1 },
     Step { what: "before the file is replaced", call: "rename", file: "keyring.tmp", when: 1 },
     Step { what: "after the file is replaced", call: "fsync", file: "", when: 2 },
@@ -93,7 +93,7 @@ async fn crash_leader_at_each_step(command: &'static str) {
             let program = cluster.conclave(["operator", command, "--output", "json"]);
             move || program.run().unwrap()
         });
-        until(&format!("the leader to come to the step {step:?}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(())))
+        until(&format!("the leader to reach step {step:?}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(())))
             .unwrap();
         drop(strace);
         let finished = changing.join().unwrap();
@@ -119,7 +119,7 @@ async fn crash_leader_at_each_step(command: &'static str) {
         assert_readable(&cluster, *id).await;
     }
     cluster.common_digest().await.unwrap();
-    until("one keyring on all nodes", WAIT_TIMEOUT, || {
+    until("the same keyring on all nodes", WAIT_TIMEOUT, || {
         let opened = unsealed_terms(&cluster);
         Ok(opened.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
     })

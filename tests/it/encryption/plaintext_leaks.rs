@@ -58,7 +58,7 @@ async fn write_canaries(frontend: &mut Frontend, number: usize) -> Vec<(String, 
         ("string value", text.as_bytes()),
         ("second string value", second.as_bytes()),
         ("staging label", stage.as_bytes()),
-        ("name that is not there", missing.as_bytes()),
+        ("nonexistent name", missing.as_bytes()),
         ("token", token.as_bytes()),
         ("second token", second_token.as_bytes()),
         ("binary value", bytes.as_slice()),
@@ -137,10 +137,7 @@ pub(crate) fn expect_clean(cluster: &Cluster, scanner: &Canary, when: &str) {
     let mut roots: Vec<_> = nodes.iter().flat_map(|node| [node.data_dir.clone(), node.log.clone()]).collect();
     roots.push(cluster.dir().join("dev.log"));
     let scan = scanner.scan(roots).unwrap();
-    assert!(
-        scan.files > nodes.len() * 2 && scan.bytes > 1 << 20,
-        "{when}: too little to be a cluster's data: {scan:?}"
-    );
+    assert!(scan.files > nodes.len() * 2 && scan.bytes > 1 << 20, "{when}: scanned too little data: {scan:?}");
     let places: Vec<String> = scan.findings.iter().map(ToString::to_string).collect();
     assert!(places.is_empty(), "{when}: plaintext at {} places: {places:#?}", places.len());
 }

@@ -90,7 +90,7 @@ fn logged_progress(log: &Path) -> Result<(Vec<usize>, bool)> {
     let rewrapped = Regex::new(r#"rewrapped[^0-9a-z]+(\d+)"#)?;
     let (mut counts, mut is_over) = (Vec::new(), false);
     for line in log.lines().filter(|text| line.is_match(text)) {
-        let count = rewrapped.captures(line).with_context(|| format!("without a count: {line}"))?;
+        let count = rewrapped.captures(line).with_context(|| format!("no count in:  {line}"))?;
         counts.push(count[1].parse()?);
         is_over |= line.contains("finished rewrapping");
     }
@@ -152,7 +152,7 @@ async fn rewrap_survives_leader_crashes_transparently() {
             if cluster.leader(None).await.unwrap() != leader {
                 break None;
             }
-            assert!(began.elapsed() < WAIT_TIMEOUT, "node {leader} leads and does nothing");
+            assert!(began.elapsed() < WAIT_TIMEOUT, "node {leader} is the leader but makes no progress");
         };
         match reached {
             None => continue,
@@ -164,10 +164,10 @@ async fn rewrap_survives_leader_crashes_transparently() {
         cluster.restart(leader).unwrap();
         kills += 1;
         cluster.settled().await.unwrap();
-        until("reads to go on", WAIT_TIMEOUT, || Ok((reads.load(Ordering::Relaxed) > reads_before).then_some(())))
+        until("reads to resume", WAIT_TIMEOUT, || Ok((reads.load(Ordering::Relaxed) > reads_before).then_some(())))
             .unwrap();
     }
-    until("the end of the rewrap", WAIT_TIMEOUT, || Ok(is_complete(&cluster)?.then_some(()))).unwrap();
+    until("the rewrap to finish", WAIT_TIMEOUT, || Ok(is_complete(&cluster)?.then_some(()))).unwrap();
     stop.store(true, Ordering::Relaxed);
     while let Some(ended) = readers.join_next().await {
         ended.unwrap().unwrap();

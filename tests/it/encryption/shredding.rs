@@ -66,11 +66,11 @@ async fn compaction_erases_old_ciphertext() {
         })
         .collect();
     let status = shred_status(&cluster, &key, &["--compact"]);
-    assert_eq!(status["gone"], false, "the key is there: {status}");
+    assert_eq!(status["gone"], false, "the key still exists: {status}");
     for (id, probes) in &probes {
         let scanner = Canary::new(probes.iter().map(|probe| ("a sealed part", probe))).unwrap();
         let found = scanner.scan([cluster.node(*id).unwrap().data_dir]).unwrap().findings;
-        assert!(found.is_empty(), "node {id} has what it had: {found:?}");
+        assert!(found.is_empty(), "node {id} still has the key's data: {found:?}");
     }
     for id in &ids {
         assert_readable(&cluster, *id).await;

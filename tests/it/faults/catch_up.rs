@@ -46,7 +46,7 @@ async fn node_catches_up_from_snapshot_under_load() {
 
 /// Catch-up statistics. The durations are informational and never asserted.
 #[derive(Debug)]
-#[expect(dead_code, reason = "shown as a whole")]
+#[expect(dead_code, reason = "only printed with Debug")]
 struct CaughtUp {
     missed: u64,
     missed_in: Duration,
@@ -80,7 +80,7 @@ async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
     let target = committed(&cluster, leader).await;
     cluster.restart(away).unwrap();
     let began = Instant::now();
-    until_async("the node to have all that it missed", timeout, async || {
+    until_async("the node to catch up", timeout, async || {
         let nodes = cluster.status(Some(away)).await?.unwrap_or_default();
         let facts = nodes.iter().find(|node| node.id == away).and_then(|node| node.facts.as_ref());
         Ok(facts.is_some_and(|facts| facts.applied >= target).then_some(()))

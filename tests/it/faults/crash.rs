@@ -107,7 +107,7 @@ async fn interrupt_checkpoint(cluster: &Cluster, victim: Option<u64>, after: Dur
     bulk::write(cluster, LARGE_PER_CHECKPOINT, None).await?;
     let ids = cluster.ids()?;
     // Send the request through a node other than the victim.
-    let through = ids.iter().copied().find(|id| Some(*id) != victim).context("there is one node")?;
+    let through = ids.iter().copied().find(|id| Some(*id) != victim).context("there is no other node")?;
     let mut admin = cluster.admin(through)?;
     let asked = tokio::spawn(async move { admin.checkpoint(proto::cluster::v1::CheckpointRequest {}).await });
     // This sleep sets the time of the crash; it is not for synchronization.
@@ -129,7 +129,7 @@ struct Transfer {
 /// the sender some time after the snapshot transfer starts. Otherwise waits for the transfer to complete.
 async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: Duration) -> Result<Transfer> {
     let leader = cluster.leader(None).await?;
-    let receiver = cluster.ids()?.into_iter().find(|id| *id != leader).context("there is one node")?;
+    let receiver = cluster.ids()?.into_iter().find(|id| *id != leader).context("there is no other node")?;
     cluster.kill_9(&[receiver])?;
     let missed = bulk::last_segment(cluster, leader)?;
     load.progress(LAG_ENTRIES).await?;
@@ -146,7 +146,7 @@ async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: D
         Ok((is_receiving(node.pid, &node.data_dir) || received()? > before).then_some(()))
     })?;
     match crash {
-        None => until("the end of a transfer", WAIT_TIMEOUT, || Ok((received()? > before).then_some(())))?,
+        None => until("the transfer to finish", WAIT_TIMEOUT, || Ok((received()? > before).then_some(())))?,
         // This sleep sets the time of the crash; it is not for synchronization.
         Some(_) => tokio::time::sleep(after).await,
     }

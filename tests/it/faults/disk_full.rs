@@ -109,7 +109,7 @@ async fn snapshot_is_retried_until_space_is_freed() {
         let text = fs::read_to_string(&node.log)?;
         Ok(text.lines().find(|line| line.contains("snapshot rejected")).map(str::to_owned))
     };
-    let line = until("a snapshot to find no space", WAIT_TIMEOUT, rejected).unwrap();
+    let line = until("a snapshot to be rejected for lack of space", WAIT_TIMEOUT, rejected).unwrap();
     let names_it = line.contains(NO_SPACE) && line.contains(&node.data_dir.display().to_string());
     assert!(names_it, "{line}");
     // The node keeps running, and so do the others.
@@ -160,7 +160,7 @@ pub(crate) async fn make_leader(cluster: &Cluster, id: u64) -> Result<()> {
 
 /// Writes through the other nodes until `node` exits.
 async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
-    until_async(&format!("the end of node {}", node.id), WAIT_TIMEOUT, async || {
+    until_async(&format!("node {} to exit", node.id), WAIT_TIMEOUT, async || {
         // If the node was the leader, some of these writes fail when it exits.
         let _some = bulk::write(cluster, LARGE / 4, Some(node.id)).await;
         Ok((!is_alive(node.pid)).then_some(()))
@@ -183,7 +183,7 @@ fn start_node(cluster: &Cluster, node: &Node) -> Result<()> {
 }
 
 fn wait_for_exit(node: &Node) -> Result<()> {
-    until(&format!("the end of node {}", node.id), WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(())))
+    until(&format!("node {} to exit", node.id), WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(())))
 }
 
 /// Returns the last line of a node's log, which must contain the cause and a path under the node's directory.

@@ -62,7 +62,7 @@ pub(crate) fn response_times(calls: &[Call], node: &Node, count: usize) -> Vec<u
     let to_clients = |call: &&Call| call.descriptor().is_some_and(|connection| connection.starts_with(&ours));
     let responses = calls.iter().filter(to_clients).filter(|call| call.result >= Some(MIN_RESPONSE_BYTES));
     let mut times: Vec<u64> = responses.map(|call| call.began).collect();
-    assert!((count..=count + 1).contains(&times.len()), "{} answers to {} requests", times.len(), count + 1);
+    assert!((count..=count + 1).contains(&times.len()), "{} responses to {} requests", times.len(), count + 1);
     times.truncate(count);
     times
 }
@@ -74,7 +74,7 @@ pub(crate) fn assert_synced_before(responses: &[u64], calls: &[Call], log: &Path
     let mut from = 0;
     for (number, answered) in responses.iter().enumerate() {
         let is_before = |(began, synced): &(u64, u64)| *began > from && *synced <= *answered;
-        assert!(synced.iter().any(is_before), "answer {number} was written before {} was synced", log.display());
+        assert!(synced.iter().any(is_before), "response {number} was written before {} was synced", log.display());
         from = *answered;
     }
     synced.len()

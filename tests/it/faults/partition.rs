@@ -90,7 +90,7 @@ async fn isolated_node_keeps_its_raft_term() {
     let mut followed = TrackedSecret::create(&cluster).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let cut_off = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
-    let term = until_async("both to be in one term", WAIT_TIMEOUT, async || {
+    let term = until_async("both to be in the same term", WAIT_TIMEOUT, async || {
         let [one, other] = [node_status(&cluster, leader).await?.term, node_status(&cluster, cut_off).await?.term];
         Ok((one == other).then_some(one))
     })
@@ -140,7 +140,7 @@ async fn resumed_leader_serves_nothing_stale() {
         let port = cluster.node(sleeper).unwrap().client_addr.parse::<SocketAddr>().unwrap().port();
         let before = unread_bytes(port).unwrap();
         let probes = Probes::send(&awake, &mut followed);
-        until("the requests to lie before the sleeper", WAIT_TIMEOUT, || {
+        until("the requests to queue up at the paused node", WAIT_TIMEOUT, || {
             let came = unread_bytes(port)?.saturating_sub(before);
             Ok((came >= 2 * PROBES as u64 * REQUEST_BYTES).then_some(()))
         })
@@ -190,7 +190,7 @@ impl TrackedSecret {
     /// Reads the value from a node, retrying until it succeeds.
     async fn read(&self, cluster: &Cluster, id: u64) -> Result<u64> {
         let mut node = cluster.secrets(id)?;
-        let seen = until_async(&format!("node {id} to answer a read"), WAIT_TIMEOUT, async || {
+        let seen = until_async(&format!("node {id} to serve a read"), WAIT_TIMEOUT, async || {
             Ok(read(&mut node, &self.name, None).await.ok())
         })
         .await?;
@@ -211,14 +211,14 @@ impl TrackedSecret {
     async fn assert_none_served(&mut self, probes: Probes) {
         for response in probes.results().await {
             match response {
-                ProbeResult::Read(Ok(value)) => panic!("a read was answered with {value}"),
+                ProbeResult::Read(Ok(value)) => panic!("a read returned {value}"),
                 ProbeResult::Written(probe, Ok(())) => panic!("{} was acknowledged", probe.secret),
                 ProbeResult::Read(Err(status)) => {
-                    assert!(as_rejection(&status).is_some(), "not a clear answer: {status:?}")
+                    assert!(as_rejection(&status).is_some(), "not a definite error: {status:?}")
                 }
                 ProbeResult::Written(probe, Err(status)) => {
                     let clear = as_rejection(&status).is_some() || is_reported_unknown(&status);
-                    assert!(clear, "not a clear answer: {status:?}");
+                    assert!(clear, "not a definite error: {status:?}");
                     self.settle(&probe, Err(status));
                 }
             }
@@ -318,14 +318,14 @@ impl Probes {
 async fn with_timeout<T>(
     call: impl Future<Output = Result<tonic::Response<T>, Status>>,
 ) -> Result<tonic::Response<T>, Status> {
-    let late = |_| Err(Status::deadline_exceeded("no answer within the server's own deadline"));
+    let late = |_| Err(Status::deadline_exceeded("no response within the server's own deadline"));
     tokio::time::timeout(RESPONSE_TIMEOUT, call).await.unwrap_or_else(late)
 }
 
 /// Returns a node's self-reported status.
 async fn node_status(cluster: &Cluster, id: u64) -> Result<NodeFacts> {
     let response = tokio::time::timeout(RESPONSE_TIMEOUT, cluster.admin(id)?.status(StatusRequest {})).await;
-    let nodes = response.context("no answer in time")??.into_inner().nodes;
+    let nodes = response.context("no response in time")??.into_inner().nodes;
     let own = nodes.into_iter().find(|node| node.id == id).and_then(|node| node.facts);
-    own.context("a node says nothing of itself")
+    own.context("the node's status does not include itself")
 }

@@ -46,7 +46,7 @@ async fn minority_reports_no_quorum_until_healed() {
     links.partition(&[&minority, majority]);
     for id in minority {
         until_ready(&cluster, id, NO_QUORUM).await;
-        until_async("it to follow nobody", WAIT_TIMEOUT, async || {
+        until_async("the node to have no leader", WAIT_TIMEOUT, async || {
             let facts = node_status(&cluster, id).await;
             let follows_nobody = facts.role() != Role::Leader && facts.leader.is_none();
             Ok((facts.quorum == Some(false) && follows_nobody).then_some(()))

@@ -96,7 +96,11 @@ async fn leader_rejects_copy_missing_acked_entries() {
         write(&cluster, &format!("after-the-copy-{number}"));
     }
     cluster.settled().await.unwrap();
-    assert_eq!(cluster.leader(None).await.unwrap(), leader, "the node that is put back must have acknowledged to it");
+    assert_eq!(
+        cluster.leader(None).await.unwrap(),
+        leader,
+        "the leader must be the one that the rolled-back node sent acknowledgements to"
+    );
     cluster.kill_9(&[id]).unwrap();
     restore_copy(saved.path(), &node.data_dir);
 
@@ -104,7 +108,7 @@ async fn leader_rejects_copy_missing_acked_entries() {
     let rejected = server(&cluster, id, &[]).run().unwrap();
     assert_eq!(rejected.code, Some(1), "{rejected:?}");
     assert!(rejected.stderr.contains(OLDER_COPY), "{rejected:?}");
-    assert!(is_alive(pid), "the leader died of it");
+    assert!(is_alive(pid), "the leader crashed");
     assert_eq!(cluster.leader(Some(id)).await.unwrap(), leader);
     write(&cluster, "after-all");
 }
@@ -122,7 +126,7 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     cluster.restart(node.id).unwrap();
     cluster.settled().await.unwrap();
     // Once the state records its start, the node forgets the earlier boots, which it no longer needs to report.
-    until("the start to be known", WAIT_TIMEOUT, || Ok((reported_boots(&node.data_dir) == 1).then_some(()))).unwrap();
+    until("the boot to be recorded", WAIT_TIMEOUT, || Ok((reported_boots(&node.data_dir) == 1).then_some(()))).unwrap();
     write(&cluster, "before");
     cluster.settled().await.unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
@@ -134,10 +138,13 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     cluster.restart(lags).unwrap();
     let mut put_back = Running::start(&server(&cluster, node.id, &[]), saved.path());
     // One peer reports the rollback. That is enough for the node to stop participating, but not for it to exit.
-    until("the doubt", WAIT_TIMEOUT, || Ok(put_back.log().contains("checking with the voters").then_some(()))).unwrap();
+    until("the node to check with the voters", WAIT_TIMEOUT, || {
+        Ok(put_back.log().contains("checking with the voters").then_some(()))
+    })
+    .unwrap();
     assert!(put_back.exit_status().is_none(), "{}", put_back.log());
     cluster.restart(leader).unwrap();
-    let ended = until("the older copy to end", WAIT_TIMEOUT, || Ok(put_back.exit_status())).unwrap();
+    let ended = until("the older copy to exit", WAIT_TIMEOUT, || Ok(put_back.exit_status())).unwrap();
     assert_eq!(ended.code(), Some(1), "{}", put_back.log());
     assert!(put_back.log().contains(OLDER_COPY), "{}", put_back.log());
     cluster.leader(Some(node.id)).await.unwrap();

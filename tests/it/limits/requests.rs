@@ -194,7 +194,7 @@ impl BackgroundReader {
             while !stopped.load(Ordering::Relaxed) {
                 let started = Instant::now();
                 let read = node.get_secret_value(requests::secret_value(SECRET, None));
-                let response = tokio::time::timeout(WAIT_TIMEOUT, read).await.expect("an answer").unwrap();
+                let response = tokio::time::timeout(WAIT_TIMEOUT, read).await.expect("a response").unwrap();
                 assert_eq!(response.get_ref().secret_string.as_deref(), Some("value"));
                 slowest = slowest.max(started.elapsed());
                 reads += 1;
@@ -280,7 +280,7 @@ async fn over_grpc(cluster: &Cluster) {
     let mut client = cluster.secrets(NODE).unwrap();
     let token = Uuid::new_v4().to_string();
     let refused = |status: Status, code: Code, reason: &str| {
-        let ours = as_rejection(&status).unwrap_or_else(|| panic!("{reason}: not the node's own answer: {status:?}"));
+        let ours = as_rejection(&status).unwrap_or_else(|| panic!("{reason}: not a Conclave error: {status:?}"));
         assert_eq!((ours.status, ours.code.as_str()), (code, reason), "{status:?}");
         assert!(!ours.message.is_empty(), "{reason}");
     };
@@ -407,7 +407,7 @@ async fn http2_garbage_closes_the_connection(cluster: &Cluster) {
         ("data on a stream that is not open", h2_frame(DATA, 0, 7, b"data")),
         ("headers that cannot be decompressed", h2_frame(HEADERS, 5, 1, &[0xff; 64])),
         ("a frame that is too large", [&[0xff, 0xff, 0xff, DATA, 0], &[0; 4][..], &[0; 1_000]].concat()),
-        ("headers without an end", h2_frame(HEADERS, 0, 1, &get).into_iter().chain(endless.flatten()).collect()),
+        ("unterminated headers", h2_frame(HEADERS, 0, 1, &get).into_iter().chain(endless.flatten()).collect()),
         ("streams that are reset at once", resets.flatten().collect()),
     ];
     for (name, sent) in cases {
@@ -445,7 +445,7 @@ async fn guesses_are_throttled(good: &SignedClient) {
     let guesser = good.with_key("AKIAIOSFODNN7EXAMPLE", "guess");
     let mut codes = Vec::new();
     while codes.last().is_none_or(|code| code != "ThrottlingException") {
-        assert!(codes.len() < GUESSES, "{GUESSES} wrong signatures were all looked at");
+        assert!(codes.len() < GUESSES, "{GUESSES} wrong signatures were not throttled");
         codes.push(guesser.call("GetSecretValue", &body).await.unwrap().error_code());
     }
     let looked_at = codes.len() - 1;
@@ -546,7 +546,7 @@ impl HalfSent {
             );
         }
         for status in self.messages.join_all().await {
-            let ours = as_rejection(&status).unwrap_or_else(|| panic!("not the node's own answer: {status:?}"));
+            let ours = as_rejection(&status).unwrap_or_else(|| panic!("not a Conclave error: {status:?}"));
             assert_eq!((ours.status, ours.code.as_str()), (Code::Unavailable, "RequestTimeoutException"));
         }
     }
@@ -564,7 +564,9 @@ async fn tls(cluster: &Cluster, protocol: &str) -> TlsStream<TcpStream> {
 /// Reads until the node closes or resets the connection.
 async fn read_to_end(connection: &mut (impl tokio::io::AsyncRead + Unpin)) -> Vec<u8> {
     let mut all = Vec::new();
-    let _reset = tokio::time::timeout(WAIT_TIMEOUT, connection.read_to_end(&mut all)).await.expect("an end");
+    let _reset = tokio::time::timeout(WAIT_TIMEOUT, connection.read_to_end(&mut all))
+        .await
+        .expect("the connection should close");
     all
 }
 

@@ -125,7 +125,7 @@ async fn interrupt_backup(cluster: &Cluster, place: &Path, victim: Option<u64>, 
         }
         None => command.kill()?,
     }
-    until("the end of a backup", WAIT_TIMEOUT, || Ok(command.try_wait()?))?;
+    until("the backup to finish", WAIT_TIMEOUT, || Ok(command.try_wait()?))?;
     Ok(())
 }
 

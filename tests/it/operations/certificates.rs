@@ -121,7 +121,7 @@ fn authority(cluster: &Cluster, role: &str) -> (u64, bool, Vec<u64>) {
 }
 
 async fn wait_for_no_pending_nodes(cluster: &Cluster) {
-    until_async("certificates of the new authorities everywhere", WAIT_TIMEOUT, async || {
+    until_async("all nodes to have certificates from the new CAs", WAIT_TIMEOUT, async || {
         let (node, server) = (authority(cluster, "node"), authority(cluster, "server"));
         Ok((!node.1 && server.2.is_empty()).then_some(()))
     })
@@ -208,7 +208,7 @@ async fn reload_ignores_invalid_certificate_files() {
     let key = own.key.expose_secret();
     for (told, bad) in (1..).zip([&key[..key.len() / 2], other.key.expose_secret()]) {
         put(bad);
-        until("the node to name the file", WAIT_TIMEOUT, || {
+        until("the node to log the invalid file", WAIT_TIMEOUT, || {
             Ok((log_of(&cluster).matches("cannot load a changed file").count() >= told).then_some(()))
         })
         .unwrap();
@@ -227,7 +227,7 @@ async fn reload_ignores_invalid_certificate_files() {
     .await
     .unwrap();
     until_metrics_have(channel, "conclave_tls_reload_failed 0").await;
-    assert!(read(&mut cluster.secrets(1).unwrap(), NAME, None).await.is_err(), "another authority has signed it");
+    assert!(read(&mut cluster.secrets(1).unwrap(), NAME, None).await.is_err(), "a different CA signed it");
 
     let authority = cluster.dir().join("site.pem");
     fs::write(&authority, site.to_pem().0).unwrap();
@@ -259,7 +259,7 @@ async fn offline_cluster_recovers_after_expiry() {
         signal(node.pid, Signal::TERM);
     }
     for node in &nodes {
-        until("the end of all nodes", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        until("all nodes to exit", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
     }
 
     let later = cluster.provision().clock_offset_env(DAYS_PAST_EXPIRY).unwrap();

@@ -43,7 +43,7 @@ fn add_node_verifies_the_peer_identity() {
     assert_rejected_without_change(&cluster, &client_port, "--peer-addr must be the peer port");
 
     let _server = Server::start(&cluster, &config);
-    until("node 2 to answer clients", WAIT_TIMEOUT, || {
+    until("node 2 to respond to clients", WAIT_TIMEOUT, || {
         let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
         let told = cluster.conclave(["operator", "seal-status"]).envs(endpoint).run()?;
         Ok(told.stdout.contains("node 2 is not sealed").then_some(()))
@@ -177,7 +177,7 @@ fn status_ignores_a_removed_endpoint() {
     let alone = status(&removed);
     assert!(alone.code == REFUSED && alone.stderr.contains("was removed from the cluster"), "{alone:?}");
     let endpoints = format!("{removed},{}", cluster.node(1).unwrap().client_addr);
-    until("the others to answer each other", WAIT_TIMEOUT, || {
+    until("the other nodes to reach each other", WAIT_TIMEOUT, || {
         let others = status(&endpoints).json()?;
         let of_each =
             |field: &str| others["nodes"].as_array().unwrap().iter().map(|node| node[field].clone()).collect();
@@ -228,12 +228,12 @@ fn unseal_shares_are_never_echoed() {
     assert_eq!((code, left_to_the_shell), (OK, 0), "{screen}");
     assert!(!screen.contains("CKS"), "{screen}");
     assert!(screen.contains("Share 2 of 2"), "{screen}");
-    assert!(terminal.echoes(), "the shell would be blind");
+    assert!(terminal.echoes(), "terminal echo was not restored");
 
     let mut interrupted = unseal();
     interrupted.interrupt();
     assert_eq!(interrupted.wait_for_exit().0, Some(130));
-    assert!(interrupted.echoes(), "the shell would be blind");
+    assert!(interrupted.echoes(), "terminal echo was not restored");
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -317,7 +317,7 @@ fn corrupt_store_error_explains_recovery() {
     let node = cluster.node(1).unwrap();
     assert_eq!(cluster.terminate().unwrap(), OK);
     let log = fs::read_to_string(&node.log).unwrap();
-    assert!(!log.contains("ERROR"), "an ordinary stop is no error: {log}");
+    assert!(!log.contains("ERROR"), "a normal shutdown must not log an error: {log}");
     let config = cluster.dir().join("nodes/1/conclave.toml");
     let segment = node.log_segments().unwrap().remove(0);
     for (file, store) in [(segment, "log"), (node.data_dir.join("state/sled/db"), "state")] {

@@ -195,7 +195,7 @@ fn old_nodes_are_fenced(cluster: &Cluster, node: &Restored<'_>) {
             Running::start(&server(cluster, id, &[]), &log)
         };
         for mut old in cluster.ids().unwrap().into_iter().map(start).collect::<Vec<_>>() {
-            let ended = until("the end of an old node", WAIT_TIMEOUT, || Ok(old.exit_status())).unwrap();
+            let ended = until("the old node to exit", WAIT_TIMEOUT, || Ok(old.exit_status())).unwrap();
             let log = old.log();
             assert!(
                 !ended.success() && log.contains("the cluster was restored from a backup without this node (epoch 2"),

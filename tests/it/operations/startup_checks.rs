@@ -94,7 +94,7 @@ fn stale_keyring_is_reported_and_replaceable() {
     assert!(!tried.stderr.contains("damaged"), "{tried:?}");
     copy_and_start(&mut cluster);
 
-    until("the checkpoint's term to be written down", WAIT_TIMEOUT, || {
+    until("the checkpoint's term to be persisted", WAIT_TIMEOUT, || {
         Ok(fs::read_to_string(&count)?.contains("\"needed\":2").then_some(()))
     })
     .unwrap();

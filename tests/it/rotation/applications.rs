@@ -57,14 +57,18 @@ impl Service {
 
     fn wait_for_progress(&self) {
         let enough = self.queries() + MORE_QUERIES;
-        until(&format!("{} to go on", self.name), WAIT_TIMEOUT, || Ok((self.queries() >= enough).then_some(())))
-            .unwrap();
+        until(
+            &format!("{} to make progress", self.name),
+            WAIT_TIMEOUT,
+            || Ok((self.queries() >= enough).then_some(())),
+        )
+        .unwrap();
     }
 
     /// Stops the service with SIGTERM.
     fn stop(mut self) {
         signal(self.process.id(), Signal::TERM);
-        until(&format!("the end of {}", self.name), WAIT_TIMEOUT, || Ok(self.process.try_wait()?)).unwrap();
+        until(&format!("{} to exit", self.name), WAIT_TIMEOUT, || Ok(self.process.try_wait()?)).unwrap();
         self.queries();
     }
 }
@@ -172,7 +176,7 @@ async fn services_survive_rotation_failover_and_renewal() {
 
     for node in cluster.nodes().unwrap() {
         signal(node.pid, Signal::TERM);
-        until("the end of a node", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
+        until("the node to exit", WAIT_TIMEOUT, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
         cluster.restart(node.id).unwrap();
         cluster.settled().await.unwrap();
     }

@@ -28,7 +28,7 @@ pub(crate) const RETRIES: (&str, &str) = ("CONCLAVE_ROTATION_RETRY_AFTER_S", "[1
 
 /// Waits until the rotation that creates `version` has finished, and asserts that it succeeded.
 pub(crate) async fn wait_for_rotation(client: &Client, secret: &str, version: &str) {
-    let progress = until_async("the end of a rotation", 2 * WAIT_TIMEOUT, async || {
+    let progress = until_async("the rotation to finish", 2 * WAIT_TIMEOUT, async || {
         // The node may have been killed during the request.
         let Ok(report) = client.describe_rotation(secret).await else { return Ok(None) };
         Ok(report.progress.filter(|progress| progress.version_id == version && progress.ended.is_some()))
@@ -133,9 +133,13 @@ impl Rotated {
         self.seen.wait_for(|seen| seen == version).await.unwrap();
         let (current, value) = read(client, &self.secret).await;
         assert_eq!(current, version);
-        assert!(self.server.accepts_login(&value).await.unwrap(), "{}: AWSCURRENT is not in force", self.secret);
+        assert!(
+            self.server.accepts_login(&value).await.unwrap(),
+            "{}: the AWSCURRENT password does not work",
+            self.secret
+        );
         let is_taken = self.server.accepts_login(former).await.unwrap();
-        assert_eq!(is_taken, self.takes_turns, "{}: the login before", self.secret);
+        assert_eq!(is_taken, self.takes_turns, "{}: the previous credentials", self.secret);
     }
 
     /// Stops the application. With alternating users, asserts that no login failed.
@@ -161,7 +165,7 @@ async fn begin_and_kill_leader(
     }
     let started = begin(&cluster.client().unwrap(), all).await;
     for server in servers {
-        let waiting = until_async("a statement that waits", WAIT_TIMEOUT, async || {
+        let waiting = until_async("a blocked statement", WAIT_TIMEOUT, async || {
             Ok((server.waiting_changes().await? > 0).then_some(()))
         });
         waiting.await.unwrap();
@@ -246,7 +250,7 @@ async fn postgres_driver_is_isolated_and_retried() {
 
     let blocked = server.block_changes().await.unwrap();
     let version = rotate(&client, "app", &arn).await;
-    let waiting = until_async("a statement that waits", WAIT_TIMEOUT, async || {
+    let waiting = until_async("a blocked statement", WAIT_TIMEOUT, async || {
         Ok((server.waiting_changes().await? > 0).then_some(()))
     });
     waiting.await.unwrap();
@@ -261,7 +265,7 @@ async fn postgres_driver_is_isolated_and_retried() {
     let failure = client.describe_rotation("app").await.unwrap().progress.unwrap().last_failure.unwrap();
     assert!(failure.reason.contains("has crashed: signal: 9"), "{failure:?}");
     assert!(server.accepts_login(&read(&client, "app").await.1).await.unwrap());
-    let gone = until_async("the rotators' processes to end", WAIT_TIMEOUT, async || {
+    let gone = until_async("the rotator processes to exit", WAIT_TIMEOUT, async || {
         Ok(rotator_processes(&cluster).is_empty().then_some(()))
     });
     gone.await.unwrap();

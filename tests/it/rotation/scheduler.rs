@@ -200,7 +200,7 @@ async fn rotations_complete_once_across_leader_changes() {
         assert_eq!(secret.value.expose_str(), Some(format!("{mark} {version}").as_str()));
     }
     let repeated = calls.lock().unwrap().values().filter(|count| **count > 1).count();
-    println!("{} rotations, {repeated} steps that came again", versions.len());
+    println!("{} rotations, {repeated} repeated steps", versions.len());
     cluster.settled().await.unwrap();
     cluster.common_digest().await.unwrap();
     let scanner = Canary::new([("a value", mark), ("a rotator", url)]).unwrap();
@@ -318,7 +318,7 @@ async fn mass_rotation_completes_under_read_load() {
     let meanwhile = reading.await.unwrap();
     let after = undisturbed().await;
     println!(
-        "{count} rotations in {took:?}; the slowest read in a hundred: {meanwhile:?}, {:.2} times what it takes without \
+        "{count} rotations in {took:?}; p99 read latency: {meanwhile:?}, {:.2} times what it takes without \
          them ({before:?} before, {after:?} after)",
         2.0 * meanwhile.as_secs_f64() / (before + after).as_secs_f64()
     );

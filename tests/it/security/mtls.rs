@@ -33,24 +33,27 @@ async fn certificate_is_bound_to_port_and_identity() {
     // Positive controls, so that the rejections below are meaningful.
     let own = files.node(first.id);
     let as_member = files.peer(&own, cluster_id, second);
-    assert!(local_status(as_member.clone()).await.is_ok(), "a node's own certificate opens the peer port");
+    assert!(local_status(as_member.clone()).await.is_ok(), "a node's own certificate is accepted on the peer port");
     let root = files.issued("CONCLAVE_CERT", "CONCLAVE_KEY", &cluster);
-    assert!(list(&files, &root, first).await.is_ok(), "the root client's certificate opens the client port");
+    assert!(list(&files, &root, first).await.is_ok(), "the root client's certificate is accepted on the client port");
 
     // A node certificate on the client port.
-    assert!(list(&files, &own, first).await.is_err(), "a node is no client");
+    assert!(list(&files, &own, first).await.is_err(), "a node certificate must not authenticate a client");
 
     // A client certificate on the peer port.
-    assert!(local_status(files.unpinned(&own, second)).await.is_ok(), "a node that does not look whom it dialled");
-    assert!(local_status(files.unpinned(&root, second)).await.is_err(), "a client is no node");
+    assert!(local_status(files.unpinned(&own, second)).await.is_ok(), "a node that does not verify its peer");
+    assert!(
+        local_status(files.unpinned(&root, second)).await.is_err(),
+        "a client certificate must not authenticate a node"
+    );
 
     // Certificates from a foreign CA, with the right names, on both ports.
     let foreign = CertificateAuthority::create("foreign", SystemTime::now()).unwrap();
     let forged = node(&foreign, cluster_id, first.id);
-    assert!(local_status(files.peer(&forged, cluster_id, second)).await.is_err(), "another authority's node");
+    assert!(local_status(files.peer(&forged, cluster_id, second)).await.is_err(), "another CA's node");
     let uri = net::ClientIdentity::root(cluster_id, "123456789012".parse().unwrap()).uri().to_owned();
     let forged = foreign.issue_client(&uri, "root", SystemTime::now()).unwrap();
-    assert!(list(&files, &forged, first).await.is_err(), "another authority's root client");
+    assert!(list(&files, &forged, first).await.is_err(), "another CA's root client");
     // The cluster holds the keys of these CAs, so they must not be able to issue client certificates.
     for name in ["node-ca", "server-ca"] {
         let forged = files.authority(name).issue_client(&uri, "root", SystemTime::now()).unwrap();
@@ -62,14 +65,14 @@ async fn certificate_is_bound_to_port_and_identity() {
     let other_cluster = ClusterId([7; 16]);
     let outsider = node(&node_ca, other_cluster, first.id);
     let dialled = files.peer(&outsider, other_cluster, second);
-    assert!(local_status(dialled).await.is_err(), "a node of another cluster is refused, or refuses to go on");
+    assert!(local_status(dialled).await.is_err(), "a node of another cluster is rejected, or aborts the handshake");
     let anyone = files.unpinned(&outsider, second);
-    assert!(local_status(anyone).await.is_err(), "a node of another cluster that does not look whom it dialled");
+    assert!(local_status(anyone).await.is_err(), "a node of another cluster that does not verify its peer");
 
     // A node that is not a member, and a member that impersonates another.
     let nobody = node(&node_ca, cluster_id, 99);
     let as_nobody = local_status(files.peer(&nobody, cluster_id, second)).await;
-    assert_eq!(as_nobody.unwrap_err().code(), Code::PermissionDenied, "a node that is no member");
+    assert_eq!(as_nobody.unwrap_err().code(), Code::PermissionDenied, "a node that is not a member");
     assert!(vote(as_member.clone(), first.id).await.is_ok(), "a node may ask for votes for itself");
     let for_another = vote(as_member, nodes[2].id).await;
     assert_eq!(for_another.unwrap_err().code(), Code::PermissionDenied, "node 1 asks for a vote as node 3");
@@ -81,7 +84,7 @@ async fn certificate_is_bound_to_port_and_identity() {
     // A client that is not an account root is identified by its certificate, but has no permissions.
     let client_ca = files.authority("client-ca");
     let unbound = client_ca.issue_client("spiffe://corp/billing", "billing", SystemTime::now()).unwrap();
-    assert!(list(&files, &unbound, first).await.is_err(), "a client that is bound to nothing");
+    assert!(list(&files, &unbound, first).await.is_err(), "a client with an unbound certificate");
     assert!(list_anonymously(&files, first).await.is_err(), "a client without a certificate");
 
     // The cluster is still healthy.

@@ -87,9 +87,9 @@ impl Caller {
 fn resolution<M>(response: Result<Response<M>, Status>, arn: impl FnOnce(M) -> String) -> Resolution {
     match response {
         Ok(response) => Ok(arn(response.into_inner())),
-        Err(status) => Err(proto::from_wire_error(&status)
-            .unwrap_or_else(|| panic!("not the node's own answer: {status:?}"))
-            .reason),
+        Err(status) => {
+            Err(proto::from_wire_error(&status).unwrap_or_else(|| panic!("not a Conclave error: {status:?}")).reason)
+        }
     }
 }
 
@@ -102,7 +102,7 @@ fn in_xml(body: &str) -> Resolution {
         let found = Regex::new(&format!("<{name}>([^<]*)</{name}>")).unwrap().captures(body)?;
         Some(found[1].to_owned())
     };
-    element("Arn").ok_or_else(|| element("Code").unwrap_or_else(|| panic!("neither an answer nor an error: {body}")))
+    element("Arn").ok_or_else(|| element("Code").unwrap_or_else(|| panic!("neither a result nor an error: {body}")))
 }
 
 /// Returns spellings that some systems treat as equivalent to `name`.
@@ -226,6 +226,6 @@ async fn name_variants_cannot_bypass_deny() {
         assert!(reached >= 2, "{kind:?} {name} is not even found by its name");
         rejected += reached;
     }
-    println!("{rejected} spellings led to what is denied, {elsewhere} to something else");
+    println!("{rejected} spellings resolved to the denied resource, {elsewhere} to another one");
     assert!(elsewhere >= NEIGHBOURS.len(), "the neighbours were not found: {elsewhere}");
 }

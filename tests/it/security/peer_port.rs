@@ -112,8 +112,8 @@ async fn call(mut channel: Channel, path: &str) -> Result<Status, tonic::transpo
     let rejected = Status::from_header_map(response.headers());
     let body = response.into_body().collect().await.unwrap();
     let rejected = rejected.or_else(|| Status::from_header_map(body.trailers()?)).unwrap();
-    assert_ne!(rejected.code(), Code::Ok, "{path} was answered");
-    assert!(body.to_bytes().is_empty(), "{path} was answered");
+    assert_ne!(rejected.code(), Code::Ok, "{path} returned a response");
+    assert!(body.to_bytes().is_empty(), "{path} returned a response");
     Ok(rejected)
 }
 
@@ -140,7 +140,7 @@ async fn peer_rpcs_require_a_barrier_term() {
     let refusal = async || as_never_added().local_status(LocalStatusRequest {}).await.unwrap_err();
     assert_eq!(refusal().await.message(), "not a member");
     conclave(&cluster, &["cluster", "remove-node", &NEVER_ADDED.to_string()]);
-    until_async("the node to know of the removal", WAIT_TIMEOUT, async || {
+    until_async("the node to learn of the removal", WAIT_TIMEOUT, async || {
         Ok(refusal().await.message().contains("was removed").then_some(()))
     })
     .await
@@ -154,7 +154,7 @@ async fn sealed_node_trusts_only_members_with_term() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let peers = Peers::of(&cluster);
     let data_dir = cluster.node(3).unwrap().data_dir;
-    until("the terms to be written down", WAIT_TIMEOUT, || {
+    until("the terms to be persisted", WAIT_TIMEOUT, || {
         let known = std::fs::read_to_string(data_dir.join("peers.json")).unwrap_or_default();
         Ok(known.contains("\"terms\":{\"1\":").then_some(()))
     })
@@ -185,7 +185,7 @@ async fn sealed_node_trusts_only_members_with_term() {
     assert!(marker.exists());
     until_sealed(&cluster, &[1, 2, 3]);
     // The node checks for the marker periodically.
-    until("the reason of the seal", WAIT_TIMEOUT, || {
+    until("the seal reason", WAIT_TIMEOUT, || {
         Ok((seal_statuses(&cluster)[&3]["why"] == "an operator has sealed the node").then_some(()))
     })
     .unwrap();

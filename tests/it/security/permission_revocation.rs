@@ -77,7 +77,7 @@ async fn wait_for_requests(senders: &mut [Sender], requests: usize) {
     let wanted: Vec<usize> = senders.iter().map(|sender| *sender.count.borrow() + requests + 1).collect();
     for (Sender { what, count, .. }, wanted) in senders.iter_mut().zip(wanted) {
         let waited = timeout(EVENTUAL_TIMEOUT, count.wait_for(|count| *count >= wanted)).await;
-        waited.unwrap_or_else(|_| panic!("{what} gets no answers")).unwrap();
+        waited.unwrap_or_else(|_| panic!("{what} gets no responses")).unwrap();
     }
 }
 

@@ -37,7 +37,8 @@ impl Frontend {
         match self {
             Self::Aws(client) => over_aws(client, operation, &body).await,
             Self::Grpc(client) => over_grpc(client, operation, &body).await.map_err(|status| {
-                let ours = as_rejection(&status).unwrap_or_else(|| panic!("{operation}: not our answer: {status:?}"));
+                let ours =
+                    as_rejection(&status).unwrap_or_else(|| panic!("{operation}: not a Conclave error: {status:?}"));
                 ErrorResponse { code: ours.code, message: with_aws_field_names(&ours.message) }
             }),
         }
@@ -81,11 +82,7 @@ async fn over_aws(client: &SignedClient, operation: &str, body: &Value) -> Resul
     let json = response.json().unwrap();
     assert!(response.headers.contains_key("x-amzn-requestid"), "{operation}: no request id");
     if response.status.is_success() {
-        assert!(
-            !response.body.contains("null"),
-            "{operation}: members without a value are left out: {}",
-            response.body
-        );
+        assert!(!response.body.contains("null"), "{operation}: null fields must be omitted: {}", response.body);
         return Ok(json);
     }
     let code = response.error_code();

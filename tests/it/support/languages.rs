@@ -40,7 +40,7 @@ impl Languages {
             Some("py") => cluster.python(&[&path])?.envs([("PYTHONPATH", self.python.path())]),
             Some("js") => cluster.javascript(&[&path])?,
             Some("go") => cluster.program(self.build_go(cluster, source)?),
-            _ => bail!("{path} is in no language that the tests know"),
+            _ => bail!("{path} has an unsupported file type"),
         };
         Ok(program.in_directory(&source_root()))
     }
@@ -52,7 +52,8 @@ impl Languages {
         fs::copy(source, dir.join("main.go"))?;
         fs::copy(source_root().join("tests/clients/go/codec.go"), dir.join("codec.go"))?;
         let program = dir.join("program");
-        let target = cluster.provision().binary().ancestors().nth(2).context("the binary is in no target folder")?;
+        let target =
+            cluster.provision().binary().ancestors().nth(2).context("the binary is not in a target directory")?;
         let build = cluster.program(cluster.provision().go()?).args(["build", "-o"]).args([&program]).args([package]);
         let workspaces = format!("{}:{GO_LIBRARIES}", self.go.path().display());
         let cache = target.join("go-build").display().to_string();

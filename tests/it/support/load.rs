@@ -186,7 +186,7 @@ async fn attempt_at(
     };
     match tokio::time::timeout(ATTEMPT_TIMEOUT, attempt).await {
         Ok(response) => response.map_err(|status| classify_failure(&status)),
-        Err(_) => Err(WriteFailure::Unknown("no answer in time".to_owned())),
+        Err(_) => Err(WriteFailure::Unknown("no response in time".to_owned())),
     }
 }
 
@@ -234,7 +234,7 @@ pub(crate) async fn read(
 ) -> Result<Option<(String, String)>> {
     let request = requests::secret_value(secret, version);
     let response = tokio::time::timeout(ATTEMPT_TIMEOUT, node.get_secret_value(request)).await;
-    match response.context("no answer in time")? {
+    match response.context("no response in time")? {
         Ok(response) => {
             let response = response.get_ref();
             Ok(Some((response.version_id.clone(), response.secret_string.clone().context("not a string")?)))

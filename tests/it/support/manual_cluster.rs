@@ -172,7 +172,7 @@ impl ManualCluster {
         // A fixed token makes the retry idempotent after an attempt with an unknown outcome.
         let token = "0123456789abcdef0123456789abcdef";
         let line = ["secret", "create", name, "--client-request-token", token];
-        until("a secret to be made", WAIT_TIMEOUT, || {
+        until("a secret to be created", WAIT_TIMEOUT, || {
             Ok((self.conclave(line).stdin(value).run()?.code == Some(0)).then_some(()))
         })
         .unwrap();
@@ -200,7 +200,7 @@ impl ManualCluster {
     }
 
     pub(crate) fn until_sealed(&self, ids: &[u64]) {
-        until("the seal", WAIT_TIMEOUT, || {
+        until("the cluster to be sealed", WAIT_TIMEOUT, || {
             let seals = self.seal_statuses();
             Ok(ids.iter().all(|id| seals.get(id).is_some_and(|seal| seal["sealed"] == true)).then_some(()))
         })

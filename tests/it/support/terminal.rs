@@ -13,7 +13,7 @@ use testkit::process::{Program, signal};
 use testkit::{WAIT_TIMEOUT, until};
 
 /// A sentinel that the test writes as the last line on the screen.
-const EXIT_SENTINEL: &str = "the program has ended";
+const EXIT_SENTINEL: &str = "the program has exited";
 
 /// A program on its own pseudo-terminal, killed on drop.
 pub(crate) struct Terminal {

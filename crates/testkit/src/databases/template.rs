@@ -35,7 +35,7 @@ pub(super) fn initialize(mut install: Command, dir: &Path) -> Result<()> {
 /// Cargo's target directory.
 fn cache_path(install: &Command, dir: &Path) -> Option<PathBuf> {
     let tests = std::env::current_exe().ok()?;
-    let target = tests.ancestors().find(|folder| folder.join(TARGET_MARKER).is_file())?;
+    let target = tests.ancestors().find(|parent| parent.join(TARGET_MARKER).is_file())?;
     let command = format!("{install:?}").replace(dir.to_str()?, "");
     // The binary may have been replaced by another version.
     let program = fs::metadata(install.get_program()).ok()?.modified().ok()?;

@@ -52,12 +52,18 @@ fn linearizable_histories_pass() {
     let known_good: [(&str, Vec<Operation>); 11] = [
         ("nothing", vec![]),
         ("one after the other", vec![create(0, 1, "a", Done), got(2, 3, "a"), put(4, 5, "b", Done), got(6, 7, "b")]),
-        ("either of two at once", vec![create(0, 1, "a", Done), put(2, 6, "b", Done), got(3, 4, "a"), got(7, 8, "b")]),
+        (
+            "a read concurrent with a write",
+            vec![create(0, 1, "a", Done), put(2, 6, "b", Done), got(3, 4, "a"), got(7, 8, "b")],
+        ),
         (
             "reads that end out of order",
             vec![create(0, 1, "a", Done), put(2, 9, "b", Done), got(3, 8, "a"), got(4, 5, "b")],
         ),
-        ("an unknown write that never was", vec![create(0, 1, "a", Done), put(2, 3, "b", Unknown), got(4, 5, "a")]),
+        (
+            "an unknown write that was never applied",
+            vec![create(0, 1, "a", Done), put(2, 3, "b", Unknown), got(4, 5, "a")],
+        ),
         (
             "an unknown write applied late",
             vec![create(0, 1, "a", Done), put(2, 3, "b", Unknown), got(4, 5, "a"), got(6, 7, "b"), got(8, 9, "b")],
@@ -66,9 +72,9 @@ fn linearizable_histories_pass() {
             "an unknown write under others",
             vec![create(0, 1, "a", Done), put(2, 3, "b", Unknown), put(4, 5, "c", Done), got(6, 7, "b")],
         ),
-        ("creates at once", vec![create(0, 3, "a", Done), create(1, 4, "b", Exists), got(5, 6, "a")]),
+        ("concurrent creates", vec![create(0, 3, "a", Done), create(1, 4, "b", Exists), got(5, 6, "a")]),
         (
-            "an unknown create that a refusal shows",
+            "an unknown create revealed by a rejection",
             vec![create(0, 1, "a", Unknown), absent(2, 3), create(4, 5, "b", Exists), got(6, 7, "a")],
         ),
         (
@@ -82,7 +88,7 @@ fn linearizable_histories_pass() {
             ],
         ),
         (
-            "a life and a second one",
+            "a secret is deleted and created again",
             vec![create(0, 1, "a", Done), delete(2, 3, Unknown), got(4, 5, "a"), absent(6, 7), create(8, 9, "b", Done)],
         ),
     ];
@@ -119,7 +125,7 @@ fn non_linearizable_histories_fail() {
         ),
         ("two creates", vec![create(0, 3, "a", Done), create(1, 4, "b", Done)]),
         ("a refusal without a reason", vec![create(0, 1, "b", Exists), create(2, 3, "a", Done)]),
-        ("a put to nothing", vec![put(0, 1, "a", Done)]),
+        ("a put to a missing secret", vec![put(0, 1, "a", Done)]),
         ("a deleted secret read", vec![create(0, 1, "a", Done), delete(2, 3, Done), got(4, 5, "a")]),
         (
             "two swaps of one version",
@@ -147,7 +153,7 @@ fn unrelated_rejection_has_no_effect() {
     let history = [create(0, 1, "a", Done), put(2, 3, "b", rejected.clone()), got(4, 5, "a")];
     assert_eq!(decide(&history), Verdict::Linearizable);
     let history = [create(0, 1, "a", Done), put(2, 3, "b", rejected), got(4, 5, "b")];
-    assert_eq!(decide(&history), Verdict::Violated, "it said that nothing was changed");
+    assert_eq!(decide(&history), Verdict::Violated, "a rejected write must have no effect");
 }
 
 #[test]
@@ -167,7 +173,7 @@ fn shortest_violation_is_reported_and_shrunk() {
         add(got(200, 201, if stale_reads == 0 { "b" } else { "a" }));
         add(got(300, 301, if stale_reads == 0 { "b" } else { "a" }));
     }
-    let Err(Failure::Violation(violation)) = check(&History { operations }) else { panic!("there is one") };
+    let Err(Failure::Violation(violation)) = check(&History { operations }) else { panic!("expected a violation") };
     assert_eq!((violation.key.as_str(), violation.of, violation.others), ("short", 26, 1));
     let text = violation.to_string();
     let shown: Vec<String> = violation.operations.iter().map(|operation| operation.request.to_string()).collect();
@@ -371,7 +377,7 @@ proptest! {
         prop_assert_eq!(decide(&operations), expected);
         if expected == Verdict::Violated {
             let shortest = shrink::shortest(operations);
-            prop_assert!(!brute_force(&shortest), "what is shown has an order: {:?}", shortest);
+            prop_assert!(!brute_force(&shortest), "the shrunk history is linearizable: {:?}", shortest);
         }
     }
 }

@@ -92,8 +92,8 @@ async fn cut_affects_only_one_direction() {
     links.cut(1, 2);
     dialler.write_all(b"x").await.unwrap();
     server.write_all(b"x").await.unwrap();
-    assert!(receives_echo(&mut dialler).await, "2 still speaks to 1");
-    assert!(is_silent(&mut server).await, "1 does not speak to 2");
+    assert!(receives_echo(&mut dialler).await, "2 can still send to 1");
+    assert!(is_silent(&mut server).await, "1 cannot send to 2");
     // EOF does not arrive before healing either.
     drop(dialler);
     assert!(is_silent(&mut server).await);

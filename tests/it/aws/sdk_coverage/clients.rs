@@ -188,7 +188,7 @@ fn dates(value: Value) -> Value {
 }
 
 fn seconds(text: &str) -> f64 {
-    let date: jiff::Timestamp = text.parse().unwrap_or_else(|error| panic!("{text:?} is no date: {error}"));
+    let date: jiff::Timestamp = text.parse().unwrap_or_else(|error| panic!("{text:?} is not a date: {error}"));
     date.as_second() as f64
 }
 

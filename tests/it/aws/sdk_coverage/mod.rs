@@ -73,7 +73,7 @@ fn run_scenario(client: &mut dyn Client) {
     let served = model::OPERATIONS.iter().copied().filter(|operation| model::is_served(operation));
     let missed: Vec<&str> =
         served.filter(|operation| !lacks.contains(operation) && !story.called.contains(*operation)).collect();
-    assert!(missed.is_empty(), "the story has no {missed:?}");
+    assert!(missed.is_empty(), "the scenario does not call {missed:?}");
 }
 
 struct Scenario<'a> {
@@ -100,7 +100,7 @@ impl Scenario<'_> {
     fn expect_error(&mut self, operation: &'static str, body: Value, codes: &[&str], text: &str) {
         self.called.insert(operation);
         match self.client.call(operation, HOME, &body) {
-            Ok(response) => panic!("{operation} {body} is done, not refused with {codes:?}: {response}"),
+            Ok(response) => panic!("{operation} {body} succeeded instead of failing with {codes:?}: {response}"),
             Err(ErrorResponse { code, message }) => {
                 assert!(codes.contains(&code.as_str()), "{operation} {body}: {code} {message}, not {codes:?}");
                 assert!(message.contains(text), "{operation} {body}: {message:?} lacks {text:?}");
@@ -122,7 +122,7 @@ impl Scenario<'_> {
         assert_eq!(described["Tags"], json!([{"Key": "team", "Value": "a b"}]));
         let age = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
         let created_date = described["CreatedDate"].as_f64().unwrap();
-        assert!((age - created_date).abs() < 3_600.0, "{created_date} is no time of today");
+        assert!((age - created_date).abs() < 3_600.0, "{created_date} is not recent");
         let got = self.call_ok("GetSecretValue", json!({"SecretId": "kept"}));
         assert_eq!((&got["SecretString"], &got["VersionId"]), (&json!("Ä first"), &json!(first)));
         assert!(got.get("SecretBinary").is_none());

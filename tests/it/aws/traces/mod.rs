@@ -40,11 +40,11 @@ async fn recorded_traces_replay_on_both_apis() {
 #[test]
 fn every_checklist_item_is_covered() {
     for (number, (line, traces)) in (1..).zip(checklist::CHECKLIST) {
-        assert_eq!(*line, number, "the checklist has its nineteen lines in order");
-        assert!(!traces.is_empty(), "nothing is said of line {line}");
+        assert_eq!(*line, number, "the checklist items must be in order");
+        assert!(!traces.is_empty(), "item {line} has no test");
         for name in *traces {
             let known = table::traces().any(|trace| trace.name == *name) || checklist::ELSEWHERE.contains(name);
-            assert!(known, "line {line} names {name}, which there is not");
+            assert!(known, "item {line} refers to {name}, which does not exist");
         }
     }
     assert_eq!(checklist::CHECKLIST.len(), 19);
@@ -82,19 +82,19 @@ async fn send_json(client: &SignedClient, operation: &str, body: &str) -> Result
     let response = client.send(request).await.unwrap();
     let header = |name: &str| response.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let demand = |holds: bool, what: &str| if holds { Ok(()) } else { Err(format!("{what}: {response:?}")) };
-    demand(Uuid::parse_str(header("x-amzn-requestid")).is_ok(), "no request id that is a UUID")?;
-    demand(header("content-type") == "application/x-amz-json-1.1", "another content type")?;
+    demand(Uuid::parse_str(header("x-amzn-requestid")).is_ok(), "the request ID is not a UUID")?;
+    demand(header("content-type") == "application/x-amz-json-1.1", "wrong content type")?;
     demand(response.headers.contains_key("date"), "no date")?;
-    demand(!response.body.contains("null"), "a member without a value is not left out")?;
+    demand(!response.body.contains("null"), "a null field was not omitted")?;
     let json = response.json().map_err(|error| error.to_string())?;
     if response.status.is_success() {
-        demand(response.status == 200, "another status")?;
-        demand(!response.headers.contains_key("x-amzn-errortype"), "an error type with a success")?;
+        demand(response.status == 200, "wrong status")?;
+        demand(!response.headers.contains_key("x-amzn-errortype"), "a successful response has an error type")?;
         return Ok((Ok(json), Some(response.body)));
     }
-    demand(response.status == 400, "another status")?;
+    demand(response.status == 400, "wrong status")?;
     let code = response.error_code();
-    demand(header("x-amzn-errortype") == code, "another code in the header")?;
+    demand(header("x-amzn-errortype") == code, "wrong error code in the header")?;
     let spelling = if FRAMEWORK.contains(&code.as_str()) { "message" } else { "Message" };
     let message = json[spelling].as_str().unwrap_or_default().to_owned();
     // The body must match exactly: two fields, in this order.
@@ -153,7 +153,7 @@ impl<'a> Replay<'a> {
             }
             (Expected::Empty, Ok(answer)) => {
                 let empty = answer.is_null() || answer.as_object().is_some_and(serde_json::Map::is_empty);
-                if empty { Ok(()) } else { Err(format!("{answer} is not nothing")) }
+                if empty { Ok(()) } else { Err(format!("{answer} is not empty")) }
             }
             (Expected::Failure(code, text), Err(refused)) => {
                 let text = self.substitute(text);

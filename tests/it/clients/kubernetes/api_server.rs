@@ -16,7 +16,7 @@ use testkit::{Program, WAIT_TIMEOUT, free_ports, until};
 const TOKEN: &str = "the-token-of-the-administrator";
 
 pub(super) struct ApiServer {
-    folder: TempDir,
+    directory: TempDir,
     port: u16,
     ca: String,
     children: [Child; 2],
@@ -35,7 +35,7 @@ impl Drop for ApiServer {
 impl ApiServer {
     /// Starts the server with kubeadm's token settings. Does not wait for it to become ready.
     pub(super) fn start(programs: &Path) -> Self {
-        let (folder, first) = (TempDir::with_prefix("conclave-kubernetes-").unwrap(), free_ports(3).unwrap());
+        let (directory, first) = (TempDir::with_prefix("conclave-kubernetes-").unwrap(), free_ports(3).unwrap());
         let [client, peer, port] = [first, first + 1, first + 2];
         let now = SystemTime::now();
         let authority = CertificateAuthority::create("kubernetes", now).unwrap();
@@ -48,7 +48,7 @@ impl ApiServer {
             ("sa.key", signer.to_pem().1.expose_secret()),
             ("tokens.csv", &format!("{TOKEN},admin,admin,\"system:masters\"\n")),
         ] {
-            fs::write(folder.path().join(name), text).unwrap();
+            fs::write(directory.path().join(name), text).unwrap();
         }
 
         let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
@@ -79,22 +79,22 @@ impl ApiServer {
             "--service-account-key-file=sa.crt",
         ];
         let start = |name: &str, arguments: Program| {
-            let log = File::create(folder.path().join(format!("{name}.log"))).unwrap();
-            let mut command = arguments.in_directory(folder.path()).command();
+            let log = File::create(directory.path().join(format!("{name}.log"))).unwrap();
+            let mut command = arguments.in_directory(directory.path()).command();
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap()
         };
-        let program = |name: &str| Program::new(programs.join(name), folder.path());
+        let program = |name: &str| Program::new(programs.join(name), directory.path());
         let children = [
             start("etcd", program("etcd").args(database)),
             start("kube-apiserver", program("kube-apiserver").args(server).args(same)),
         ];
         let ca = authority.to_pem().0.to_owned();
-        Self { folder, port, ca, children }
+        Self { directory, port, ca, children }
     }
 
     /// Returns the tail of the server log.
     fn log(&self) -> String {
-        let log = fs::read_to_string(self.folder.path().join("kube-apiserver.log")).unwrap_or_default();
+        let log = fs::read_to_string(self.directory.path().join("kube-apiserver.log")).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
@@ -132,7 +132,7 @@ impl Kubectl {
         let kubectl = Self { program: programs.join("kubectl"), home };
         fs::write(kubectl.config(), config.to_string()).unwrap();
         for (name, server) in servers {
-            let ready = until("the API server of Kubernetes", WAIT_TIMEOUT, || {
+            let ready = until("the Kubernetes API server", WAIT_TIMEOUT, || {
                 let ready = kubectl.program(&["--context", name, "get", "--raw", "/readyz"]).run()?;
                 Ok((ready.code == Some(0)).then_some(()))
             });

@@ -132,7 +132,7 @@ impl Client {
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
-        anyhow::bail!("node {} does not answer a read of {key}", self.node)
+        anyhow::bail!("node {} did not respond to a read of {key}", self.node)
     }
 
     /// Generates the next operation.
@@ -251,7 +251,7 @@ impl Client {
         match response {
             Ok(AttemptResult::Done(None)) if *request != Request::Get => Outcome::Done,
             Ok(AttemptResult::Done(Some((version, value)))) if value == value_of(&version) => Outcome::Found(version),
-            Ok(AttemptResult::Done(found)) => Outcome::Found(format!("{found:?}, which nobody wrote")),
+            Ok(AttemptResult::Done(found)) => Outcome::Found(format!("{found:?}, which was never written")),
             Ok(AttemptResult::Rejected { code, message }) => self.classify_error(request, &code, &message),
             Ok(AttemptResult::Indeterminate) | Err(_) => Outcome::Unknown,
         }
@@ -372,6 +372,6 @@ async fn send_signed(
     if connection.is_none() {
         *connection = Some(client.connect().await?);
     }
-    let response = connection.as_mut().context("there is a connection")?.send(request).await?;
+    let response = connection.as_mut().context("not connected")?.send(request).await?;
     Ok((response.status.as_u16(), response.json()?, response.error_code()))
 }

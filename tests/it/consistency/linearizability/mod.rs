@@ -117,7 +117,7 @@ async fn run(cluster: &Cluster, links: Option<&Links>, seed: u64, plan: &Plan) -
     }
     seen.with_context(|| format!("the faults: {plan}"))?;
     checked?;
-    ensure!(unexpected.is_empty(), "unexpected answers: {}\nthe faults: {plan}", unexpected.join("\n"));
+    ensure!(unexpected.is_empty(), "unexpected responses: {}\nthe faults: {plan}", unexpected.join("\n"));
     let tally = history.tally();
     ensure!(tally.operations >= OPERATIONS, "too few operations: {tally:?}");
     Ok(tally)
@@ -143,7 +143,7 @@ async fn inject_faults(cluster: &Cluster, links: Option<&Links>, plan: &Plan, sh
 async fn progress(shared: &Shared) -> Result<()> {
     let answers = |id: &u64| shared.answers[id].load(Ordering::Relaxed);
     let targets: Vec<(u64, u64)> = shared.answers.keys().map(|id| (*id, answers(id) + PROGRESS)).collect();
-    until_async(&format!("{PROGRESS} more answers of every node"), WAIT_TIMEOUT, async || {
+    until_async(&format!("{PROGRESS} more responses from every node"), WAIT_TIMEOUT, async || {
         Ok(targets.iter().all(|(id, target)| answers(id) >= *target).then_some(()))
     })
     .await

@@ -57,7 +57,7 @@ pub(crate) fn seal_statuses(cluster: &Cluster) -> BTreeMap<u64, Value> {
 }
 
 pub(crate) fn until_sealed(cluster: &Cluster, ids: &[u64]) {
-    until("the seal", WAIT_TIMEOUT, || {
+    until("the cluster to be sealed", WAIT_TIMEOUT, || {
         let seals = seal_statuses(cluster);
         Ok(ids.iter().all(|id| seals.get(id).is_some_and(|seal| seal["sealed"] == true)).then_some(()))
     })
@@ -161,7 +161,10 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
         assert_eq!((status.code(), status.message()), (tonic::Code::Unavailable, "The node is sealed."));
         if let Some(found) = in_memory(*pid, &patterns) {
             assert_eq!(found, [false; 3], "node {id}");
-            assert!(before.as_ref().unwrap()[0], "the name was not found in memory before, so nothing is shown");
+            assert!(
+                before.as_ref().unwrap()[0],
+                "the name was not in memory before sealing, so the test proves nothing"
+            );
         }
     }
     // A sealed node stays sealed across restarts, even with its keyfile present and peers reachable.
@@ -234,7 +237,8 @@ async fn core_dumps_are_disabled() {
     assert!(leaves_none(cluster.node(1).unwrap().pid).unwrap());
     // The command blocks while it waits for a policy on stdin.
     let mut command = cluster.conclave(["policy", "lint"]).command().stdin(Stdio::piped()).spawn().unwrap();
-    let hardened = until("a command to forbid cores", WAIT_TIMEOUT, || Ok(leaves_none(command.id())?.then_some(())));
+    let hardened =
+        until("the command to disable core dumps", WAIT_TIMEOUT, || Ok(leaves_none(command.id())?.then_some(())));
     command.kill().unwrap();
     command.wait().unwrap();
     hardened.unwrap();
@@ -303,7 +307,7 @@ async fn key_rotation_survives_leader_crashes() {
     }
     cluster.settled().await.unwrap();
     assert!(reader.finish().await > 0);
-    until("all nodes to have one keyring", WAIT_TIMEOUT, || {
+    until("all nodes to have the same keyring", WAIT_TIMEOUT, || {
         let keyrings = cluster.nodes()?.into_iter().map(|node| Ok(fs::read(node.data_dir.join("keyring"))?));
         let keyrings = keyrings.collect::<anyhow::Result<Vec<_>>>()?;
         Ok(keyrings.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))

@@ -6,7 +6,7 @@ use super::*;
 /// membership.
 fn until_peers_are_known(cluster: &Cluster) {
     let ids = cluster.ids().unwrap();
-    until("the peers to be written down", WAIT_TIMEOUT, || {
+    until("the peers to be persisted", WAIT_TIMEOUT, || {
         let knows = |id: &u64| {
             let text = fs::read_to_string(cluster.node(*id)?.data_dir.join("peers.json")).unwrap_or_default();
             anyhow::Ok(ids.iter().all(|other| text.contains(&format!("\"{other}\""))))

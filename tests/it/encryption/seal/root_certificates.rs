@@ -13,7 +13,7 @@ const SECOND: &str = "spiffe://corp/second-root";
 fn stop(cluster: &Cluster, id: u64) {
     let pid = cluster.node(id).unwrap().pid;
     signal(pid, Signal::TERM);
-    until(&format!("the end of node {id}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(()))).unwrap();
+    until(&format!("node {id} to exit"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(()))).unwrap();
 }
 
 /// Starts a node without its keyfile.

@@ -1,5 +1,5 @@
-# The life of a machine with the package, in a clean Debian without systemd. Each command has to succeed. The arguments
-# are two free ports.
+# Installs, upgrades and removes the package on a clean Debian system without systemd. Every command must succeed. The
+# arguments are two free ports.
 
 dpkg --install /first/conclave_*.deb > said
 grep 'conclave dev' said
@@ -23,7 +23,7 @@ for prefix in /usr /unpacked; do
     done' < pages
 done
 
-# A user without root tries it.
+# An unprivileged user runs a development cluster.
 useradd --home-dir /anna --create-home anna
 setpriv --reuid=anna --regid=anna --init-groups --reset-env sh -eux -c '
     cd
@@ -36,7 +36,7 @@ setpriv --reuid=anna --regid=anna --init-groups --reset-env sh -eux -c '
     wait $!
 '
 
-# The machine becomes a node, as the operator's guide says.
+# Set up a node as the manual describes.
 conclave operator init --dir operator --account-id 123456789012
 conclave operator issue-node --dir operator --id 1 --host 127.0.0.1 --bind 127.0.0.1 \
     --client-port "$1" --peer-port "$2" --first --install-dir /etc/conclave --out node1
@@ -44,7 +44,7 @@ cp -rT node1 /etc/conclave
 mv /etc/conclave/data /var/lib/conclave/data
 chown -R conclave:conclave /etc/conclave /var/lib/conclave
 printf '[audit.file]\npath = "/var/log/conclave/audit.json"\n' >> /etc/conclave/conclave.toml
-# The umask is that of the systemd unit.
+# Use the same umask as the systemd unit.
 setpriv --reuid=conclave --regid=conclave --init-groups --reset-env \
     sh -c 'umask 077 && exec conclave server --config /etc/conclave/conclave.toml' &
 node=$!
@@ -56,14 +56,14 @@ printf %s hunter2 | conclave secret create db
 until grep -q CreateSecret /var/log/conclave/audit.json; do kill -0 $node; sleep 0.1; done
 setpriv --reuid=anna --regid=anna --groups=conclave grep -q CreateSecret /var/log/conclave/audit.json
 
-# An upgrade replaces the program, and leaves the process and its configuration alone.
+# An upgrade replaces the binary without affecting the running process or its configuration.
 dpkg --install /second/conclave_*.deb > said
 grep 'systemctl restart conclave' said
 test "$(readlink /proc/$node/exe)" = '/usr/bin/conclave (deleted)'
 test "$(conclave secret get db)" = hunter2
 grep "127.0.0.1:$1" /etc/conclave/conclave.toml
 
-# The node and its data survive the package.
+# The node and its data survive removal of the package.
 for step in --remove --purge; do
     dpkg $step conclave > said
     grep /var/lib/conclave said

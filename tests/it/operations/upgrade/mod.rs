@@ -1,5 +1,5 @@
 //! Nodes can be upgraded and downgraded one at a time while clients read and write.
-#![expect(clippy::print_stdout, reason = "the counts of a run stand in its output")]
+#![expect(clippy::print_stdout, reason = "the test prints its counts")]
 
 mod mixed_versions;
 
@@ -75,7 +75,7 @@ impl Release<'_> {
 fn stop(cluster: &Cluster, id: u64) {
     let pid = cluster.node(id).unwrap().pid;
     signal(pid, Signal::TERM);
-    until(&format!("the end of node {id}"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(()))).unwrap();
+    until(&format!("node {id} to exit"), WAIT_TIMEOUT, || Ok((!is_alive(pid)).then_some(()))).unwrap();
 }
 
 /// Clients that write and read until stopped.
@@ -141,10 +141,15 @@ async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round:
     let asked = tokio::spawn(async move { asking.finalize_upgrade().await });
     tokio::time::sleep(KILL_DELAY_STEP * round).await;
     cluster.kill_9(&[leader]).unwrap();
-    println!("the leader died during a rise: {:?}", asked.await.unwrap().map(|status| status.level));
+    println!(
+        "the leader died while raising the cluster version: {:?}",
+        asked.await.unwrap().map(|status| status.level)
+    );
     new.start(cluster, leader);
     cluster.settled().await.unwrap();
-    until_async("the level to rise", WAIT_TIMEOUT, async || Ok(client.finalize_upgrade().await.ok())).await.unwrap();
+    until_async("the cluster version to be raised", WAIT_TIMEOUT, async || Ok(client.finalize_upgrade().await.ok()))
+        .await
+        .unwrap();
     assert_level(cluster, Level::NEWEST.0).await;
 }
 

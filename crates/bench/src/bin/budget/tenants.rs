@@ -1,7 +1,7 @@
 //! Benchmarks tenant isolation: one account sends its most expensive requests while the alarms of another are timed.
 //!
-//! Each workload runs on a new cluster. The leader must not change, its `/healthz` must respond within [`HEALTH_TARGET`],
-//! and alarms must arrive within [`ALARM_TARGET`].
+//! Each workload runs on a new cluster. The leader must not change, its `/healthz` must respond within
+//! [`HEALTH_TARGET`], and alarms must arrive within [`ALARM_TARGET`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -41,13 +41,13 @@ const LINES: [Line; 23] = [
     ("gets by ARN, server ms/1000", 1, |f| lookup(f, Operation::GetByArn, |run| run.server_cpu_us)),
     ("lists by prefix in turn, req/s", 0, |f| lookup(f, Operation::ListByPrefix, |run| run.per_second)),
     ("lists by prefix, server ms/1000", 1, |f| lookup(f, Operation::ListByPrefix, |run| run.server_cpu_us)),
-    ("RSS of a node, MB, filled", 0, |f| Some(mb(f.resident[1]))),
-    ("RSS of a node, MB, after the load", 0, |f| Some(mb(f.resident[2]))),
-    ("RSS of a node, MB, started again", 0, |f| Some(mb(f.resident[3]))),
-    ("disk of a node, MB", 0, |f| Some(mb(f.disk))),
+    ("node RSS after filling, MB", 0, |f| Some(mb(f.resident[1]))),
+    ("node RSS after the load, MB", 0, |f| Some(mb(f.resident[2]))),
+    ("node RSS after restart, MB", 0, |f| Some(mb(f.resident[3]))),
+    ("node disk usage, MB", 0, |f| Some(mb(f.disk))),
     ("start of all to the first get, s", 2, |f| Some(f.start.as_secs_f64())),
     ("start of one to its first get, s", 2, |f| Some(f.start_one.as_secs_f64())),
-    ("checkpoint of what the log had, s", 2, |f| f.checkpoints.map(|times| times[0].as_secs_f64())),
+    ("checkpoint of the log, s", 2, |f| f.checkpoints.map(|times| times[0].as_secs_f64())),
     ("checkpoint of 1000 changes, s", 2, |f| f.checkpoints.map(|times| times[1].as_secs_f64())),
 ];
 

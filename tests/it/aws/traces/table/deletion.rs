@@ -8,7 +8,7 @@ const BAD_WINDOW: &str = "The RecoveryWindowInDays value must be between 7 and 3
 
 pub(super) const TRACES: &[Trace] = &[
     Trace {
-        name: "a scheduled secret is there for a few operations only",
+        name: "a secret pending deletion allows only some operations",
         steps: &[
             returns(
                 "CreateSecret",
@@ -93,7 +93,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "deletion has its window or is forced",
+        name: "deletion uses a recovery window or is forced",
         steps: &[
             fails(
                 "DeleteSecret",

@@ -59,7 +59,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "pending survives the move of current",
+        name: "AWSPENDING survives moving AWSCURRENT",
         steps: &[
             returns(
                 "CreateSecret",
@@ -99,7 +99,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a new value gives up what was pending",
+        name: "a new value drops AWSPENDING",
         steps: &[
             returns(
                 "CreateSecret",
@@ -135,7 +135,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a second rotation takes pending along",
+        name: "a second rotation moves AWSPENDING",
         steps: &[
             returns(
                 "CreateSecret",
@@ -225,7 +225,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "custom labels stay when current moves",
+        name: "custom labels stay when AWSCURRENT moves",
         steps: &[
             returns(
                 "CreateSecret",
@@ -275,7 +275,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "removing a label leaves previous alone",
+        name: "removing a label does not affect AWSPREVIOUS",
         steps: &[
             returns(
                 "CreateSecret",
@@ -305,7 +305,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "labels are taken to the letter",
+        name: "labels are compared exactly",
         steps: &[
             returns(
                 "CreateSecret",
@@ -335,7 +335,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "the first version is current whatever it asks for",
+        name: "the first version always gets AWSCURRENT",
         steps: &[
             returns("CreateSecret", r#"{"Name":"$name","ClientRequestToken":"$1"}"#, r#"{"ARN":"*","Name":"$name"}"#),
             returns(
@@ -379,7 +379,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "stages move as their table says",
+        name: "staging labels move as documented",
         steps: &[
             returns(
                 "CreateSecret",
@@ -535,7 +535,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "twenty labels are all",
+        name: "twenty labels are the limit",
         steps: &[
             returns(
                 "CreateSecret",

@@ -8,7 +8,7 @@ const INVALID_NAME: &str =
 
 pub(super) const TRACES: &[Trace] = &[
     Trace {
-        name: "a bad name is refused by every operation",
+        name: "every operation rejects an invalid name",
         steps: &[
             fails(
                 "CreateSecret",
@@ -69,7 +69,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a missing secret is not found by any operation",
+        name: "every operation reports a missing secret",
         steps: &[
             fails("DescribeSecret", r#"{"SecretId":"$name"}"#, "ResourceNotFoundException", NOT_FOUND),
             fails("GetSecretValue", r#"{"SecretId":"$name"}"#, "ResourceNotFoundException", NOT_FOUND),
@@ -112,7 +112,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "an arn may be partial",
+        name: "a partial ARN is accepted",
         steps: &[
             returns(
                 "CreateSecret",
@@ -128,7 +128,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "four letters at the end of a name are no suffix",
+        name: "four trailing letters are not an ARN suffix",
         steps: &[
             returns(
                 "CreateSecret",
@@ -141,7 +141,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a hyphen at the end of a name is no suffix",
+        name: "a trailing hyphen is not an ARN suffix",
         steps: &[
             returns(
                 "CreateSecret",
@@ -154,7 +154,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "six letters at the end of a name are taken for the suffix",
+        name: "six trailing letters are treated as the ARN suffix",
         steps: &[
             returns(
                 "CreateSecret",

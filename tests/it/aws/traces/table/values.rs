@@ -6,7 +6,7 @@ const NO_TOKEN: &str = "You must provide a ClientRequestToken value. We recommen
 
 pub(super) const TRACES: &[Trace] = &[
     Trace {
-        name: "a token is for one content",
+        name: "a token cannot be reused for another value",
         steps: &[
             returns(
                 "CreateSecret",
@@ -103,7 +103,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "tokens are taken to the letter",
+        name: "tokens are compared exactly",
         steps: &[
             returns(
                 "CreateSecret",
@@ -123,7 +123,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a token is required before the secret is looked for",
+        name: "the token is validated before the secret is looked up",
         steps: &[
             fails("CreateSecret", r#"{"Name":"$name","SecretString":"1"}"#, "InvalidRequestException", NO_TOKEN),
             fails("CreateSecret", r#"{"Name":"$name"}"#, "InvalidRequestException", NO_TOKEN),
@@ -173,7 +173,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "bytes and texts take turns",
+        name: "binary and string values can alternate",
         steps: &[
             returns(
                 "CreateSecret",
@@ -203,7 +203,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a read leaves its day",
+        name: "a read sets the last accessed date",
         steps: &[
             returns(
                 "CreateSecret",
@@ -234,7 +234,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "a write has one value",
+        name: "a write takes exactly one value",
         steps: &[
             fails(
                 "CreateSecret",
@@ -274,7 +274,7 @@ pub(super) const TRACES: &[Trace] = &[
         ],
     },
     Trace {
-        name: "an update changes what it names",
+        name: "an update changes only the given fields",
         steps: &[
             returns(
                 "CreateSecret",
