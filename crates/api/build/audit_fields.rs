@@ -285,7 +285,7 @@ impl Generator {
         sorted.sort_unstable();
         writeln!(
             self.out,
-            "/// Members that records may show, and their names there.\nstatic RECORDED: [(&str, &str); {}] = {sorted:?};\n",
+            "/// The fields that audit records may contain, and their names in a record.\nstatic RECORDED: [(&str, &str); {}] = {sorted:?};\n",
             sorted.len()
         )?;
         Ok(())

@@ -24,7 +24,7 @@ impl Generator {
         let places: BTreeMap<String, usize> =
             self.sorted().into_iter().enumerate().map(|(at, key)| (key.2, at)).collect();
         for &(module, file) in MODULES {
-            writeln!(self.out, "/// Inputs that `{file}` declares.")?;
+            writeln!(self.out, "/// Inputs declared in `{file}`.")?;
             self.out.push_str(
                 "#[allow(unused, unused_qualifications, clippy::all, rustdoc::all, reason = \"generated\")]\n",
             );

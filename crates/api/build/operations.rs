@@ -23,7 +23,7 @@ impl Generator {
         let methods: BTreeMap<String, MethodDescriptor> = methods.collect();
         writeln!(
             self.out,
-            "/// All operations, by service of AWS and name.\npub const OPERATIONS: &[Operation] = &TABLE;\n\nstatic TABLE: [Operation; {}] = [",
+            "/// All operations, ordered by AWS service and name.\npub const OPERATIONS: &[Operation] = &TABLE;\n\nstatic TABLE: [Operation; {}] = [",
             sorted.len()
         )?;
         for (place, (aws_service, name, path)) in sorted.iter().enumerate() {
@@ -40,7 +40,7 @@ impl Generator {
         by_path.sort_by_key(|place| paths[*place]);
         writeln!(
             self.out,
-            "];\n\n/// Places of the operations, in the order of their paths.\nstatic BY_PATH: [usize; {}] = {by_path:?};\n",
+            "];\n\n/// Indexes of the operations, sorted by path.\nstatic BY_PATH: [usize; {}] = {by_path:?};\n",
             sorted.len()
         )?;
         Ok(())
@@ -57,7 +57,7 @@ impl Generator {
             )
         });
         let rows: Vec<String> = rows.collect();
-        let text = "/// Methods that answer with a stream.\npub static STREAMS";
+        let text = "/// Methods with a streaming response.\npub static STREAMS";
         writeln!(self.out, "{text}: [Stream; {}] = [\n{}];\n", rows.len(), rows.concat())
     }
 }

@@ -195,7 +195,7 @@ impl ToValue for Vec<u8> {
     }
 }
 
-macro_rules! told {
+macro_rules! field_conversions {
     ($($type:ty: |$it:ident| $value:expr;)+) => {
         $(impl ToValue for $type {
             fn to_value(&self) -> Value<'_> {
@@ -206,7 +206,7 @@ macro_rules! told {
     };
 }
 
-told! {
+field_conversions! {
     &str: |text| Value::Text(text);
     String: |text| Value::Text(text);
     Arc<str>: |text| Value::Text(text);

@@ -8,7 +8,8 @@
 //! ```text
 //! transfer  = sender public key 32 | ciphertext | tag 16
 //! plaintext = (number u32 | subkeys 64)*
-//! info      = "conclave/barrier-transfer/v1" | cluster id 16 | recipient public key 32 | sender public key 32 | binding
+//! info      = "conclave/barrier-transfer/v1" | cluster id 16 | recipient public key 32 | sender public key 32
+//!             | binding
 //! ```
 
 use std::fmt;

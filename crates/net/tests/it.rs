@@ -209,7 +209,7 @@ async fn eventually(holds: impl Fn() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    timeout(EVENT_TIMEOUT, wait).await.expect("it never came true");
+    timeout(EVENT_TIMEOUT, wait).await.expect("timed out waiting for the condition");
 }
 
 #[tokio::test]

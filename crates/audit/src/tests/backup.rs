@@ -111,7 +111,7 @@ async fn lost_oldest_archive_file_fails_verification() {
     fs::remove_file(oldest).unwrap();
     assert_eq!(faults(&home.open(), &anchors), [(home.node, anchors[0].head.sequence, false)]);
     home.now = || Timestamp::from_millis(1_000_000).plus_days(91);
-    assert_eq!(faults(&home.open(), &anchors), [], "expired records are not missed");
+    assert_eq!(faults(&home.open(), &anchors), [], "expired records are not reported as missing");
 }
 
 #[tokio::test]

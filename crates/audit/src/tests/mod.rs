@@ -296,9 +296,10 @@ async fn trail_waits_for_missing_barrier_term() {
     let trail = home.open();
     let reason = "its audit trail is waiting for barrier term 2, which is missing from its keyring";
     assert_eq!(trail.ready(), Err(Unavailable(reason.to_owned())));
-    assert!(!home.audit().join("damaged-1").exists(), "the files are good");
+    assert!(!home.audit().join("damaged-1").exists(), "the files are valid");
     older.adopt(&newer);
-    let page = until("the trail does not open with the term", async || trail.find(&all()).await.ok()).await;
+    let page =
+        until("the trail did not open once the term was available", async || trail.find(&all()).await.ok()).await;
     assert!(page.records.iter().map(|located| &located.record).eq([&read(1)]));
 }
 
@@ -311,13 +312,14 @@ async fn trail_recovers_after_disk_loss() {
     fs::remove_dir_all(home.audit()).unwrap();
     fs::write(home.audit(), "").unwrap();
     let reason =
-        until("the log goes on without its directory", async || trail.add(read(2)).durable().await.err()).await;
+        until("the log still accepts writes without its directory", async || trail.add(read(2)).durable().await.err())
+            .await;
     assert_eq!(reason, Unavailable("its audit trail cannot be written".to_owned()));
     assert_eq!(trail.ready(), Err(reason.clone()));
     assert_eq!(trail.add(read(3)).durable().await, Err(reason));
 
     fs::remove_file(home.audit()).unwrap();
-    until("the trail does not come back", async || trail.add(read(4)).durable().await.ok()).await;
+    until("the trail did not recover", async || trail.add(read(4)).durable().await.ok()).await;
     let gap = until("the gap is not recorded", async || {
         found(&trail, &with(Attribute::EventName("AuditGap".to_owned()))).await.pop()
     });
@@ -410,7 +412,7 @@ async fn archiving_quarantines_damaged_entry() {
     for times in [0..=10, 60..=100] {
         let (from, until) = (Timestamp::from_millis(*times.start()), Timestamp::from_millis(*times.end()));
         let there = found(&trail, &Search { from, until, ..all() }).await;
-        assert!(there.iter().rev().map(|record| record.time.as_millis()).eq(times), "the others are there");
+        assert!(there.iter().rev().map(|record| record.time.as_millis()).eq(times), "the other records survive");
     }
 }
 
@@ -429,7 +431,7 @@ async fn restart_drops_only_damaged_entry() {
         let gaps = found(&trail, &with(Attribute::EventName("AuditGap".to_owned()))).await;
         let missing: Vec<u64> = gaps.iter().map(|gap| gap.count).collect();
         assert_eq!(missing, [500 - reads.len() as u64]);
-        assert!(trail.head().unwrap().sequence > last + 1, "the last numbers may have been given to lost records");
+        assert!(trail.head().unwrap().sequence > last + 1, "lost records may have used the last sequence numbers");
     }
     assert!(home.audit().join("damaged-1").join("log").join("0000000001.log").exists(), "the log is kept");
     assert!(!home.audit().join("damaged-2").exists());
@@ -470,12 +472,12 @@ async fn intent_resolved_in_same_batch_is_omitted() {
 async fn unresolved_intents_are_reported_after_restart() {
     let home = TrailFixture::new();
     let trail = home.open();
-    assert!(trail.begin(&read(0)).is_none(), "nobody has allowed it");
+    assert!(trail.begin(&read(0)).is_none(), "intent records are not enabled yet");
     trail.enable_intents(|| true);
     begin(&trail, (1..=4).map(read)).await;
     drop(end(&trail, &read(2)));
     trail.withdraw(&read(3).request_id);
-    assert!(trail.take_unfinished().is_empty(), "they are under way");
+    assert!(trail.take_unfinished().is_empty(), "the requests are still in flight");
     drop(trail);
 
     let trail = home.open();
@@ -485,7 +487,7 @@ async fn unresolved_intents_are_reported_after_restart() {
     add(&trail, [read(1)]).await;
     drop(trail);
     let trail = home.open();
-    assert_eq!(trail.take_unfinished(), [read(4)], "the process ended before it had told of the request");
+    assert_eq!(trail.take_unfinished(), [read(4)], "the process exited before it recorded the outcome");
     add(&trail, [read(4)]).await;
     drop(trail);
     assert!(home.open().take_unfinished().is_empty());
@@ -521,10 +523,11 @@ async fn disk_recovery_spares_in_flight_intents() {
     trail.enable_intents(|| true);
     begin(&trail, (1..=2).map(read)).await;
     mount(&nothing);
-    until("the log goes on without its directory", async || trail.add(long(3)).durable().await.err()).await;
+    until("the log still accepts writes without its directory", async || trail.add(long(3)).durable().await.err())
+        .await;
     mount(&disk);
-    until("the trail does not come back", async || trail.add(read(4)).durable().await.ok()).await;
-    assert!(trail.take_unfinished().is_empty(), "they are under way");
+    until("the trail did not recover", async || trail.add(read(4)).durable().await.ok()).await;
+    assert!(trail.take_unfinished().is_empty(), "the requests are still in flight");
     end(&trail, &read(2)).durable().await.unwrap();
     drop(trail);
     assert_eq!(home.open().take_unfinished(), [read(1)]);
@@ -585,7 +588,7 @@ async fn sinks_skip_only_damaged_records() {
     assert_eq!(after, trail.head().unwrap().sequence);
     let lost: Vec<u64> = (0..1_500).filter(|time| !times.contains(time)).collect();
     assert!(!lost.is_empty() && lost.iter().all(|time| *time < 50), "{lost:?}");
-    assert!(times.is_sorted_by(|one, next| one < next), "each record comes once, in order");
+    assert!(times.is_sorted_by(|one, next| one < next), "each record is returned once, in order");
 }
 
 /// Replicates the missing records from `from` to `to`, as peers do.
@@ -647,7 +650,7 @@ async fn parcels_are_cached_per_barrier_term() {
     assert_eq!(parcels(), first);
     add(&trail, (10..20).map(read)).await;
     let more = parcels();
-    assert_eq!((more.len(), &more[..1]), (2, &first[..]), "the next records come behind them");
+    assert_eq!((more.len(), &more[..1]), (2, &first[..]), "new records follow the earlier ones");
     home.cluster.adopt(&home.cluster.with_new_term());
     assert!(parcels().iter().all(|parcel| !more.contains(parcel)));
 }
@@ -724,7 +727,7 @@ async fn unknown_barrier_term_defers_replication() {
     let (from, to) = (ahead.open(), behind.open());
     add(&from, [read(1)]).await;
     let parcels = from.parcels_after(&to.last_sequences(), to.accepts_packed()).unwrap();
-    assert!(!to.import_parcels(&parcels).unwrap_err().is_tampering(), "nobody has changed them");
+    assert!(!to.import_parcels(&parcels).unwrap_err().is_tampering(), "the parcels are unmodified");
     behind.cluster.adopt(&ahead.cluster);
     copy(&from, &to).await;
     assert_eq!(found(&to, &all()).await, [read(1)]);
@@ -772,7 +775,7 @@ async fn bit_flips_never_alter_records_or_crash() {
         let trail = home.open();
         let left = found(&trail, &reads).await;
         assert!(left.iter().all(|record| expected.contains(record)), "byte {at} of {}", path.display());
-        assert!(path == &segment || left.is_empty(), "nothing opens without the terms");
+        assert!(path == &segment || left.is_empty(), "nothing can be decrypted without the terms");
         assert!(audit.join("damaged-1").join("log").exists(), "the files are kept");
         add(&trail, [read(100)]).await;
         assert_eq!(found(&trail, &reads).await, [vec![read(100)], left].concat());

@@ -144,7 +144,7 @@ async fn eviction_is_reported_until_expiry() {
     let forged = Anchor { node: home.node, head: Head { hash: [1; 32], ..head }, time: Timestamp::ZERO };
     assert!(
         only_chain(&trail, &[forged]).fault.unwrap().what.contains("does not match its anchor"),
-        "tampering is still found"
+        "tampering is still detected"
     );
     drop(trail);
 

@@ -91,7 +91,7 @@ async fn witness_records_requests_of_stopped_node() {
     pair.begin(3..=3);
     pair.send_note();
     pair.witness.process_notes_after(SOON);
-    assert_eq!(pair.witness.take_unfinished(), [], "they may still end");
+    assert_eq!(pair.witness.take_unfinished(), [], "the requests may still complete");
     assert_eq!(pair.witnessed(), [read(1), read(2), read(3)]);
     assert_eq!(pair.witnessed(), []);
 }
@@ -135,13 +135,13 @@ async fn witness_rejects_notes_it_cannot_hold() {
     pair.begin(1..=500);
     let (note, _) = pair.node.note().unwrap();
     let node = pair.node.node();
-    assert!(!pair.witness.witness(node, &note[..23]), "this is no note");
-    assert!(!TrailFixture::new().open().witness(node, &note), "the cluster has no beginnings yet");
+    assert!(!pair.witness.witness(node, &note[..23]), "an invalid note is rejected");
+    assert!(!TrailFixture::new().open().witness(node, &note), "the cluster does not use intent records yet");
     let mut of_later_term = note.to_vec();
     of_later_term[25] += 1;
-    assert!(!pair.witness.witness(node, &of_later_term), "the witness could not open it");
+    assert!(!pair.witness.witness(node, &of_later_term), "the witness could not decrypt it");
     let held = (0..1_000).take_while(|_| pair.witness.witness(node, &note)).count();
     assert!((15 << 20..17 << 20).contains(&(held * note.len())), "{held} notes of {} bytes", note.len());
     pair.begin(501..=5_000);
-    assert!(pair.node.note().is_none(), "so many beginnings wait for the disk");
+    assert!(pair.node.note().is_none(), "too many intent records are waiting for the disk");
 }

@@ -252,14 +252,14 @@ pub(crate) async fn downgrade_files(inner: Arc<ReplicaCore>, level: Level) -> Re
 
 /// Raises the level automatically when possible, until the replica is dropped.
 pub(crate) async fn run(inner: Weak<ReplicaCore>) {
-    let mut told = BTreeMap::new();
+    let mut reports = BTreeMap::new();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
         if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
-        inner.raise_after(MIN_UPTIME, &mut told).await;
+        inner.raise_after(MIN_UPTIME, &mut reports).await;
     }
 }
 
@@ -279,26 +279,26 @@ impl LastLevelReport {
 }
 
 impl ReplicaCore {
-    /// Runs one automatic upgrade check. `told` holds the reports received so far, and is cleared if this node is not
+    /// Runs one automatic upgrade check. `reports` holds those received so far, and is cleared if this node is not
     /// the leader.
-    pub(crate) async fn raise_after(&self, steady_time: Duration, told: &mut BTreeMap<NodeId, LastLevelReport>) {
+    pub(crate) async fn raise_after(&self, steady_time: Duration, reports: &mut BTreeMap<NodeId, LastLevelReport>) {
         let published = self.publisher.current();
         let (state, level) = (&published.state, published.state.level());
         let can_rise = self.level.known().newest > level && state.cluster().is_some();
         if self.leader() != Some(self.id) || !can_rise {
-            told.clear();
+            reports.clear();
             return;
         }
         let status = self.upgrade_status().await;
         let nodes = &status.nodes;
-        told.retain(|id, _| nodes.contains_key(id));
+        reports.retain(|id, _| nodes.contains_key(id));
         for (id, node) in nodes {
             if let Ok(NodeLevels { report, .. }) = node {
-                told.insert(*id, LastLevelReport { known: report.known, steady: report.steady, at: Instant::now() });
+                reports.insert(*id, LastLevelReport { known: report.known, steady: report.steady, at: Instant::now() });
             }
         }
         let all_can =
-            nodes.keys().all(|id| told.get(id).is_some_and(|told| told.is_ready_for(level.next(), steady_time)));
+            nodes.keys().all(|id| reports.get(id).is_some_and(|report| report.is_ready_for(level.next(), steady_time)));
         if !all_can || state.level_is_held() || status.ensure_states_match().is_err() {
             return;
         }
@@ -442,10 +442,10 @@ mod tests {
 
     #[test]
     fn unreachable_member_counts_by_last_report() {
-        let told = |known, hours| LastLevelReport { known, steady: Duration::from_hours(hours), at: Instant::now() };
+        let report = |known, hours| LastLevelReport { known, steady: Duration::from_hours(hours), at: Instant::now() };
         let new = Levels { oldest: Level(1), newest: Level(3) };
-        assert!(told(new, 24).is_ready_for(Level(3), MIN_UPTIME));
-        assert!(!told(new, 23).is_ready_for(Level(3), MIN_UPTIME));
-        assert!(!told(Levels::LEGACY, 99).is_ready_for(Level(2), MIN_UPTIME));
+        assert!(report(new, 24).is_ready_for(Level(3), MIN_UPTIME));
+        assert!(!report(new, 23).is_ready_for(Level(3), MIN_UPTIME));
+        assert!(!report(Levels::LEGACY, 99).is_ready_for(Level(2), MIN_UPTIME));
     }
 }

@@ -31,7 +31,7 @@ const PHANTOM_CANDIDATE: NodeId = NodeId(0);
 
 /// This node's view of the quorum.
 pub(crate) struct Quorum {
-    patience: Duration,
+    timeout: Duration,
     seen: Mutex<QuorumState>,
 }
 
@@ -43,11 +43,11 @@ struct QuorumState {
 }
 
 impl Quorum {
-    /// The quorum counts as lost after `patience` without a successful round. The value is raised if necessary, because
+    /// The quorum counts as lost after `timeout` without a successful round. The value is raised if necessary, because
     /// an idle node probes only periodically.
-    pub(crate) fn new(patience: Duration) -> Self {
-        let patience = patience.max(PROBE_INTERVAL + PROBE_TIMEOUT);
-        Self { patience, seen: Mutex::new(QuorumState { confirmed: Instant::now(), lost: false }) }
+    pub(crate) fn new(timeout: Duration) -> Self {
+        let timeout = timeout.max(PROBE_INTERVAL + PROBE_TIMEOUT);
+        Self { timeout, seen: Mutex::new(QuorumState { confirmed: Instant::now(), lost: false }) }
     }
 
     pub(crate) fn is_lost(&self) -> bool {
@@ -67,14 +67,14 @@ impl Quorum {
 
     /// Returns when the quorum will count as lost unless a round succeeds first.
     fn deadline(&self) -> Instant {
-        self.with_state(|seen| seen.confirmed) + adaptive_clock::stretch(self.patience)
+        self.with_state(|seen| seen.confirmed) + adaptive_clock::stretch(self.timeout)
     }
 
     /// Marks the quorum as lost.
     fn mark_lost(&self) {
         if !self.with_state(|seen| std::mem::replace(&mut seen.lost, true)) {
             tracing::warn!(
-                after = ?adaptive_clock::stretch(self.patience),
+                after = ?adaptive_clock::stretch(self.timeout),
                 "no quorum: this node cannot reach a leader that a quorum follows, and rejects requests until it can"
             );
         }

@@ -106,7 +106,7 @@ async fn old_ca_is_dropped_after_all_renew() {
         report(&cluster, id, 2, vec![new]).await;
     }
     let nodes = cluster.all();
-    until("the former authority goes", || !nodes.iter().any(trusts_two)).await;
+    until("the previous CA is dropped", || !nodes.iter().any(trusts_two)).await;
     drop(nodes);
     restart(&mut cluster, 1).await;
     cluster.write(1, "by-the-new-authority-alone").await;

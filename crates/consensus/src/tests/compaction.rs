@@ -72,7 +72,7 @@ async fn nodes_restart_and_catch_up_after_compaction() {
     cluster.start_node(followers[0]).await;
     cluster.converge().await;
     let said = cluster.node(leader).holdings().await[&NodeId(followers[0])].clone().unwrap();
-    assert!(!said.is_free_of(last), "what it had before it was away is in its files");
+    assert!(!said.is_free_of(last), "its files still hold the data from before the outage");
     for id in [followers[0], followers[1]] {
         cluster.stop_node(id).await;
         cluster.start_node(id).await;

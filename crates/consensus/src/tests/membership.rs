@@ -36,7 +36,7 @@ pub(super) async fn until(what: &str, reached: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(LIMIT, reached).await.unwrap_or_else(|_| panic!("{what} did not come to pass"));
+    tokio::time::timeout(LIMIT, reached).await.unwrap_or_else(|_| panic!("timed out waiting until {what}"));
 }
 
 /// Background writers and readers that run against some nodes until stopped.
@@ -151,9 +151,9 @@ async fn removed_node_neither_serves_nor_disrupts() {
     assert_eq!(ids(cluster.node(other).remove_node(NodeId(gone)).await.unwrap()), remaining);
     // Removal is idempotent, through any node.
     assert_eq!(ids(cluster.node(leader).remove_node(NodeId(gone)).await.unwrap()), remaining);
-    until("the other one knows it", || ids(cluster.node(other).members().into_keys()) == remaining).await;
+    until("the other node has seen the change", || ids(cluster.node(other).members().into_keys()) == remaining).await;
 
-    until("the removed node notices", || removed.eviction_reason() == Some(EvictionReason::Removed)).await;
+    until("the removed node detects its eviction", || removed.eviction_reason() == Some(EvictionReason::Removed)).await;
     assert_eq!(removed.propose(create("refused"), soon()).await.unwrap_err(), ProposeError::Unavailable);
     assert!(removed.read_barrier(soon()).await.is_err());
     let again = cluster.node(leader).add_node(NodeId(gone), member(gone)).await;
@@ -177,7 +177,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     drop(removed);
     Box::pin(cluster.stop_node(gone)).await;
     Box::pin(cluster.start_node(gone)).await;
-    until("it notices again", || cluster.node(gone).eviction_reason().is_some()).await;
+    until("the node detects its eviction again", || cluster.node(gone).eviction_reason().is_some()).await;
     assert_eq!(cluster.node(leader).status().term, term);
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
     Box::pin(cluster.stop_node(gone)).await;
@@ -195,7 +195,7 @@ async fn node_removed_while_offline_does_not_disrupt() {
     // The node still believes that it is a voter and starts elections.
     Box::pin(cluster.start_node(followers[0])).await;
     let back = cluster.node(followers[0]);
-    until("it notices", || back.eviction_reason() == Some(EvictionReason::Removed)).await;
+    until("the node detects its eviction", || back.eviction_reason() == Some(EvictionReason::Removed)).await;
     assert!(!back.has_caught_up());
     assert_eq!(cluster.node(leader).status().term, term);
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
@@ -210,7 +210,7 @@ async fn leader_can_be_removed_and_replaced() {
     let voters = cluster.node(leader).remove_node(NodeId(leader)).await.unwrap();
     assert_eq!(ids(voters), followers);
     let removed = cluster.node(leader);
-    until("it notices", || removed.eviction_reason() == Some(EvictionReason::Removed)).await;
+    until("the node detects its eviction", || removed.eviction_reason() == Some(EvictionReason::Removed)).await;
     Box::pin(cluster.stop_node(leader)).await;
 
     Box::pin(cluster.start_node(4)).await;
@@ -305,7 +305,7 @@ async fn wiped_node_is_rejected_under_old_id() {
     std::fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
     Box::pin(cluster.start_node(lost)).await;
     let empty = cluster.node(lost);
-    until("it notices", || empty.eviction_reason() == Some(EvictionReason::OtherData)).await;
+    until("the node detects its eviction", || empty.eviction_reason() == Some(EvictionReason::OtherData)).await;
     assert_eq!(empty.status().last_log, 0);
     assert_eq!(empty.status().term, 0, "it voted");
     cluster.write(leader, "after").await;

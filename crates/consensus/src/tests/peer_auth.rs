@@ -57,9 +57,9 @@ async fn vote_must_match_certificate() {
     let part = pb::SnapshotRequest { part: ballot(1).map(pb::snapshot_request::Part::Vote) };
     assert_eq!(code(as_two.snapshot(futures_util::stream::iter([part])).await), rejected);
     let mut responses = as_two.append(futures_util::stream::iter([append(1)])).await.unwrap().into_inner();
-    assert_eq!(responses.message().await.unwrap(), None, "the stream must end without an answer");
+    assert_eq!(responses.message().await.unwrap(), None, "the stream must close without a response");
 
-    assert_eq!(cluster.node(3).status().term, term, "a refused message changed the term");
+    assert_eq!(cluster.node(3).status().term, term, "a rejected message changed the Raft term");
     assert_eq!(code(as_two.pre_vote(vote(2)).await), None);
 }
 

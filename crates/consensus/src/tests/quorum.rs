@@ -31,7 +31,7 @@ async fn isolated_leader_steps_down_and_rejoins_quietly() {
     let before = other.status();
 
     cluster.isolate(leader, false);
-    until("it finds the quorum again", || old.has_quorum()).await;
+    until("the node regains its quorum", || old.has_quorum()).await;
     assert!(cluster.sees(leader, "meanwhile").await);
     let after = old.status();
     assert_eq!((after.role, after.term, after.leader), (Role::Follower, before.term, before.leader));
@@ -92,5 +92,5 @@ async fn links_report_reachability_and_clock_skew() {
     until("the clocks are read", || [days_ahead(1, 2), days_ahead(1, 3), days_ahead(2, 1)] == [3, 0, -3].map(Some))
         .await;
     cluster.isolate(3, true);
-    until("node 3 is missed", || cluster.node(1).links().get(&NodeId(3)) == Some(&None)).await;
+    until("node 3 is reported as missing", || cluster.node(1).links().get(&NodeId(3)) == Some(&None)).await;
 }

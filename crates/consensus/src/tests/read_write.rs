@@ -174,7 +174,7 @@ async fn partitioned_node_keeps_its_term() {
 
     let undisturbed = cluster.node(leader).status();
     cluster.isolate(followers[0], false);
-    until("it finds the quorum again", || lonely.has_quorum()).await;
+    until("the node regains its quorum", || lonely.has_quorum()).await;
     cluster.write(leader, "after").await;
     assert!(cluster.sees(followers[0], "after").await);
     let after = cluster.node(leader).status();
@@ -197,11 +197,12 @@ async fn no_read_or_write_succeeds_without_quorum() {
             match cluster.node(leader).propose(create(&name), brief()).await {
                 Err(ProposeError::Unknown) => number += 1,
                 Err(ProposeError::Unavailable) => return name,
-                Ok(receipt) => panic!("answered without a quorum: {receipt:?}"),
+                Ok(receipt) => panic!("acknowledged without a quorum: {receipt:?}"),
             }
         }
     };
-    let unavailable = tokio::time::timeout(LIMIT, unavailable).await.expect("a leader without followers goes on");
+    let unavailable =
+        tokio::time::timeout(LIMIT, unavailable).await.expect("a leader without followers did not step down");
     assert!(cluster.node(leader).read_barrier(brief()).await.is_err());
 
     for id in followers {
@@ -209,7 +210,7 @@ async fn no_read_or_write_succeeds_without_quorum() {
     }
     cluster.write(leader, "after").await;
     let state = cluster.node(leader).read_barrier(soon()).await.unwrap();
-    assert!(!has(&state.state, &unavailable), "{unavailable} was said not to be made");
+    assert!(!has(&state.state, &unavailable), "{unavailable} was reported as not submitted");
     cluster.converge().await;
 }
 

@@ -48,7 +48,7 @@ impl Cluster {
     async fn wait_registered(&self, node: u64) -> Boot {
         let boot = own(&self.node(node));
         for at in self.all() {
-            until("the boot is known", || known(&at, node) == Some(boot)).await;
+            until("the boot is registered", || known(&at, node) == Some(boot)).await;
         }
         boot
     }
@@ -81,7 +81,7 @@ async fn copy_from_before_last_start_is_rejected() {
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
     let back = cluster.node(id);
-    until("it notices", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
+    until("the node detects its eviction", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     let reason = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
     assert!(reason.contains("older copy") && reason.contains("server --rejoin"), "{reason}");
     drop(back);
@@ -93,7 +93,7 @@ async fn copy_from_before_last_start_is_rejected() {
     cluster.write(leader, "after-all").await;
     let status = cluster.node(leader).status();
     assert_eq!((status.term, status.role), (term, Role::Leader));
-    assert_eq!(known(&cluster.node(leader), id), Some(boot), "a report of the copy was taken");
+    assert_eq!(known(&cluster.node(leader), id), Some(boot), "a boot report from the copy was accepted");
     cluster.converge().await;
 
     // The copy is still detected, however often it is started before it contacts another node.
@@ -107,7 +107,10 @@ async fn copy_from_before_last_start_is_rejected() {
     assert!(own(&cluster.node(id)).counter > boot.counter);
     cluster.assert_healthy(id);
     cluster.isolate(id, false);
-    until("it notices again", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
+    until("the node detects its eviction again", || {
+        cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)
+    })
+    .await;
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
 }
 
@@ -135,7 +138,8 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     restore_copy(saved.path(), &cluster.data_dir(id));
     let term = cluster.node(leader).status().term;
     Box::pin(cluster.start_node(id)).await;
-    until("it notices", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
+    until("the node detects its eviction", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy))
+        .await;
     let state = cluster.node(leader);
     until("it is marked", || state.local_state().state.node_boot(NodeId(id)).is_some_and(|known| known.reverted)).await;
     cluster.write(leader, "after-all").await;
@@ -148,7 +152,10 @@ async fn truncated_log_is_rejected_without_harming_leader() {
     restore_copy(saved.path(), &cluster.data_dir(id));
     cluster.node(leader).transfer_leader(Some(NodeId(followers[1]))).await.unwrap();
     Box::pin(cluster.start_node(id)).await;
-    until("it notices again", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
+    until("the node detects its eviction again", || {
+        cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)
+    })
+    .await;
     cluster.write(followers[1], "after-the-leader").await;
 }
 
@@ -174,11 +181,12 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     Box::pin(cluster.start_node(lags)).await;
     Box::pin(cluster.start_node(id)).await;
     // One peer's claim is not enough for eviction, but is enough to stop participating in Raft.
-    until("the copy is in doubt", || cluster.node(id).inner.peers.is_fenced()).await;
+    until("the copy is suspected", || cluster.node(id).inner.peers.is_fenced()).await;
     cluster.assert_healthy(id);
     assert_ne!(cluster.node(lags).status().role, Role::Leader);
     Box::pin(cluster.start_node(leader)).await;
-    until("the copy notices", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy)).await;
+    until("the copy detects its eviction", || cluster.node(id).eviction_reason() == Some(EvictionReason::OlderCopy))
+        .await;
     assert!(cluster.sees(lags, "acknowledged").await);
     cluster.assert_healthy(leader);
     cluster.assert_healthy(lags);
@@ -200,7 +208,7 @@ async fn single_peer_cannot_evict_a_node() {
         };
         assert_eq!(code(accuse().await), None);
         // All voters are polled, including the accuser, and their states do not support the claim.
-        until("it is sure again", || !node.inner.peers.is_fenced()).await;
+        until("the suspicion is cleared", || !node.inner.peers.is_fenced()).await;
         cluster.assert_healthy(accused);
         cluster.write(accused, &format!("after-the-claim-{accused}")).await;
     }
@@ -286,7 +294,7 @@ async fn boots_advance_while_running_and_clear_on_removal() {
     }
     (1..=3).for_each(|id| cluster.set_days_ahead(id, 1));
     for (id, before) in (1..=3).zip(before) {
-        until("the count goes on", || own(&cluster.node(id)).counter == before.counter + 1).await;
+        until("the boot counter keeps increasing", || own(&cluster.node(id)).counter == before.counter + 1).await;
         let raised = cluster.wait_registered(id).await;
         assert_ne!(raised.nonce, before.nonce);
         cluster.assert_healthy(id);

@@ -121,7 +121,7 @@ async fn stale_read_waits_for_policy_changes() {
     for (secret, policy) in [("one", "{}"), ("two", "{ }")] {
         cluster.hold_state(followers[0], true);
         let written = cluster.write(leader, secret).await.index;
-        assert!(sees_at_once(&node, "guarded").await, "writes of secrets alone are not waited for");
+        assert!(sees_at_once(&node, "guarded").await, "stale reads do not wait for writes that only change secrets");
         let put = cluster.propose_on(leader, put_policy("guarded", policy, written)).await.unwrap();
         put.outcome.unwrap();
         assert_eq!(node.read_stale(LIMIT, brief()).await.unwrap_err(), NoQuorum);

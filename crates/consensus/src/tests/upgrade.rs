@@ -28,7 +28,7 @@ async fn replace_binary(cluster: &mut Cluster, id: u64, levels: Levels) {
     cluster.levels.insert(id, levels);
     Box::pin(cluster.start_node(id)).await;
     let back = cluster.node(id);
-    until("the node is level", || back.has_caught_up()).await;
+    until("the node has caught up", || back.has_caught_up()).await;
 }
 
 fn refused(result: Result<UpgradeStatus, UpgradeError>) -> String {
@@ -37,7 +37,7 @@ fn refused(result: Result<UpgradeStatus, UpgradeError>) -> String {
 
 async fn until_all_have(cluster: &Cluster, level: Level) {
     let nodes = cluster.all();
-    until("one level everywhere", || nodes.iter().all(|node| node.local_state().state.level() == level)).await;
+    until("all nodes have the same level", || nodes.iter().all(|node| node.local_state().state.level() == level)).await;
 }
 
 /// Runs one automatic upgrade check on the leader, as if a day had passed.
@@ -89,7 +89,7 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.levels.insert(3, Levels::SUPPORTED);
     Box::pin(cluster.start_node(3)).await;
     let back = cluster.node(3);
-    until("the node is level", || back.has_caught_up()).await;
+    until("the node has caught up", || back.has_caught_up()).await;
     drop(back);
     let reverted = cluster.node(1).revert_upgrade(SECOND).await.unwrap();
     assert_eq!(reverted.level, Level::FIRST);

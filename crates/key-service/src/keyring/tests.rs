@@ -363,7 +363,7 @@ fn new_shares_take_effect_on_confirmation() {
     pending.confirm(&mut keyring, &given(&new_shares, &[4, 0, 2])).unwrap();
     assert!(matches!(keyring.unseal(&[&given(&old_shares, &[0, 1])]), Err(UnsealError::NoProvider { .. })));
     keyring.unseal(&[&given(&new_shares, &[1, 2, 3])]).unwrap();
-    assert!(matches!(pending.confirm(&mut keyring, &new), Err(ChangeError::Absent(_))), "it is replaced already");
+    assert!(matches!(pending.confirm(&mut keyring, &new), Err(ChangeError::Absent(_))), "it has already been replaced");
 
     // The root key may be rotated before the confirmation.
     let (third, _) = Shamir::generate(2, 2).unwrap();

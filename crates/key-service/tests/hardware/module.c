@@ -1,4 +1,4 @@
-/* A PKCS#11 module in front of another one. It behaves as tokens of hardware do, and SoftHSM does not: QUIRK says how. */
+/* A PKCS#11 shim around another module. It simulates the hardware token quirk that QUIRK selects. */
 
 #include <dlfcn.h>
 #include <stdlib.h>

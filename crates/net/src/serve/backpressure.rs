@@ -251,7 +251,7 @@ mod tests {
         assert!(!is_stuck().await);
         let one = next().await.unwrap();
         assert_eq!((&*one, room.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));
-        assert!(next().await.is_err(), "there is room for one");
+        assert!(next().await.is_err(), "there is capacity for one");
         assert!(is_stuck().await);
         drop(one);
         assert!(!is_stuck().await);

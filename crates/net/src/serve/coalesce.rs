@@ -142,7 +142,7 @@ mod tests {
 
     #[tokio::test]
     async fn small_responses_share_a_write() {
-        assert_eq!(writes(500, false).await, RESPONSES, "if `h2` gathers them by itself, delete this file");
+        assert_eq!(writes(500, false).await, RESPONSES, "if `h2` coalesces the writes itself, delete this file");
         assert_eq!(writes(500, true).await, 1);
     }
 

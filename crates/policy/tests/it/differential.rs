@@ -153,6 +153,6 @@ fn evaluator_matches_reference() {
         ("implicit", "resource"),
         ("implicit", "guardrail"),
     ] {
-        assert!(outcomes.contains_key(&outcome), "{outcome:?} never came in {cases} cases from seed {first}");
+        assert!(outcomes.contains_key(&outcome), "{outcome:?} never occurred in {cases} cases from seed {first}");
     }
 }

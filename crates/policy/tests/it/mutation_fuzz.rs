@@ -125,5 +125,5 @@ fn mutated_documents_do_not_panic() {
         created += 1;
     }
     println!("{created} documents from seed {first}, {read} of them policies");
-    assert!(read > 0, "no damaged document is a policy any more, so that nothing was evaluated");
+    assert!(read > 0, "no mutated document parsed, so nothing was evaluated");
 }

@@ -156,7 +156,7 @@ mod tests {
             let name = quota.name();
             assert!(name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{name}");
             assert_eq!(Quota::of_name(name), Some(*quota));
-            assert!(!Quota::ALL[..at].contains(quota), "{name} is there twice");
+            assert!(!Quota::ALL[..at].contains(quota), "{name} is listed twice");
             assert!(quota.bounds().contains(&quota.default_value()), "{name}");
             assert!(quota.description().contains("(AWS: "), "{name}");
         }

@@ -167,7 +167,7 @@ mod tests {
         assert_eq!((parsed.get(), first.upgrade()), (20, None));
         get(&cache, &names[0], &parsed);
         get(&cache, &names[19], &parsed);
-        assert_eq!(parsed.get(), 21, "the newest is still there, and the first is parsed again");
+        assert_eq!(parsed.get(), 21, "the newest is still cached, and the first is parsed again");
     }
 
     #[test]

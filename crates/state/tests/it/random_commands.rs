@@ -203,7 +203,7 @@ fn rotation_change() -> impl Strategy<Value = RotationChange> {
 
 fn step() -> impl Strategy<Value = Step> {
     let few = 0..6_u8;
-    let hour = i64::try_from(HOUR_MS).expect("an hour is not long");
+    let hour = i64::try_from(HOUR_MS).expect("an hour fits in i64");
     prop_oneof![
         4 => (secret(), few.clone(), prop::option::weighted(0.8, value()))
             .prop_map(|(secret, token, value)| Step::Create { secret, token, value }),
@@ -498,7 +498,7 @@ impl World {
         self.index += 1;
         let before = self.one.clone();
         let outcome = self.one.apply(self.index, envelope.clone());
-        assert_eq!(self.two.apply(self.index, envelope.clone()), outcome, "the copies answer differently");
+        assert_eq!(self.two.apply(self.index, envelope.clone()), outcome, "the replicas returned different outcomes");
         assert_eq!(self.one.invariants(), Ok(()));
         assert_eq!(self.one.time(), before.time().max(envelope.stamped));
         assert!(self.one.proposals().len() <= limits::PROPOSAL_RESULTS);
@@ -515,10 +515,10 @@ impl World {
         if *outcome == Err(Refusal::Forgotten) {
             assert!(proposal.decided_at < before.proposals().forgotten_through());
         } else if let Some(known) = known {
-            assert_eq!(outcome, known, "a retry was answered differently");
+            assert_eq!(outcome, known, "a retry returned a different outcome");
         }
         if known.is_some() || outcome.is_err() {
-            assert_eq!(secrets(before), secrets(&self.one), "what was refused or repeated has changed something");
+            assert_eq!(secrets(before), secrets(&self.one), "a rejected or repeated command changed the state");
         }
         if *outcome != Err(Refusal::Forgotten) {
             self.answers.entry(proposal.id).or_insert_with(|| outcome.clone());
@@ -662,7 +662,7 @@ impl World {
                     if entry.version.value.is_some() {
                         let (was, is) =
                             (before.sealed_under(old, &entry.version), self.one.sealed_under(new, &kept.version));
-                        assert_eq!(was, is, "a value cannot be opened any more");
+                        assert_eq!(was, is, "a value can no longer be decrypted");
                     }
                     assert_eq!(*kept.version, expected, "a version has changed");
                     assert!(entry.last_accessed <= kept.last_accessed && kept.last_accessed <= new.last_accessed);
@@ -676,7 +676,7 @@ impl World {
         let fresh = !known_or_forgotten(known_before(before, proposal), outcome);
         let target = proposal.command.target();
         if fresh && let Some(changed_at) = target.and_then(|target| self.policies.get(target)) {
-            assert!(outcome.is_err() || *changed_at <= proposal.decided_at, "an old decision was carried out");
+            assert!(outcome.is_err() || *changed_at <= proposal.decided_at, "a stale authorization was applied");
         }
         let asked = match &proposal.command {
             Command::PutResourcePolicy(put) => Some((&put.target, Some(&put.policy))),
@@ -685,7 +685,7 @@ impl World {
         };
         for (_, index) in self.one.namespaces() {
             for uid in &index.by_creation {
-                let secret = self.one.secret(*uid).expect("an index names what exists");
+                let secret = self.one.secret(*uid).expect("an index refers only to existing records");
                 if self.one.is_replica(secret) {
                     continue;
                 }

@@ -17,7 +17,7 @@ pub(crate) type Records = BTreeMap<RecordKey, Record>;
 #[track_caller]
 pub(crate) fn records_of(state: &State) -> Records {
     let records: Vec<_> = state.records().collect();
-    assert!(records.is_sorted_by(|(a, _), (b, _)| a < b), "records are not in the order of their keys");
+    assert!(records.is_sorted_by(|(a, _), (b, _)| a < b), "records are not in key order");
     assert!(records.iter().all(|(key, record)| record.matches_key(*key)));
     records.into_iter().collect()
 }
@@ -53,14 +53,14 @@ pub(crate) fn write(records: &mut Records, changes: Vec<Change>) {
         }
         match change {
             Change::Add(_, record) => {
-                assert!(records.insert(key, record).is_none(), "{key:?} is added and was there");
+                assert!(records.insert(key, record).is_none(), "{key:?} is added but already existed");
             }
             Change::Update(_, record) => {
                 let before = records.insert(key, record.clone());
-                assert!(before.is_some(), "{key:?} is updated and was not there");
-                assert_ne!(before, Some(record), "{key:?} is written and has not changed");
+                assert!(before.is_some(), "{key:?} is updated but did not exist");
+                assert_ne!(before, Some(record), "{key:?} is written but has not changed");
             }
-            Change::Remove(_) => assert!(records.remove(&key).is_some(), "{key:?} is removed and was not there"),
+            Change::Remove(_) => assert!(records.remove(&key).is_some(), "{key:?} is removed but did not exist"),
         }
     }
 }

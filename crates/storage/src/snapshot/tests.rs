@@ -79,7 +79,7 @@ fn lazy_chunks_ignore_later_writes() {
     let mut taken: Vec<_> = chunks.by_ref().take(2).collect();
     history.run(1_000);
     taken.extend(chunks);
-    assert!(receive(&barrier, &taken).unwrap().state == sent, "the state changed under way");
+    assert!(receive(&barrier, &taken).unwrap().state == sent, "the state changed during the transfer");
 }
 
 #[test]

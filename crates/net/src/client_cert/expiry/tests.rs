@@ -249,6 +249,6 @@ async fn peer_connection_outlives_node_certificates() {
     while call(dial()).await.is_ok() {
         sleep(Duration::from_millis(100)).await;
     }
-    assert!(SystemTime::now() >= end - Duration::from_secs(1), "nothing else ends them");
+    assert!(SystemTime::now() >= end - Duration::from_secs(1), "nothing else closes them");
     assert_eq!(call(open).await.unwrap(), said);
 }

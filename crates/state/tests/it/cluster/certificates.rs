@@ -136,7 +136,7 @@ fn removed_client_ca_is_untrusted_everywhere() {
     change(&mut node, "new", true).unwrap();
     let before = node.state.clone();
     change(&mut node, "own", false).unwrap();
-    assert!(!node.state.is_authorization_unchanged(&before), "members hear of it at once");
+    assert!(!node.state.is_authorization_unchanged(&before), "members are notified immediately");
     assert_eq!(trusted(&node), "new");
     assert!(refused(&downgrade(&mut node)).1.contains("client authorities"));
     change(&mut node, "own", true).unwrap();

@@ -176,7 +176,7 @@ fn regional_secret_quota_counts_replicas() {
     let before = node.state.secret_count();
     assert_eq!(refused(&replicate(&mut node, "c", &["us-west-2"])).0, ErrorCode::InvalidParameter);
     assert_eq!(refused(&replicate(&mut node, "c", &["eu-west-1", "us-west-2"])).0, ErrorCode::InvalidParameter);
-    assert!(node.state.replication(node.secret("c")).is_empty(), "half of it was done");
+    assert!(node.state.replication(node.secret("c")).is_empty(), "the command was partially applied");
     replicate(&mut node, "a", &["us-west-2"]).unwrap();
     assert_eq!(node.state.secret_count(), before);
 }

@@ -129,7 +129,7 @@ fn account_has_own_root_and_unique_id() {
     assert_eq!(
         Node::empty().account(tenant(), AccountChange::Create(new("AKIATENANT"))),
         Err(Refusal::Conflict),
-        "nothing is there before the cluster"
+        "nothing exists before bootstrap"
     );
 }
 
@@ -289,7 +289,7 @@ fn account_purge_leaves_only_the_id() {
     assert_eq!(rebuilt(store), Ok(node.state.clone()));
     assert_eq!(node.state.accounts_due(end).count(), 0);
 
-    assert_eq!(node.state.secret_count(), 1, "that of the first account");
+    assert_eq!(node.state.secret_count(), 1, "only the first account's secret remains");
     assert_eq!(node.state.namespaces().count(), 1);
     assert!(node.state.access_key(&key("AKIATENANT")).is_none() && node.state.access_key(&key("AKIAANNA")).is_none());
     for kind in IdentityKind::ALL {

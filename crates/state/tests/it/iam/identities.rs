@@ -121,7 +121,7 @@ fn resource_policies_bind_to_existing_principals() {
     assert_eq!(named(&node), before);
     let target = node.secret("a").arn.clone();
     node.run(Command::PutResourcePolicy(PutResourcePolicy { target, policy: text })).unwrap();
-    assert_ne!(named(&node), before, "written again the same text names another user");
+    assert_ne!(named(&node), before, "the same text refers to another user once it is rewritten");
     assert_ne!(anna, again);
 }
 
@@ -242,7 +242,7 @@ fn delete_fails_while_dependents_exist() {
     // Nothing is left behind.
     assert_eq!(rebuilt(node.state.records()), Ok(node.state.clone()));
     assert!(IdentityKind::ALL.iter().all(|kind| node.state.identity_count(account(), *kind) == 0));
-    assert_eq!(node.state.bindings(None).count(), 1, "that of the root is");
+    assert_eq!(node.state.bindings(None).count(), 1, "only the root's binding remains");
 }
 
 #[test]
@@ -296,7 +296,11 @@ fn quotas_match_aws() {
         node.create_access_key(Owner::User(anna), &format!("AKIA{number}")).unwrap();
     }
     assert_eq!(refusal(&node.create_access_key(Owner::User(anna), "AKIAMORE")), R::AccessKeyQuota);
-    assert_eq!(node.create_access_key(Owner::User(anna), "AKIA0"), Err(Refusal::Conflict), "another one is drawn");
+    assert_eq!(
+        node.create_access_key(Owner::User(anna), "AKIA0"),
+        Err(Refusal::Conflict),
+        "the proposer must generate another ID"
+    );
 
     for number in 0..=limits::GROUPS_PER_USER {
         let more = node.create_group(&format!("g{number}"));

@@ -234,7 +234,7 @@ impl Model {
             | I::CreateOidcProvider(_)
             | I::ChangeOidcProvider(_)
             | I::DeleteOidcProvider(_)
-            | I::ReviewTokens { .. } => panic!("no draft makes it"),
+            | I::ReviewTokens { .. } => panic!("no draft generates it"),
         }
     }
 
@@ -362,7 +362,7 @@ impl Model {
             | I::RevokeSessions(id)
             | I::Tag { of: id, .. }
             | I::Untag { of: id, .. } => *id,
-            other => panic!("{other:?} is about no entity"),
+            other => panic!("{other:?} has no target entity"),
         };
         let has_boundary = matches!(id.kind(), IdentityKind::User | IdentityKind::Role);
         let mut entity = self.entities[&id].clone();
@@ -785,6 +785,6 @@ fn random_identity_histories_cover_all_outcomes() {
          RemoveUserFromGroup SetDefaultPolicyVersion TagIdentity UnbindCertificate UntagIdentity UpdateAccessKey \
          UpdateAssumeRolePolicy UpdateGroup UpdateUser VersionIsDefault WrongKind AccessKeyQuota";
     for outcome in expected.split_whitespace() {
-        assert!(met.contains(outcome), "{outcome} is never met: {met:?}");
+        assert!(met.contains(outcome), "{outcome} never occurred: {met:?}");
     }
 }

@@ -60,7 +60,7 @@ fn aliases_are_regional_and_sorted() {
     };
     assert_eq!(listed(None), ["alias/a", "alias/a/2", "alias/b", "alias/c"]);
     assert_eq!(listed(Some("a/2")), ["alias/b", "alias/c"]);
-    assert_eq!(listed(Some("a/3")), ["alias/b", "alias/c"], "behind one that is gone");
+    assert_eq!(listed(Some("a/3")), ["alias/b", "alias/c"], "listing continues after a deleted alias");
     assert_eq!(listed(Some("c")).len(), 0);
     let place = (&namespace(), &alias("b"));
     assert_eq!(

@@ -50,7 +50,11 @@ fn named_grant_is_idempotent() {
     node.change_key(one, grant(5, &terms(None, "a", None))).unwrap();
     node.change_key(other, grant(1, &named)).unwrap();
     assert_eq!((node.state.grant_count(&one), node.state.grant_count(&other)), (4, 1));
-    assert_eq!(node.change_key(one, grant(5, &terms(None, "c", None))), Err(Refusal::Conflict), "the id is taken");
+    assert_eq!(
+        node.change_key(one, grant(5, &terms(None, "c", None))),
+        Err(Refusal::Conflict),
+        "the ID is already in use"
+    );
     node.change_key(one, KeyChange::Revoke(grant_id(1))).unwrap();
     assert_eq!(node.change_key(one, grant(6, &named)), Ok(Applied::Granted { key: one, grant: grant_id(6) }));
 }

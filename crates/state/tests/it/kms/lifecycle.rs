@@ -277,7 +277,7 @@ fn key_destruction_needs_both_clocks() {
     purge(&mut node, end);
     node.now = end;
     purge(&mut node, Timestamp::from_millis(end.as_millis() - 1));
-    assert!(node.state.encryption_key(&gone).is_some(), "only one of the clocks has come there");
+    assert!(node.state.encryption_key(&gone).is_some(), "only one of the clocks has reached the deadline");
     purge(&mut node, end);
     assert!(node.state.encryption_key(&gone).is_none());
     assert_eq!((node.names_of(gone), node.names_of(kept)), (Vec::new(), vec!["alias/kept".to_owned()]));
@@ -292,11 +292,7 @@ fn key_destruction_needs_both_clocks() {
 
     let destroyed = node.state.destroyed_key(&gone).unwrap();
     assert_eq!((destroyed.account, destroyed.at, destroyed.index), (account(), end, node.index));
-    assert_eq!(
-        node.run(Command::CreateKey(create_key_command(1))),
-        Err(Refusal::Conflict),
-        "its id is not given again"
-    );
+    assert_eq!(node.run(Command::CreateKey(create_key_command(1))), Err(Refusal::Conflict), "its ID cannot be reused");
     assert_eq!(node.change_key(gone, KeyChange::Enable), Err(Refusal::Conflict));
     assert_eq!(node.create_alias("gone", gone), Err(Refusal::Conflict));
     for (record_key, record) in node.state.records() {
@@ -379,7 +375,7 @@ fn keyring_revisions_are_sequential() {
     assert!(node.state.keyring().is_none());
     assert_eq!(node.run(set(2, 8)), Err(Refusal::Conflict));
     assert_eq!(node.run(set(1, 8)), Ok(Applied::KeyringSet { revision: 1 }));
-    assert_eq!(node.run(set(1, 8)), Err(Refusal::Conflict), "two that were made of the same one");
+    assert_eq!(node.run(set(1, 8)), Err(Refusal::Conflict), "two keyrings based on the same revision");
     assert_eq!(refused_by_key(&node.run(set(2, limits::KEYRING_BYTES - 7))), KeyRefusal::KeyringTooLong);
     assert_eq!(node.run(set(2, limits::KEYRING_BYTES - 8)), Ok(Applied::KeyringSet { revision: 2 }));
     let keyring = node.state.keyring().unwrap();

@@ -64,7 +64,7 @@ fn key_change_rewraps_labelled_versions() {
     change_key_of(&mut node, rewrap(own, &["4", "2", "3"])).unwrap();
     assert_eq!(node.secret("s").kms_key_id.as_ref().map(KmsKeyId::as_given), Some("alias/own"));
     assert_eq!(node.secret("s").last_changed, node.now);
-    assert_eq!(value(&node, "s", "1"), before[0], "a version without a label stays as it is");
+    assert_eq!(value(&node, "s", "1"), before[0], "an unlabelled version is unchanged");
     for (version, before) in ["2", "3", "4"].into_iter().zip(&before[1..]) {
         let wrapped_key = bytes(&format!("{version} anew"));
         let expected = SealedValue { key: own.key, material: 1, wrapped_key, ..before.clone() };
@@ -101,7 +101,7 @@ fn mismatched_rewrap_set_conflicts() {
     }));
     node.move_stage("s", "mine", "", "4").unwrap();
     let late = Proposal { id: types::ProposalId([9; 16]), ..placed };
-    assert_eq!(node.apply(late), Err(Refusal::Conflict), "a label was taken away meanwhile");
+    assert_eq!(node.apply(late), Err(Refusal::Conflict), "a label was removed concurrently");
     change_key_of(&mut node, rewrap(own, &["2", "3"])).unwrap();
     assert_eq!(wrapped_by(&node, "s", "4"), OLD);
 }
@@ -384,7 +384,7 @@ fn rotation_starts_resumable_rewrap() {
     node.pass(HOUR_MS);
     assert_eq!(run(&mut node, first.clone()), Ok(Applied::Rewrapped { count: 1 }));
     assert_eq!(wrapped_by(&node, "a", "1"), of(id, 2));
-    assert_eq!(node.secret("a").last_changed, a.last_changed, "nobody sees it");
+    assert_eq!(node.secret("a").last_changed, a.last_changed, "the change is not visible");
     // The previous leader proposes the same step.
     assert_eq!(run(&mut node, first), Err(Refusal::Conflict));
     let backwards = step(&node, b.uid.0, Some(b.uid.0), Vec::new());
@@ -409,7 +409,7 @@ fn rotation_starts_resumable_rewrap() {
     let job = node.state.rewrap_job(node.key(id)).unwrap();
     assert_eq!((job.secrets, job.rewrapped, job.failed, job.finished), (4, 2, 1, Some(node.now)));
     let again = step(&node, c.uid.0, None, Vec::new());
-    assert_eq!(run(&mut node, again), Err(Refusal::Conflict), "it has come to its end");
+    assert_eq!(run(&mut node, again), Err(Refusal::Conflict), "the job has finished");
 
     node.change_key(id, KeyChange::Rewrap).unwrap();
     let job = node.state.rewrap_job(node.key(id)).unwrap();

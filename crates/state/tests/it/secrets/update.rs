@@ -43,7 +43,7 @@ fn omitted_fields_persist_and_empty_ones_clear() {
         let before = node.secret("a").last_changed;
         node.run(Command::UpdateSecret(update)).unwrap();
         assert_eq!(described(&node), expected);
-        assert!(node.secret("a").last_changed > before, "an update is a change, whatever it says");
+        assert!(node.secret("a").last_changed > before, "every update counts as a change");
     }
 }
 

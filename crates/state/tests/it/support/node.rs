@@ -150,8 +150,8 @@ impl Node {
     #[track_caller]
     fn write_checkpoint(&mut self) {
         write(&mut self.records, self.state.changes_since(&self.checkpoint).collect());
-        assert!(self.records == records_of(&self.state), "the changes do not lead to the records");
-        assert!(rebuilt(self.records.clone()).as_ref() == Ok(&self.state), "the records are not the state");
+        assert!(self.records == records_of(&self.state), "applying the changes does not produce the records");
+        assert!(rebuilt(self.records.clone()).as_ref() == Ok(&self.state), "the records do not match the state");
         self.checkpoint = self.state.clone();
     }
 

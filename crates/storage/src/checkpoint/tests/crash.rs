@@ -53,14 +53,14 @@ impl Crash {
         assert_eq!(loaded.head, expected.head(), "{step:?}");
         assert!(loaded.state == expected.state, "{step:?}: a mix of two checkpoints");
         match (step, self.second) {
-            (Step::Batch | Step::Packs, _) => assert!(!is_new, "{step:?}: taken before its head"),
+            (Step::Batch | Step::Packs, _) => assert!(!is_new, "{step:?}: visible before its head was written"),
             // New files take effect only once the marker names them.
             (Step::Head | Step::Committed, SecondCheckpoint::Installed | SecondCheckpoint::Due) => {
                 assert!(!is_new, "{step:?}: not marked yet")
             }
             // The head is written but not synced, so the copy may already contain it.
             (Step::Head, SecondCheckpoint::Incremental) => {}
-            (Step::Committed | Step::Marked | Step::Swept, _) => assert!(is_new, "{step:?}: taken, then lost"),
+            (Step::Committed | Step::Marked | Step::Swept, _) => assert!(is_new, "{step:?}: written, then lost"),
         }
         assert_no_stale_packs(&store);
 

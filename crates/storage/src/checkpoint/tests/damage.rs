@@ -245,7 +245,7 @@ fn bit_flips_never_load_wrong_state() {
         let flips = 24;
         let flip = |step: usize| move |bytes: &mut Vec<u8>| bytes[used * step / flips] ^= 1 << (step % 8);
         let rejected = (0..flips).filter(|step| expect_rejected_or_intact(&place, &state, &file, flip(*step))).count();
-        assert!(rejected > 0 || file != "db", "no flip did anything");
+        assert!(rejected > 0 || file != "db", "no bit flip had any effect");
     }
 }
 

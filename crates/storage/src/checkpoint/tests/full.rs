@@ -79,7 +79,7 @@ fn rewrite_erases_old_data() {
         assert_eq!(store.retained_data().from, history.head().last.index);
         assert_no_stale_packs(&store);
         drop(store);
-        assert!(!holds(&place.path(), old), "what was sealed before is there still");
+        assert!(!holds(&place.path(), old), "the old ciphertext is still present");
         let (store, loaded) = place.open().unwrap();
         assert!(loaded.unwrap().state == history.state);
         assert_eq!(store.retained_data().from, history.head().last.index);
@@ -118,7 +118,7 @@ fn mostly_dead_files_are_compacted_immediately() {
     let (store, _) = place.open().unwrap();
     store.set_spare_bytes(u64::MAX);
     store.checkpoint(Some(&large.state), &small.state, small.head()).unwrap();
-    assert_eq!(engines(&place.path()), ["sled"], "small files are no matter");
+    assert_eq!(engines(&place.path()), ["sled"], "small files are not compacted");
 
     store.set_spare_bytes(0);
     let mut packs = 0;
@@ -162,7 +162,7 @@ fn oldest_term_is_tracked_across_all_writes() {
 
     place.barrier.adopt(&keyring.add_term(&unsealed.root, now).unwrap());
     store.checkpoint(None, &history.run(10), history.head()).unwrap();
-    assert_eq!(store.retained_data().oldest_term, 3, "a whole one needs nothing before it");
+    assert_eq!(store.retained_data().oldest_term, 3, "a full checkpoint does not depend on earlier ones");
     drop(store);
     // The store must open without the terms that it reported as unused.
     place.barrier.retire_before(3);

@@ -39,7 +39,7 @@ fn newest_of_many_checkpoints_wins() {
         store.checkpoint(Some(&previous), &history.run(commands), history.head()).unwrap();
     }
     let current = store.current();
-    assert_eq!((current.base, current.checkpoint), (1, 7), "a whole one came between");
+    assert_eq!((current.base, current.checkpoint), (1, 7), "a full checkpoint was written in between");
     // Every checkpoint that applied a command contains the counters.
     let counters = RecordKey { kind: RecordKind::Counters, id: 0, part: 0 };
     let packs = packs_of(&store);

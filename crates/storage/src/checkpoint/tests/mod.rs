@@ -112,7 +112,7 @@ fn assert_no_stale_packs(store: &SledStateStore) {
     let packs = packs_of(store);
     assert!(!packs.is_empty());
     for pack in packs {
-        assert!((base..=checkpoint).contains(&pack.checkpoint), "{pack:?} beside {base} to {checkpoint}");
+        assert!((base..=checkpoint).contains(&pack.checkpoint), "{pack:?} is outside {base} to {checkpoint}");
     }
 }
 

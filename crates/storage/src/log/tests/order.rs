@@ -118,7 +118,7 @@ fn failed_sync_permanently_fails_later_changes() {
         drop(log);
         assert_eq!(disk.calls_after_fault(), 0);
         let last = open(&directory, sectors(64)).unwrap().state().last;
-        assert_eq!(last, Some(id(1, 1 + call_after_write)), "an unacknowledged batch is there or not");
+        assert_eq!(last, Some(id(1, 1 + call_after_write)), "an unacknowledged batch is atomic");
     }
 }
 
@@ -153,7 +153,7 @@ fn close_flushes_queue() {
 fn callback_panic_fails_log_without_hanging() {
     let directory = directory();
     let log = open(&directory, sectors(64)).unwrap();
-    log.append(entries(0..1), Box::new(|_| panic!("a fault of the caller")));
+    log.append(entries(0..1), Box::new(|_| panic!("a bug in the caller")));
     while log.failed().is_none() {
         thread::yield_now();
     }

@@ -183,7 +183,7 @@ fn roll_lets_purged_entries_leave_disk() {
 
     log.roll().unwrap();
     append(&log, entries(9..10)).unwrap();
-    assert_eq!(log.on_disk_from(), 0, "two entries of the first file count yet");
+    assert_eq!(log.on_disk_from(), 0, "two entries in the first file are still live");
     log.purge(id(1, 8)).unwrap();
     append(&log, entries(10..11)).unwrap();
     wait_until_on_disk_from(&log, 9);
