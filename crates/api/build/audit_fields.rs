@@ -1,4 +1,6 @@
 //! The allowlist of fields that audit records may contain, and the lookup table that is generated from it.
+//!
+//! The allowlist matches by field name alone. Adding a name exposes that field in every message that has it.
 
 use std::error::Error;
 use std::fmt::Write;

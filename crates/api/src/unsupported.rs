@@ -4,6 +4,8 @@
 //! Clients query such entities before they delete a user or a role. They get the response of an AWS account that has
 //! none: an empty list or NoSuchEntity. Each stub is declared in one line. The stubs are not available over gRPC, and
 //! operations that would create such entities are not served at all.
+//!
+//! A new stub also needs a privilege tier in `policy/src/action.rs`.
 
 use self::Subject::{Account, Entity, Role, User};
 use crate::{Field, Input, Kind, Message, Operation, Presence, Slot};

@@ -1,4 +1,6 @@
 //! Signed requests to a store, with retries and region redirects.
+//!
+//! Requests must be accepted by every S3-compatible store, not only by Amazon S3.
 
 use std::time::Duration;
 
