@@ -11,7 +11,7 @@ use types::{
     SecretName, StagingLabel, Tag, Timestamp, TrailChain, TrailFault, UniqueId, UserName, VersionId,
 };
 
-/// A response, or a structure nested in one. [`answers!`](crate::answers) declares its fields.
+/// A response, or a structure nested in one. [`responses!`](crate::responses) declares its fields.
 pub trait Output: Send {
     /// Passes the fields to a writer, in AWS's order.
     fn members(&self, to: &mut dyn Writer);
@@ -100,7 +100,7 @@ pub fn omit_if_empty<T: ToValue>(list: &Vec<T>) -> Value<'_> {
 /// A field marked `aws` is sent only to AWS clients, and one marked `ours` only to gRPC clients. The gRPC field is
 /// looked up by name, so the two names must match except for case and underscores.
 #[macro_export]
-macro_rules! answers {
+macro_rules! responses {
     (@ $to:ident $name:literal, $value:expr) => {
         $to.member($name, $crate::ToValue::to_value(&$value))
     };
@@ -118,13 +118,13 @@ macro_rules! answers {
         impl $crate::Output for $type {
             fn members(&self, to: &mut dyn $crate::Writer) {
                 let $it = self;
-                $($crate::answers!(@ to $($only)? $name, $value);)*
+                $($crate::responses!(@ to $($only)? $name, $value);)*
             }
         }
     )+};
 }
 
-answers! {
+responses! {
     Tag: |tag| {
         "Key": tag.key,
         "Value": tag.value,

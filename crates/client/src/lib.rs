@@ -59,7 +59,7 @@ mod cache;
 mod cache_entry;
 mod cache_refresh;
 mod caller;
-mod certificate;
+mod certificate_diagnosis;
 mod certificates;
 mod client;
 mod cluster;
@@ -67,7 +67,6 @@ mod connect;
 pub mod console;
 mod error;
 mod failover;
-mod holds;
 pub mod identity;
 pub mod keys;
 mod link;
@@ -77,9 +76,10 @@ mod preface;
 mod recovery;
 mod replication;
 mod resource_policies;
+mod resume;
 mod retry;
 mod rotation;
-mod rotations;
+mod rotators;
 mod secrets;
 pub mod sessions;
 mod signer;
@@ -99,13 +99,13 @@ pub use cluster::{
     NodeLevels, NodeRemains, NodeStatus, NodeTrail, Quota, Role, ShredStatus, TrailChain, TrailFault, UpgradeStatus,
 };
 pub use error::{AttemptError, Error, Refusal, Why};
-pub use holds::{ClusterHold, DueDeletion, RotationTrial};
 pub use listing::{Entries, Listing};
 pub use recovery::RecoveredSecret;
 pub use replication::{ReplicateSecretToRegions, ReplicatedSecret, ReplicationStatus};
 pub use resource_policies::{PolicyFinding, PutResourcePolicy, ResourcePolicy};
+pub use resume::{ClusterHold, DueDeletion, RotationTrial};
 pub use rotation::{RotateSecret, RotatedSecret, RotationDescription, RotationRules};
-pub use rotations::{
+pub use rotators::{
     CreateRotator, RotationFailure, RotationProgress, RotationReport, RotationStep, RotatorDescription, RotatorKind,
 };
 pub use secrets::{

@@ -22,7 +22,7 @@ use types::pem::{self, PemError};
 use zeroize::Zeroizing;
 
 use crate::builder::ConfigError;
-use crate::certificate::LeafCertificate;
+use crate::certificate_diagnosis::LeafCertificate;
 
 /// ALPN identifiers for HTTP/2. A node that has left its cluster negotiates the second one, so that it can explain why
 /// it rejects calls.

@@ -14,10 +14,10 @@
 //! input size.
 
 mod aggregation;
-mod alarm_check;
 mod alarm_evaluation;
 mod alarm_graph;
 mod alarm_rule;
+mod alarm_validation;
 mod api_names;
 mod budget;
 mod decimal;
@@ -32,10 +32,10 @@ mod statistics;
 mod usage_report;
 
 pub use aggregation::{FilterBudgets, Tally};
-pub use alarm_check::{RESERVED_NAMESPACES, check_can_fire};
 pub use alarm_evaluation::{evaluate, evaluated_through};
 pub use alarm_graph::{AlarmGraph, RuleCache};
 pub use alarm_rule::Rule;
+pub use alarm_validation::{RESERVED_NAMESPACES, check_can_fire};
 pub use api_names::{COMPARISONS, MISSING_DATA, NO_UNIT, STATES, UNITS, api_name_of, iso_8601};
 pub use budget::OverBudget;
 pub use decimal::{decimal, float};

@@ -40,17 +40,17 @@ pub(crate) struct Visit<'a> {
     pub(crate) failure: Option<ApiError>,
 }
 
-/// Calls an operation: `ask!(visit, DescribeSecretInput { secret_id: name })`.
-macro_rules! ask {
+/// Calls an operation: `call!(visit, DescribeSecretInput { secret_id: name })`.
+macro_rules! call {
     ($visit:expr, $($input:tt)+) => {
         $visit.ask($crate::request::input!($($input)+)).await
     };
 }
 
 /// Calls an operation for one section of a page. An error is shown in that section instead of failing the page.
-macro_rules! ask_for_part {
+macro_rules! call_optional {
     ($visit:expr, $($input:tt)+) => {
-        $crate::request::inline_error($crate::request::ask!($visit, $($input)+))
+        $crate::request::inline_error($crate::request::call!($visit, $($input)+))
     };
 }
 
@@ -63,7 +63,7 @@ macro_rules! input {
     }};
 }
 
-pub(crate) use {ask, ask_for_part, input};
+pub(crate) use {call, call_optional, input};
 
 /// Converts a value into an optional input field.
 pub(crate) trait IntoField<T> {

@@ -1,4 +1,4 @@
-//! An operation's response as a dynamic tree. Templates look up fields by the names declared in `answers!`.
+//! An operation's response as a dynamic tree. Templates look up fields by the names declared in `responses!`.
 
 use std::fmt;
 use std::ops::Index;

@@ -31,6 +31,8 @@ mod encoding;
 mod golden;
 mod idempotency;
 mod key_material;
+mod key_term_limits;
+mod key_term_proof;
 mod keyfile;
 mod keyring;
 mod local_terms;
@@ -44,8 +46,6 @@ mod provider;
 mod random;
 mod secret_chain;
 pub mod shamir;
-mod term_limits;
-mod term_proof;
 #[cfg(feature = "testing")]
 mod testing;
 mod transfer;
@@ -58,6 +58,8 @@ pub use crate::context::{CONTEXT_BYTES, ContextError, EncryptionContext, secret_
 pub use crate::data_key::DataKey;
 pub use crate::idempotency::IdempotencyKey;
 pub use crate::key_material::KeyMaterial;
+pub use crate::key_term_limits::{TermBounds, TermDue};
+pub use crate::key_term_proof::TermPublicKey;
 pub use crate::keyfile::Keyfile;
 pub use crate::keyring::{
     ChangeError, Keyring, KeyringError, KeyringFormatError, PendingRekey, ProviderReport, UnsealError, Unsealed,
@@ -72,6 +74,4 @@ pub use crate::provider::{
 pub use crate::random::{bytes as random, plaintext as random_plaintext};
 pub use crate::secret_chain::{open_successor, seal_successor};
 pub use crate::shamir::{Shamir, Share, ShareError, ShareSet};
-pub use crate::term_limits::{TermBounds, TermDue};
-pub use crate::term_proof::TermPublicKey;
 pub use crate::transfer::{TransferKey, TransferRefused};

@@ -5,7 +5,7 @@
 
 pub use api::{accounts, audit, backups, cluster, console, login_profiles, logs, monitoring, topics};
 
-pub use crate::pipeline::vault::SecretValue;
+pub use crate::pipeline::encryption::SecretValue;
 pub use crate::rotation::messages::*;
 pub use crate::secrets::messages::*;
 

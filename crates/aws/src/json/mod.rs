@@ -4,7 +4,7 @@
 //! absent, and errors never echo text from the request.
 
 #[cfg(test)]
-mod random;
+mod proptests;
 mod request;
 mod response;
 mod text;

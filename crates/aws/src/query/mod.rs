@@ -5,7 +5,7 @@
 
 mod form;
 #[cfg(test)]
-mod random;
+mod proptests;
 mod response;
 mod tree;
 mod xml;

@@ -11,7 +11,7 @@ mod canonical;
 #[cfg(test)]
 mod differential;
 #[cfg(test)]
-mod random;
+mod proptests;
 mod signed_date;
 mod signed_request;
 mod signing_keys;

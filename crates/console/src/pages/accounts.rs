@@ -6,7 +6,7 @@ use axum::response::Response;
 use types::ApiError;
 
 use super::grant_access::show_new_key;
-use crate::request::{Visit, ask};
+use crate::request::{Visit, call};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -17,9 +17,9 @@ struct Page<'a> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Page { visit, listed: ask!(visit, ListAccountsInput { marker: visit.query.non_empty("after") })? })
+    visit.show(&Page { visit, listed: call!(visit, ListAccountsInput { marker: visit.query.non_empty("after") })? })
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    show_new_key(visit, &ask!(visit, CreateAccountInput { name: visit.form.get("name").trim() })?, None, "/accounts")
+    show_new_key(visit, &call!(visit, CreateAccountInput { name: visit.form.get("name").trim() })?, None, "/accounts")
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use types::shell::quoted;
 use types::{ApiError, Timestamp};
 
-use crate::request::{Visit, ask, input};
+use crate::request::{Visit, call, input};
 use crate::response_tree::Doc;
 
 /// Each filter's query parameter, lookup attribute and `conclave audit lookup` flag.
@@ -60,7 +60,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let attribute = |(name, key, _): (&str, &str, &str)| {
         Some(input!(LookupAttributeInput { attribute_key: key, attribute_value: query.non_empty(name)? }))
     };
-    let found = ask!(
+    let found = call!(
         visit,
         SearchEventsInput {
             lookup_attributes: ATTRIBUTES.into_iter().filter_map(attribute).collect::<Vec<_>>(),

@@ -7,7 +7,7 @@ use axum::response::Response;
 use types::ApiError;
 
 use crate::chart::Chart;
-use crate::request::{Visit, ask, ask_for_part, unknown_action};
+use crate::request::{Visit, call, call_optional, unknown_action};
 use crate::response_tree::Doc;
 
 const CHARTS: [(&str, &str); 6] = [
@@ -71,13 +71,14 @@ impl Page<'_> {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let hours = visit.query.get("hours").parse().ok().filter(|hours| [1, 6, 24].contains(hours)).unwrap_or(1);
-    let (status, load) = (ask!(visit, StatusInput {})?, ask_for_part!(visit, DescribeNodeLoadInput { hours: hours })?);
-    let quotas = if has_quorum(&status) { ask_for_part!(visit, ListQuotasInput {})? } else { Doc::Absent };
+    let (status, load) =
+        (call!(visit, StatusInput {})?, call_optional!(visit, DescribeNodeLoadInput { hours: hours })?);
+    let quotas = if has_quorum(&status) { call_optional!(visit, ListQuotasInput {})? } else { Doc::Absent };
     let charts = CHARTS.map(|(title, figure)| Chart::plot(title, figure, load["Samples"].list())).into();
     visit.show(&Page { visit, status, hours, load, charts, quotas })
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let node = visit.form.get("leader").parse::<i64>().map_err(|_| unknown_action())?;
-    ask!(visit, TransferLeaderInput { id: node }).map(|_| visit.redirect_back("saved"))
+    call!(visit, TransferLeaderInput { id: node }).map(|_| visit.redirect_back("saved"))
 }

@@ -21,7 +21,7 @@ use super::{keys, rotation};
 use crate::form::Fields;
 use crate::key_value_editor;
 use crate::layout::{render_page, status_of};
-use crate::request::{Visit, ask, ask_for_part, form_error, input, is_signed_out, new_token, redirect_to};
+use crate::request::{Visit, call, call_optional, form_error, input, is_signed_out, new_token, redirect_to};
 use crate::response_tree::Doc;
 
 const NAME_TAKEN: &str = "A secret with this name already exists.";
@@ -56,7 +56,7 @@ impl Page<'_> {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (aliases, rotators) =
-        (ask_for_part!(visit, ListAliasesInput { limit: 100 })?, ask_for_part!(visit, ListRotatorsInput {})?);
+        (call_optional!(visit, ListAliasesInput { limit: 100 })?, call_optional!(visit, ListRotatorsInput {})?);
     visit.show(&Page { visit, token: visit.form.non_empty("token").unwrap_or_else(new_token), aliases, rotators })
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     if form.has("rotates") {
         form.non_empty("rotator").ok_or_else(|| form_error("Choose a rotation function, or turn off rotation."))?;
-        ask!(
+        call!(
             visit,
             PreviewScheduleInput {
                 schedule_expression: form.get("schedule").trim(),
@@ -79,7 +79,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         )?;
     }
     let replicas: Vec<_> = form.all("replica").map(|region| input!(ReplicaRegionInput { region: region })).collect();
-    ask!(
+    call!(
         visit,
         CreateSecretInput {
             name: name.as_str(),
@@ -98,7 +98,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         Ok(visit.notice(status_of(error), &title, &error.message, ("Try again", &format!("{url}&tab={tab}"))))
     };
     if let Some(policy) = policy
-        && let Err(error) = ask!(
+        && let Err(error) = call!(
             visit,
             PutResourcePolicyInput { secret_id: name.as_str(), resource_policy: policy, block_public_policy: true }
         )
@@ -117,7 +117,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 /// Rejects a policy that PutResourcePolicy would reject. Skips the check if the user may not validate policies.
 async fn validate_policy(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
-    match ask!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
+    match call!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
         Ok(checked) if !checked["PolicyValidationPassed"].is_there() => {
             let findings = checked["ValidationErrors"].list().iter().map(|finding| finding["ErrorMessage"].text());
             Err(ApiError::new(ErrorCode::MalformedPolicyDocument, findings.collect::<Vec<_>>().join(" ")))
@@ -136,9 +136,9 @@ async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> 
         keys::alias(&visit.form.non_empty("alias").ok_or_else(|| form_error("Enter an alias for the new key."))?)?;
     // If both the secret and the key exist, CreateSecret distinguishes a repeated click on "Store" from a name
     // conflict.
-    match ask!(visit, DescribeSecretInput { secret_id: name }) {
+    match call!(visit, DescribeSecretInput { secret_id: name }) {
         Ok(_) => {
-            ask!(visit, DescribeKeyInput { key_id: alias.as_str() }).map_err(|error| match error.code {
+            call!(visit, DescribeKeyInput { key_id: alias.as_str() }).map_err(|error| match error.code {
                 ErrorCode::NotFound => ApiError::new(ErrorCode::ResourceExists, NAME_TAKEN),
                 _ => error,
             })?;
@@ -204,7 +204,7 @@ pub(super) async fn check_name(visit: &Visit<'_>) -> Result<Response, ApiError> 
     let (text, is_taken) = match SecretName::parse(name) {
         Err(_) if name.is_empty() => (String::new(), false),
         Err(error) => (error.to_string(), false),
-        Ok(_) => match ask!(visit, DescribeSecretInput { secret_id: name }) {
+        Ok(_) => match call!(visit, DescribeSecretInput { secret_id: name }) {
             Ok(found) if found["Secret"]["DeletedDate"].is_there() => {
                 ("A secret with this name is pending deletion.".to_owned(), true)
             }

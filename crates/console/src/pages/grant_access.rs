@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
 
 use super::identities::person_url;
-use crate::request::{Visit, ask, ask_for_part, form_error, partial_failure, redirect_to};
+use crate::request::{Visit, call, call_optional, form_error, partial_failure, redirect_to};
 use crate::response_tree::Doc;
 
 const MAX_SECRETS: usize = 10;
@@ -51,7 +51,7 @@ pub(super) fn show_new_key(
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Page { visit, users: ask_for_part!(visit, ListUsersInput { max_items: 200 })?, policy: None })
+    visit.show(&Page { visit, users: call_optional!(visit, ListUsersInput { max_items: 200 })?, policy: None })
 }
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
@@ -67,23 +67,23 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     // The name depends on the content, so a different grant never overwrites an earlier one.
     let policy_name = format!("read-secrets-{}", hex::encode(&Sha256::digest(&policy)[..4]));
     if form.get("kind") == "role" {
-        ask!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;
+        call!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;
         return Ok(redirect_to(&person_url("role", name), "saved"));
     }
     let is_new =
-        ask!(visit, GetUserInput { user_name: name }).is_err_and(|error| error.code == ErrorCode::NoSuchEntity);
+        call!(visit, GetUserInput { user_name: name }).is_err_and(|error| error.code == ErrorCode::NoSuchEntity);
     if is_new {
-        ask!(visit, CreateUserInput { user_name: name })?;
+        call!(visit, CreateUserInput { user_name: name })?;
     }
     let allowed =
-        ask!(visit, PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
+        call!(visit, PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
     allowed.map_err(|error| {
         if is_new { partial_failure("The user was created, but adding the policy failed", &error) } else { error }
     })?;
     if !form.has("key") {
         return Ok(redirect_to(&person_url("user", name), "saved"));
     }
-    let created = ask!(visit, CreateAccessKeyInput { user_name: name });
+    let created = call!(visit, CreateAccessKeyInput { user_name: name });
     let created = created
         .map_err(|error| partial_failure("The user now has read access, but creating the access key failed", &error))?;
     show_new_key(visit, &created, secrets.first().copied(), &person_url("user", name))
@@ -93,12 +93,12 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 async fn least_privilege_policy(visit: &Visit<'_>, names: &[&str]) -> Result<String, ApiError> {
     let (mut secrets, mut keys) = (Vec::new(), Vec::new());
     for name in names {
-        let found = ask!(visit, DescribeSecretInput { secret_id: *name });
+        let found = call!(visit, DescribeSecretInput { secret_id: *name });
         let found = found.map_err(|error| ApiError::new(error.code, format!("{name}: {}", error.message)))?;
         secrets.push(found["Secret"]["ARN"].to_string());
         if found["Secret"]["KmsKeyId"].is_there() {
             keys.push(
-                ask!(visit, DescribeKeyInput { key_id: found["Secret"]["KmsKeyId"].text() })?["KeyMetadata"]["Arn"]
+                call!(visit, DescribeKeyInput { key_id: found["Secret"]["KmsKeyId"].text() })?["KeyMetadata"]["Arn"]
                     .to_string(),
             );
         }

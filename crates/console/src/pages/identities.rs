@@ -9,7 +9,7 @@ use axum::response::Response;
 use types::ApiError;
 
 use crate::form::query;
-use crate::request::{Visit, ask, ask_for_part, redirect_to, unknown_action};
+use crate::request::{Visit, call, call_optional, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
 const PAGE_SIZE: i64 = 100;
@@ -74,11 +74,11 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         visit.query.non_empty("after"),
     );
     let listed = match tab.kind {
-        "user" => ask_for_part!(visit, ListUsersInput { marker: after, max_items: PAGE_SIZE }),
-        "role" => ask_for_part!(visit, ListRolesInput { marker: after, max_items: PAGE_SIZE }),
-        "group" => ask_for_part!(visit, ListGroupsInput { marker: after, max_items: PAGE_SIZE }),
-        "policy" => ask_for_part!(visit, ListPoliciesInput { marker: after, max_items: PAGE_SIZE }),
-        _ => ask_for_part!(visit, ListCertificateBindingsInput { marker: after, max_items: PAGE_SIZE }),
+        "user" => call_optional!(visit, ListUsersInput { marker: after, max_items: PAGE_SIZE }),
+        "role" => call_optional!(visit, ListRolesInput { marker: after, max_items: PAGE_SIZE }),
+        "group" => call_optional!(visit, ListGroupsInput { marker: after, max_items: PAGE_SIZE }),
+        "policy" => call_optional!(visit, ListPoliciesInput { marker: after, max_items: PAGE_SIZE }),
+        _ => call_optional!(visit, ListCertificateBindingsInput { marker: after, max_items: PAGE_SIZE }),
     }?;
     visit.show(&Page { visit, tabs: TABS, tab, listed })
 }
@@ -86,10 +86,10 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (name, document) = (visit.form.get("name").trim(), visit.form.lines("document"));
     let created = match visit.action() {
-        "user" => ask!(visit, CreateUserInput { user_name: name }),
-        "role" => ask!(visit, CreateRoleInput { role_name: name, assume_role_policy_document: document.as_str() }),
-        "group" => ask!(visit, CreateGroupInput { group_name: name }),
-        "policy" => ask!(visit, CreatePolicyInput { policy_name: name, policy_document: document.as_str() }),
+        "user" => call!(visit, CreateUserInput { user_name: name }),
+        "role" => call!(visit, CreateRoleInput { role_name: name, assume_role_policy_document: document.as_str() }),
+        "group" => call!(visit, CreateGroupInput { group_name: name }),
+        "policy" => call!(visit, CreatePolicyInput { policy_name: name, policy_document: document.as_str() }),
         _ => Err(unknown_action()),
     }?;
     let arn = Some(created["Policy"]["Arn"].text()).filter(|arn| !arn.is_empty());

@@ -19,17 +19,17 @@ use super::grant_access::show_new_key;
 use super::identities::person_url;
 use super::managed_policy;
 use crate::request::{
-    Visit, ask, ask_for_part, form_error, inline_error, partial_failure, redirect_to, unknown_action,
+    Visit, call, call_optional, form_error, inline_error, partial_failure, redirect_to, unknown_action,
 };
 use crate::response_tree::Doc;
 
 /// Calls the user, role or group variant of an operation, depending on the page.
-macro_rules! ask_by_kind {
+macro_rules! call_by_kind {
     ($visit:expr, $user:ident | $role:ident | $group:ident { $($members:tt)* }) => {
         match $visit.query.get("kind") {
-            "user" => ask!($visit, iam::$user { user_name: $visit.name(), $($members)* }),
-            "role" => ask!($visit, iam::$role { role_name: $visit.name(), $($members)* }),
-            _ => ask!($visit, iam::$group { group_name: $visit.name(), $($members)* }),
+            "user" => call!($visit, iam::$user { user_name: $visit.name(), $($members)* }),
+            "role" => call!($visit, iam::$role { role_name: $visit.name(), $($members)* }),
+            _ => call!($visit, iam::$group { group_name: $visit.name(), $($members)* }),
         }
     };
 }
@@ -78,16 +78,16 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "user" | "role" | "group" => {}
         _ => return Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")),
     }
-    let found = ask_by_kind!(visit, GetUserInput | GetRoleInput | GetGroupInput {})?;
-    let attached = inline_error(ask_by_kind!(
+    let found = call_by_kind!(visit, GetUserInput | GetRoleInput | GetGroupInput {})?;
+    let attached = inline_error(call_by_kind!(
         visit,
         ListAttachedUserPoliciesInput | ListAttachedRolePoliciesInput | ListAttachedGroupPoliciesInput {}
     ))?;
     let names =
-        inline_error(ask_by_kind!(visit, ListUserPoliciesInput | ListRolePoliciesInput | ListGroupPoliciesInput {}))?;
+        inline_error(call_by_kind!(visit, ListUserPoliciesInput | ListRolePoliciesInput | ListGroupPoliciesInput {}))?;
     let mut inline = Vec::new();
     for policy in names["PolicyNames"].list().iter().map(Doc::text) {
-        let got = inline_error(ask_by_kind!(
+        let got = inline_error(call_by_kind!(
             visit,
             GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy }
         ))?;
@@ -108,22 +108,22 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 async fn user_details(visit: &Visit<'_>) -> Result<UserDetails, ApiError> {
     let (name, mut keys) = (visit.name(), Vec::new());
-    let listed_keys = ask_for_part!(visit, iam::ListAccessKeysInput { user_name: name })?;
+    let listed_keys = call_optional!(visit, iam::ListAccessKeysInput { user_name: name })?;
     for key in listed_keys["AccessKeyMetadata"].list() {
         keys.push((
             key.clone(),
-            ask_for_part!(visit, iam::GetAccessKeyLastUsedInput { access_key_id: key["AccessKeyId"].text() })?,
+            call_optional!(visit, iam::GetAccessKeyLastUsedInput { access_key_id: key["AccessKeyId"].text() })?,
         ));
     }
-    let password = ask!(visit, GetLoginProfileInput { user_name: name });
+    let password = call!(visit, GetLoginProfileInput { user_name: name });
     Ok(UserDetails {
-        groups: ask_for_part!(visit, iam::ListGroupsForUserInput { user_name: name })?,
+        groups: call_optional!(visit, iam::ListGroupsForUserInput { user_name: name })?,
         listed_keys,
         keys,
         password: inline_error(
             password.or_else(|error| if error.code == ErrorCode::NoSuchEntity { Ok(Doc::Absent) } else { Err(error) }),
         )?,
-        devices: ask_for_part!(visit, ListMFADevicesInput { user_name: name })?,
+        devices: call_optional!(visit, ListMFADevicesInput { user_name: name })?,
     })
 }
 
@@ -133,17 +133,17 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "attach" => {
             let arn = policy_arn(visit, policy).await;
-            ask_by_kind!(
+            call_by_kind!(
                 visit,
                 AttachUserPolicyInput | AttachRolePolicyInput | AttachGroupPolicyInput { policy_arn: arn }
             )
         }
-        "detach" => ask_by_kind!(
+        "detach" => call_by_kind!(
             visit,
             DetachUserPolicyInput | DetachRolePolicyInput | DetachGroupPolicyInput { policy_arn: policy }
         ),
         "put" | "add" => {
-            match ask_by_kind!(
+            match call_by_kind!(
                 visit,
                 GetUserPolicyInput | GetRolePolicyInput | GetGroupPolicyInput { policy_name: policy }
             ) {
@@ -152,32 +152,32 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 Err(error) if visit.action() == "add" && error.code == ErrorCode::NoSuchEntity => {}
                 Err(error) => return Err(error),
             }
-            ask_by_kind!(
+            call_by_kind!(
                 visit,
                 PutUserPolicyInput
                     | PutRolePolicyInput
                     | PutGroupPolicyInput { policy_name: policy, policy_document: document }
             )
         }
-        "drop" => ask_by_kind!(
+        "drop" => call_by_kind!(
             visit,
             DeleteUserPolicyInput | DeleteRolePolicyInput | DeleteGroupPolicyInput { policy_name: policy }
         ),
         "trust" => {
-            let stored = ask!(visit, iam::GetRoleInput { role_name: name })?;
+            let stored = call!(visit, iam::GetRoleInput { role_name: name })?;
             visit.ensure_based_on(&stored["Role"]["AssumeRolePolicyDocument"])?;
-            ask!(visit, iam::UpdateAssumeRolePolicyInput { role_name: name, policy_document: document })
+            call!(visit, iam::UpdateAssumeRolePolicyInput { role_name: name, policy_document: document })
         }
         "version" => managed_policy::save(visit, document).await,
-        "join" => ask!(
+        "join" => call!(
             visit,
             iam::AddUserToGroupInput { user_name: form.get("user").trim(), group_name: form.get("group").trim() }
         ),
         "leave" => {
-            ask!(visit, iam::RemoveUserFromGroupInput { user_name: form.get("user"), group_name: form.get("group") })
+            call!(visit, iam::RemoveUserFromGroupInput { user_name: form.get("user"), group_name: form.get("group") })
         }
-        "revoke" if visit.query.get("kind") == "role" => ask!(visit, RevokeRoleSessionsInput { role_name: name }),
-        "revoke" => ask!(visit, RevokeUserSessionsInput { user_name: name }),
+        "revoke" if visit.query.get("kind") == "role" => call!(visit, RevokeRoleSessionsInput { role_name: name }),
+        "revoke" => call!(visit, RevokeUserSessionsInput { user_name: name }),
         "delete" => return delete(visit).await,
         _ => return submit_credentials(visit).await,
     }?;
@@ -191,7 +191,7 @@ async fn policy_arn(visit: &Visit<'_>, given: &str) -> String {
     let is_missing = |error: ApiError| error.code == ErrorCode::NoSuchEntity;
     match given.starts_with("arn:") {
         true => given.to_owned(),
-        false if ask!(visit, iam::GetPolicyInput { policy_arn: own.as_str() }).is_err_and(is_missing) => built_in,
+        false if call!(visit, iam::GetPolicyInput { policy_arn: own.as_str() }).is_err_and(is_missing) => built_in,
         false => own,
     }
 }
@@ -202,7 +202,7 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     match visit.query.get("kind") {
         "policy" => managed_policy::delete(visit).await,
-        _ => ask_by_kind!(visit, DeleteUserInput | DeleteRoleInput | DeleteGroupInput {}),
+        _ => call_by_kind!(visit, DeleteUserInput | DeleteRoleInput | DeleteGroupInput {}),
     }?;
     Ok(redirect_to(&format!("/people{}", visit.query.with("name", "")), "deleted"))
 }
@@ -214,16 +214,16 @@ async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "new-key" => {
             return show_new_key(
                 visit,
-                &ask!(visit, iam::CreateAccessKeyInput { user_name: name })?,
+                &call!(visit, iam::CreateAccessKeyInput { user_name: name })?,
                 None,
                 &person_url("user", name),
             );
         }
         "Active" | "Inactive" => {
-            ask!(visit, iam::UpdateAccessKeyInput { user_name: name, access_key_id: key, status: visit.action() })
+            call!(visit, iam::UpdateAccessKeyInput { user_name: name, access_key_id: key, status: visit.action() })
         }
-        "delete-key" => ask!(visit, iam::DeleteAccessKeyInput { user_name: name, access_key_id: key }),
-        "first-password" => ask!(
+        "delete-key" => call!(visit, iam::DeleteAccessKeyInput { user_name: name, access_key_id: key }),
+        "first-password" => call!(
             visit,
             CreateLoginProfileInput {
                 user_name: name,
@@ -231,7 +231,7 @@ async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 password_reset_required: must_change
             }
         ),
-        "password" => ask!(
+        "password" => call!(
             visit,
             UpdateLoginProfileInput {
                 user_name: name,
@@ -239,14 +239,14 @@ async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 password_reset_required: must_change
             }
         ),
-        "no-password" => ask!(visit, DeleteLoginProfileInput { user_name: name }),
+        "no-password" => call!(visit, DeleteLoginProfileInput { user_name: name }),
         "new-mfa" => {
             let created = create_mfa_device(visit).await?;
             let seed =
                 (created["Base32StringSeed"].text(), STANDARD.encode(created["QRCodePNG"].bytes().unwrap_or_default()));
             return visit.show(&MfaPage { visit, serial: created["SerialNumber"].text(), seed: Some(seed) });
         }
-        "enable-mfa" => ask!(
+        "enable-mfa" => call!(
             visit,
             EnableMFADeviceInput {
                 user_name: name,
@@ -256,8 +256,8 @@ async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
             }
         ),
         "remove-mfa" => {
-            ask!(visit, DeactivateMFADeviceInput { user_name: name, serial_number: serial })?;
-            let deleted = ask!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
+            call!(visit, DeactivateMFADeviceInput { user_name: name, serial_number: serial })?;
+            let deleted = call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial });
             deleted.map_err(|error| partial_failure("The device was deactivated, but not deleted", &error))
         }
         _ => Err(unknown_action()),
@@ -268,12 +268,12 @@ async fn submit_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
 /// Creates a virtual MFA device. Device names must be unique in the account, so the user name is used as a prefix.
 async fn create_mfa_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let name = format!("{}-{}", visit.name(), visit.form.get("device").trim());
-    let create = async || ask!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
+    let create = async || call!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
     match create().await {
         // Replace a device that was never activated. Deleting an active one fails.
         Err(error) if error.code == ErrorCode::EntityAlreadyExists => {
             let serial = format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
-            ask!(visit, DeleteVirtualMFADeviceInput { serial_number: serial }).map_err(|_| error)?;
+            call!(visit, DeleteVirtualMFADeviceInput { serial_number: serial }).map_err(|_| error)?;
             create().await
         }
         made => made,

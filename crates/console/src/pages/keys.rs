@@ -11,7 +11,7 @@ use askama::Template;
 use axum::response::Response;
 use types::{AliasName, ApiError, ErrorCode};
 
-use crate::request::{Visit, ask, ask_for_part, form_error, partial_failure, redirect_to, unknown_action};
+use crate::request::{Visit, call, call_optional, form_error, partial_failure, redirect_to, unknown_action};
 use crate::response_tree::Doc;
 
 const PAGE_SIZE: i64 = 25;
@@ -38,15 +38,15 @@ struct DetailsPage<'a> {
 }
 
 async fn aliases_of(visit: &Visit<'_>, id: &str) -> Result<String, ApiError> {
-    let found = ask_for_part!(visit, ListAliasesInput { key_id: id })?;
+    let found = call_optional!(visit, ListAliasesInput { key_id: id })?;
     Ok(found["Aliases"].list().iter().map(|alias| alias["AliasName"].text()).collect::<Vec<_>>().join(", "))
 }
 
 pub(super) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (listed, mut keys) =
-        (ask!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?, Vec::new());
+        (call!(visit, ListKeysInput { limit: PAGE_SIZE, marker: visit.query.non_empty("after") })?, Vec::new());
     for id in listed["Keys"].list().iter().map(|key| key["KeyId"].to_string()) {
-        let described = ask_for_part!(visit, DescribeKeyInput { key_id: id.as_str() })?["KeyMetadata"].clone();
+        let described = call_optional!(visit, DescribeKeyInput { key_id: id.as_str() })?["KeyMetadata"].clone();
         let aliases = aliases_of(visit, &id).await?;
         keys.push((id, described, aliases));
     }
@@ -54,16 +54,16 @@ pub(super) async fn show_all(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let key = ask!(visit, DescribeKeyInput { key_id: visit.name() })?["KeyMetadata"].clone();
+    let key = call!(visit, DescribeKeyInput { key_id: visit.name() })?["KeyMetadata"].clone();
     let id = key["KeyId"].to_string();
     let page = DetailsPage {
         visit,
         key,
         aliases: aliases_of(visit, &id).await?,
-        rotation: ask_for_part!(visit, GetKeyRotationStatusInput { key_id: id.as_str() })?,
-        policy: ask_for_part!(visit, GetKeyPolicyInput { key_id: id.as_str() })?,
-        grants: ask_for_part!(visit, ListGrantsInput { key_id: id.as_str(), limit: 100 })?,
-        secrets: ask_for_part!(visit, SearchSecretsInput { kms_key_id: id.as_str(), max_results: 1 })?,
+        rotation: call_optional!(visit, GetKeyRotationStatusInput { key_id: id.as_str() })?,
+        policy: call_optional!(visit, GetKeyPolicyInput { key_id: id.as_str() })?,
+        grants: call_optional!(visit, ListGrantsInput { key_id: id.as_str(), limit: 100 })?,
+        secrets: call_optional!(visit, SearchSecretsInput { kms_key_id: id.as_str(), max_results: 1 })?,
     };
     visit.show(&page)
 }
@@ -81,13 +81,13 @@ pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
 
 /// Creates a key with an unused alias and returns the key ID.
 pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
-    match ask!(visit, DescribeKeyInput { key_id: alias }) {
+    match call!(visit, DescribeKeyInput { key_id: alias }) {
         Err(error) if error.code == ErrorCode::NotFound => {}
         Err(error) => return Err(error),
         Ok(_) => return Err(form_error("A key with this alias already exists.")),
     }
-    let id = ask!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
-    let named = ask!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
+    let id = call!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
+    let named = call!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
     named.map_err(|error| partial_failure(&format!("Key {id} was created, but creating its alias failed"), &error))?;
     Ok(id)
 }
@@ -100,20 +100,20 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             let id = create(visit, &alias, form.non_empty("description")).await?;
             return Ok(redirect_to(&format!("/{}/key?name={id}", visit.region), "made"));
         }
-        "enable" => ask!(visit, EnableKeyInput { key_id: id }),
-        "disable" => ask!(visit, DisableKeyInput { key_id: id }),
-        "rotate-yearly" => ask!(visit, EnableKeyRotationInput { key_id: id }),
-        "rotate-never" => ask!(visit, DisableKeyRotationInput { key_id: id }),
-        "rotate" => ask!(visit, RotateKeyOnDemandInput { key_id: id }),
+        "enable" => call!(visit, EnableKeyInput { key_id: id }),
+        "disable" => call!(visit, DisableKeyInput { key_id: id }),
+        "rotate-yearly" => call!(visit, EnableKeyRotationInput { key_id: id }),
+        "rotate-never" => call!(visit, DisableKeyRotationInput { key_id: id }),
+        "rotate" => call!(visit, RotateKeyOnDemandInput { key_id: id }),
         "policy" => {
-            visit.ensure_based_on(&ask!(visit, GetKeyPolicyInput { key_id: id })?["Policy"])?;
-            ask!(visit, PutKeyPolicyInput { key_id: id, policy: form.lines("policy").as_str() })
+            visit.ensure_based_on(&call!(visit, GetKeyPolicyInput { key_id: id })?["Policy"])?;
+            call!(visit, PutKeyPolicyInput { key_id: id, policy: form.lines("policy").as_str() })
         }
-        "keep" => ask!(visit, CancelKeyDeletionInput { key_id: id }),
+        "keep" => call!(visit, CancelKeyDeletionInput { key_id: id }),
         "delete" if form.get("confirm").trim() != "delete" => {
             Err(form_error("Type “delete” to confirm. Nothing was deleted."))
         }
-        "delete" => ask!(
+        "delete" => call!(
             visit,
             ScheduleKeyDeletionInput {
                 key_id: id,

@@ -9,7 +9,7 @@ use askama::Template;
 use axum::response::Response;
 use types::{ApiError, ErrorCode, limits};
 
-use crate::request::{Visit, ask, form_error, inline_error};
+use crate::request::{Visit, call, form_error, inline_error};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -21,16 +21,16 @@ struct Page<'a> {
 }
 
 async fn policy(visit: &Visit<'_>) -> Result<Doc, ApiError> {
-    Ok(ask!(visit, GetPolicyInput { policy_arn: visit.name() })?["Policy"].clone())
+    Ok(call!(visit, GetPolicyInput { policy_arn: visit.name() })?["Policy"].clone())
 }
 
 async fn default_version(visit: &Visit<'_>, policy: &Doc) -> Result<Doc, ApiError> {
-    ask!(visit, GetPolicyVersionInput { policy_arn: visit.name(), version_id: policy["DefaultVersionId"].text() })
+    call!(visit, GetPolicyVersionInput { policy_arn: visit.name(), version_id: policy["DefaultVersionId"].text() })
 }
 
 /// Returns the IDs of the non-default versions, oldest first.
 async fn old_versions(visit: &Visit<'_>) -> Result<Vec<String>, ApiError> {
-    let listed = ask!(visit, ListPolicyVersionsInput { policy_arn: visit.name() })?;
+    let listed = call!(visit, ListPolicyVersionsInput { policy_arn: visit.name() })?;
     let old = listed["Versions"].list().iter().filter(|version| !version["IsDefaultVersion"].is_there());
     let mut ids: Vec<String> = old.map(|version| version["VersionId"].to_string()).collect();
     ids.sort_by_key(|id| id.trim_start_matches('v').parse::<u64>().ok());
@@ -46,7 +46,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiError> {
     visit.ensure_based_on(&default_version(visit, &policy(visit).await?).await?["PolicyVersion"]["Document"])?;
     let create = async || {
-        ask!(
+        call!(
             visit,
             CreatePolicyVersionInput { policy_arn: visit.name(), policy_document: document, set_as_default: true }
         )
@@ -55,7 +55,7 @@ pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiEr
         Err(error) if error.code == ErrorCode::LimitExceeded && error.message.contains("versions") => {
             let old = old_versions(visit).await?;
             let oldest = old.first().filter(|_| old.len() + 1 >= limits::POLICY_VERSIONS).ok_or(error)?;
-            ask!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: oldest.as_str() })?;
+            call!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: oldest.as_str() })?;
             create().await
         }
         made => made,
@@ -69,7 +69,7 @@ pub(super) async fn delete(visit: &Visit<'_>) -> Result<Doc, ApiError> {
         return Err(form_error("The policy is still attached. Nothing was deleted."));
     }
     for id in old_versions(visit).await? {
-        ask!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: id })?;
+        call!(visit, DeletePolicyVersionInput { policy_arn: visit.name(), version_id: id })?;
     }
-    ask!(visit, DeletePolicyInput { policy_arn: visit.name() })
+    call!(visit, DeletePolicyInput { policy_arn: visit.name() })
 }

@@ -10,7 +10,7 @@ use types::ApiError;
 
 use super::secret::Head;
 use crate::layout::render_page;
-use crate::request::{Visit, ask, ask_for_part, form_error, input, new_token, unknown_action};
+use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const STEPS: [&str; 4] = ["createSecret", "setSecret", "testSecret", "finishSecret"];
@@ -89,8 +89,8 @@ impl Page<'_> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let (head, rotators) = (Head::load(visit, "rotation").await?, ask_for_part!(visit, ListRotatorsInput {})?);
-    let history = ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+    let (head, rotators) = (Head::load(visit, "rotation").await?, call_optional!(visit, ListRotatorsInput {})?);
+    let history = call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     visit.show(&Page { visit, head, history, rotators, token: new_token() })
 }
 
@@ -99,11 +99,11 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.action() {
         "configure" => return configure(visit, name, token.to_owned()).await.map(|_| visit.redirect_back("saved")),
         "cancel" => {
-            return ask!(visit, CancelRotateSecretInput { secret_id: name }).map(|_| visit.redirect_back("saved"));
+            return call!(visit, CancelRotateSecretInput { secret_id: name }).map(|_| visit.redirect_back("saved"));
         }
         "try" => {
             let rotator = visit.form.get("rotator").rsplit(':').next().unwrap_or_default();
-            let tried = ask!(visit, TestRotatorInput { name: rotator, secret_id: name })?;
+            let tried = call!(visit, TestRotatorInput { name: rotator, secret_id: name })?;
             if tried["Failure"].is_there() {
                 return Err(form_error(format!("The connection test failed: {}", tried["Failure"])));
             }
@@ -115,9 +115,9 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
                 ("Back to the secret", &back),
             ));
         }
-        "rotate" => ask!(visit, RotateSecretInput { secret_id: name, client_request_token: token }),
-        "retry" => ask!(visit, RetryRotationInput { secret_id: name }),
-        "go-back" => ask!(visit, RollBackRotationInput { secret_id: name }),
+        "rotate" => call!(visit, RotateSecretInput { secret_id: name, client_request_token: token }),
+        "retry" => call!(visit, RetryRotationInput { secret_id: name }),
+        "go-back" => call!(visit, RollBackRotationInput { secret_id: name }),
         _ => Err(unknown_action()),
     }?;
     Ok(visit.redirect_back("started"))
@@ -126,7 +126,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 /// Configures rotation from the fields of the `rotation` template macro.
 pub(super) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> Result<Doc, ApiError> {
     let form = &visit.form;
-    ask!(
+    call!(
         visit,
         RotateSecretInput {
             secret_id: name,
@@ -150,7 +150,7 @@ struct ScheduleCheck {
 
 pub(super) async fn check_schedule(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let query = &visit.query;
-    let preview = ask_for_part!(
+    let preview = call_optional!(
         visit,
         PreviewScheduleInput { schedule_expression: query.get("schedule").trim(), duration: query.non_empty("window") }
     )?;
@@ -165,5 +165,5 @@ struct Rotators<'a> {
 }
 
 pub(super) async fn show_rotators(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    visit.show(&Rotators { visit, rotators: ask!(visit, ListRotatorsInput {})? })
+    visit.show(&Rotators { visit, rotators: call!(visit, ListRotatorsInput {})? })
 }

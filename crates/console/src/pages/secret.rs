@@ -12,7 +12,7 @@ use service::UseCases;
 use types::ApiError;
 
 use super::{rotation, secret_access, secret_value};
-use crate::request::{Visit, ask, ask_for_part, form_error, input, new_token, unknown_action};
+use crate::request::{Visit, call, call_optional, form_error, input, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const TABS: [(&str, &str); 5] = [
@@ -47,13 +47,13 @@ pub(super) struct Head {
 
 impl Head {
     pub(super) async fn load(visit: &Visit<'_>, tab: &'static str) -> Result<Self, ApiError> {
-        let secret = ask!(visit, DescribeSecretInput { secret_id: visit.name() })?["Secret"].clone();
+        let secret = call!(visit, DescribeSecretInput { secret_id: visit.name() })?["Secret"].clone();
         let actions = ACTIONS.map(|action| format!("secretsmanager:{action}")).to_vec();
-        let denials =
-            ask_for_part!(visit, ExplainOwnAccessInput { secret_id: visit.name(), action_names: actions })?["Denials"]
-                .clone();
+        let denials = call_optional!(visit, ExplainOwnAccessInput { secret_id: visit.name(), action_names: actions })?
+            ["Denials"]
+            .clone();
         let history = match secret["RotationEnabled"].is_there() {
-            true => ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
+            true => call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?,
             false => Doc::Absent,
         };
         let is_failing = history["Rotations"].list().first().is_some_and(rotation::has_failed);
@@ -106,7 +106,7 @@ impl SettingsPage<'_> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         "versions" => {
-            let history = ask_for_part!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+            let history = call_optional!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
             visit.show(&Versions { visit, head: Head::load(visit, "versions").await?, history })
         }
         "rotation" => rotation::show(visit).await,
@@ -119,7 +119,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     match visit.query.get("tab") {
         _ if visit.action() == "restore" => {
-            ask!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.redirect_back("restored"))
+            call!(visit, RestoreSecretInput { secret_id: visit.name() }).map(|_| visit.redirect_back("restored"))
         }
         "rotation" => rotation::submit(visit).await,
         "access" => secret_access::submit(visit).await,
@@ -131,7 +131,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
 async fn submit_settings(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.name());
     match visit.action() {
-        "describe" => ask!(
+        "describe" => call!(
             visit,
             UpdateSecretInput {
                 secret_id: name,
@@ -141,21 +141,21 @@ async fn submit_settings(visit: &Visit<'_>) -> Result<Response, ApiError> {
         ),
         "tag" => {
             let tag = input!(TagInput { key: form.get("key").trim(), value: form.get("value").trim() });
-            ask!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
+            call!(visit, TagResourceInput { secret_id: name, tags: vec![tag] })
         }
-        "untag" => ask!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
+        "untag" => call!(visit, UntagResourceInput { secret_id: name, tag_keys: vec![form.get("key").to_owned()] }),
         "replicate" => {
             let region = input!(ReplicaRegionInput { region: form.get("to") });
-            ask!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })
+            call!(visit, ReplicateSecretToRegionsInput { secret_id: name, add_replica_regions: vec![region] })
         }
-        "remove-replica" => ask!(
+        "remove-replica" => call!(
             visit,
             RemoveRegionsFromReplicationInput {
                 secret_id: name,
                 remove_replica_regions: vec![form.get("from").to_owned()]
             }
         ),
-        "promote" => ask!(visit, StopReplicationToReplicaInput { secret_id: name }),
+        "promote" => call!(visit, StopReplicationToReplicaInput { secret_id: name }),
         "delete" => return delete(visit).await,
         _ => Err(unknown_action()),
     }?;
@@ -163,7 +163,7 @@ async fn submit_settings(visit: &Visit<'_>) -> Result<Response, ApiError> {
 }
 
 async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let found = ask!(visit, DescribeSecretInput { secret_id: visit.name() })?;
+    let found = call!(visit, DescribeSecretInput { secret_id: visit.name() })?;
     if visit.form.get("confirm").trim() != found["Secret"]["Name"].text() {
         return Err(form_error("Type the name of the secret to confirm. Nothing was deleted."));
     }
@@ -173,6 +173,6 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
         .trim()
         .parse::<i64>()
         .map_err(|_| form_error("The waiting period must be 7 to 30 days."))?;
-    ask!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
+    call!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
     Ok(visit.redirect_back("scheduled"))
 }

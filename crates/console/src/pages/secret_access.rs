@@ -11,7 +11,7 @@ use axum::response::Response;
 use types::ApiError;
 
 use super::secret::Head;
-use crate::request::{Visit, ask, ask_for_part, unknown_action};
+use crate::request::{Visit, call, call_optional, unknown_action};
 use crate::response_tree::Doc;
 
 const ACTIONS: [&str; 6] =
@@ -43,7 +43,7 @@ impl Page<'_> {
 
 async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Result<Doc, ApiError> {
     let action = format!("secretsmanager:{action}");
-    ask_for_part!(
+    call_optional!(
         visit,
         ListAllowedPrincipalsInput { secret_id: visit.name(), action_name: action, resource_policy: draft }
     )
@@ -52,7 +52,7 @@ async fn allowed(visit: &Visit<'_>, action: &str, draft: Option<String>) -> Resu
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let action = ACTIONS.into_iter().find(|action| *action == visit.query.get("action")).unwrap_or(ACTIONS[0]);
     let (head, allowed) = (Head::load(visit, "access").await?, allowed(visit, action, None).await?);
-    let stored = ask_for_part!(visit, GetResourcePolicyInput { secret_id: visit.name() })?;
+    let stored = call_optional!(visit, GetResourcePolicyInput { secret_id: visit.name() })?;
     let trial = if visit.action() == "check" { Some(validate_draft(visit, action, &allowed).await?) } else { None };
     visit.show(&Page { visit, head, action, allowed, stored, trial })
 }
@@ -61,7 +61,7 @@ async fn validate_draft(visit: &Visit<'_>, action: &str, now: &Doc) -> Result<Va
     let draft = visit.form.lines("policy").trim_end().to_owned();
     let lint = match draft.is_empty() {
         true => Doc::Absent,
-        false => ask_for_part!(
+        false => call_optional!(
             visit,
             ValidateResourcePolicyInput { secret_id: visit.name(), resource_policy: draft.as_str() }
         )?,
@@ -91,10 +91,10 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "save" => {}
         _ => return Err(unknown_action()),
     }
-    visit.ensure_based_on(&ask!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"])?;
+    visit.ensure_based_on(&call!(visit, GetResourcePolicyInput { secret_id: visit.name() })?["ResourcePolicy"])?;
     match visit.form.lines("policy").trim_end() {
-        "" => ask!(visit, DeleteResourcePolicyInput { secret_id: visit.name() }),
-        policy => ask!(
+        "" => call!(visit, DeleteResourcePolicyInput { secret_id: visit.name() }),
+        policy => call!(
             visit,
             PutResourcePolicyInput { secret_id: visit.name(), resource_policy: policy, block_public_policy: true }
         ),

@@ -15,7 +15,7 @@ use super::secret::Head;
 use crate::form::Fields;
 use crate::key_value_editor;
 use crate::layout::render_page;
-use crate::request::{Visit, ask, form_error, new_token, unknown_action};
+use crate::request::{Visit, call, form_error, new_token, unknown_action};
 use crate::response_tree::Doc;
 
 const CURRENT: &str = "AWSCURRENT";
@@ -30,7 +30,7 @@ struct Value {
 impl Value {
     /// Fetches the value of `version`, or of the current version.
     async fn of(visit: &Visit<'_>, version: Option<String>) -> Result<Self, ApiError> {
-        let got = ask!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: version })?;
+        let got = call!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: version })?;
         let bytes = got["SecretBinary"].bytes();
         let text = bytes.map_or_else(|| got["SecretString"].to_string(), hex::encode).into();
         Ok(Self { version: got["VersionId"].to_string(), text, is_binary: bytes.is_some() })
@@ -118,7 +118,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
             Ok(text.to_string().into_response())
         }
         "download" => {
-            let got = ask!(
+            let got = call!(
                 visit,
                 GetSecretValueInput { secret_id: visit.name(), version_id: visit.form.non_empty("version") }
             )?;
@@ -210,7 +210,7 @@ async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let is_second_click = now.version == form.get("token");
     if visit.action() == "save" && (now.version == form.get("base") || is_second_click) {
         let value = Plaintext::copy_from(text.as_bytes());
-        let saved = ask!(
+        let saved = call!(
             visit,
             PutSecretValueInput {
                 secret_id: visit.name(),
@@ -235,13 +235,13 @@ async fn save(visit: &Visit<'_>) -> Result<Response, ApiError> {
         return visit
             .show(&Editor { rows: key_value_editor::from_json(&text).filter(|_| form.has("in_rows")), ..editor });
     }
-    let history = ask!(visit, DescribeSecretHistoryInput { secret_id: visit.name() }).unwrap_or_default();
+    let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() }).unwrap_or_default();
     let theirs = current(&history).cloned().unwrap_or_default();
     Ok(render_page(StatusCode::CONFLICT, &Editor { conflict: Some((&now.text, &theirs)), ..editor }))
 }
 
 async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let history = ask!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
+    let history = call!(visit, DescribeSecretHistoryInput { secret_id: visit.name() })?;
     let number = |field: &str| {
         let version =
             history["Versions"].list().iter().find(|version| version["VersionId"].text() == visit.form.get(field));
@@ -265,7 +265,7 @@ async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
              label, select the checkbox above the versions.",
         ));
     }
-    ask!(
+    call!(
         visit,
         UpdateSecretVersionStageInput {
             secret_id: visit.name(),

@@ -7,7 +7,7 @@ use axum::response::Response;
 use types::ApiError;
 use types::shell::quoted;
 
-use crate::request::{Visit, ask, form_error, input, unknown_action};
+use crate::request::{Visit, call, form_error, input, unknown_action};
 use crate::response_tree::Doc;
 
 /// Maximum number of secrets in a bulk action, equal to one page.
@@ -43,7 +43,7 @@ impl Page<'_> {
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let query = &visit.query;
-    let found = ask!(
+    let found = call!(
         visit,
         SearchSecretsInput {
             words: query.non_empty("q"),
@@ -61,7 +61,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if let Some(name) = visit.form.non_empty("restore") {
-        return ask!(visit, RestoreSecretInput { secret_id: name }).map(|_| visit.redirect_back("restored"));
+        return call!(visit, RestoreSecretInput { secret_id: name }).map(|_| visit.redirect_back("restored"));
     }
     let chosen: Vec<&str> = visit.form.all("chosen").collect();
     if !(1..=MAX_SELECTED).contains(&chosen.len()) {
@@ -74,9 +74,9 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         let result = match visit.action() {
             "tag" => {
                 let tag = input!(TagInput { key: visit.form.get("key").trim(), value: visit.form.get("value").trim() });
-                ask!(visit, TagResourceInput { secret_id: *name, tags: vec![tag] })
+                call!(visit, TagResourceInput { secret_id: *name, tags: vec![tag] })
             }
-            "delete" => ask!(visit, DeleteSecretInput { secret_id: *name }),
+            "delete" => call!(visit, DeleteSecretInput { secret_id: *name }),
             _ => return Err(unknown_action()),
         };
         result.map_err(|error| {

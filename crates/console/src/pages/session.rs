@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use service::SignIn;
 use types::{ApiError, Plaintext, Principal};
 
-use crate::request::{Visit, ask, caller, form_error, unknown_action, with_cookie};
+use crate::request::{Visit, call, caller, form_error, unknown_action, with_cookie};
 use crate::response_tree::Doc;
 
 #[derive(Template)]
@@ -19,7 +19,7 @@ struct Page<'a> {
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
-    let identity = ask!(visit, GetCallerIdentityInput {})?;
+    let identity = call!(visit, GetCallerIdentityInput {})?;
     visit.show(&Page { visit, identity, is_user: matches!(visit.visitor.principal, Principal::User(_)) })
 }
 
@@ -29,7 +29,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "role" => switch_role(visit).await,
         "password" if form.get("new") != form.get("again") => Err(form_error("The new passwords do not match.")),
         "password" => {
-            ask!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
+            call!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
             // Sessions created with the old password are now invalid, so this redirect leads to the sign-in page.
             Ok(visit.redirect_back("saved"))
         }
@@ -46,7 +46,7 @@ async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
         // A role session name needs at least two characters.
         _ => format!("{:_<2}", visit.who()),
     };
-    let assumed = ask!(visit, AssumeRoleInput { role_arn: arn, role_session_name: session })?;
+    let assumed = call!(visit, AssumeRoleInput { role_arn: arn, role_session_name: session })?;
     let part = |name: &str| Plaintext::copy_from(assumed["Credentials"][name].text().as_bytes());
     let id = assumed["Credentials"]["AccessKeyId"].to_string();
     let way = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };

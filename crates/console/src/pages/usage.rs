@@ -8,7 +8,7 @@ use service::UseCases;
 use types::shell::quoted;
 use types::{ApiError, Month, csv, limits};
 
-use crate::request::{Visit, ask};
+use crate::request::{Visit, call};
 use crate::response_tree::Doc;
 
 /// The fields of a report line and their CSV headers.
@@ -38,7 +38,7 @@ impl Page<'_> {
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let query = &visit.query;
     let by = query.non_empty("tag").map(|key| format!("tag:{key}")).or_else(|| query.non_empty("by"));
-    let report = ask!(visit, GetUsageReportInput { month: query.non_empty("month"), group_by: by })?;
+    let report = call!(visit, GetUsageReportInput { month: query.non_empty("month"), group_by: by })?;
     if query.has("csv") {
         return Ok((
             [(CONTENT_TYPE, "text/csv; charset=utf-8"), (CONTENT_DISPOSITION, "attachment; filename=usage.csv")],

@@ -1,7 +1,7 @@
 //! Tenant account management. These `conclave:*` actions are available only to the cluster's initial account.
 
 use api::accounts::{CloseAccountInput, CreateAccountInput, ListAccountsInput, ReopenAccountInput};
-use api::{Entries, Value, answers};
+use api::{Entries, Value, responses};
 use state::{Account, AccountChange, AccountState, Applied, ChangeAccount, Command};
 use types::{AccessKeyId, AccountId, ApiError, Namespace, Plaintext, Timestamp, limits};
 
@@ -178,7 +178,7 @@ impl Write for ReopenAccount {
 /// The wire representation of an account.
 struct AccountFields<'a>(&'a AccountDescription);
 
-answers! {
+responses! {
     AccountFields<'_>: |account| {
         "AccountId": account.0.id,
         "Name": account.0.name,

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use api::answers;
 use api::cluster::{DropAuthorityInput, ListCertificatesInput, SetAuthorityInput, SetClientAuthorityInput};
+use api::responses;
 use consensus::{OpenedAuthority, trusted_authorities};
 use key_service::SealedKind;
 use net::pki::{self, CertificateAuthority, PrivateKeyPem};
@@ -71,7 +71,7 @@ pub struct EndingClient {
     pub ends: Timestamp,
 }
 
-answers! {
+responses! {
     ListCertificatesOutput: |all| {
         "Certificates": all.certificates,
         "Authorities": all.authorities,

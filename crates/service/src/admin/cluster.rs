@@ -2,7 +2,7 @@
 //! `conclave:*` action that needs its own permission.
 
 use api::cluster::{AddNodeInput, CheckpointInput, DigestInput, RemoveNodeInput, StatusInput, TransferLeaderInput};
-use api::{ToValue, Value, answers};
+use api::{ToValue, Value, responses};
 use consensus::{EvictionReason, LocalStatus, Member, MembershipError, PeerError, PeerStatus, Role, TransferError};
 use futures_util::future::join_all;
 use types::{ApiError, ClusterId, ErrorCode, Namespace, NodeId, Principal};
@@ -110,7 +110,7 @@ pub struct TransferLeaderOutput {
     pub leader: NodeId,
 }
 
-answers! {
+responses! {
     ClusterStatus: |status| {
         "ClusterId": status.cluster,
         "Nodes": status.nodes,

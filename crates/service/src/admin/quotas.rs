@@ -1,7 +1,7 @@
 //! Cluster quota operations. Like all administration, they are `conclave:*` actions.
 
-use api::answers;
 use api::cluster::{ListQuotasInput, SetQuotaInput};
+use api::responses;
 use state::{Applied, Command, Quota};
 use types::{ApiError, Namespace};
 
@@ -41,7 +41,7 @@ pub struct SetQuotaOutput {
     pub quota: QuotaValue,
 }
 
-answers! {
+responses! {
     ListQuotasOutput: |all| {
         "Quotas": all.quotas,
     }

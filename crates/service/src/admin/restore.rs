@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use api::answers;
 use api::cluster::{DescribeHoldInput, ResumeInput, TryRotationsInput};
+use api::responses;
 use consensus::{Proposal, Replica};
 use futures_util::future::join_all;
 use state::{Applied, Command, Refusal, Resume, RotateSecret, Secret, SecretUid, State};
@@ -81,7 +81,7 @@ pub struct FailedTrial {
     pub why: String,
 }
 
-answers! {
+responses! {
     HoldOutput: |hold| {
         "Held": hold.held,
         "Epoch": hold.epoch,

@@ -13,7 +13,7 @@ use api::cluster::{
     AddProviderInput, ChangeKeyringInput, CredentialInput, NewSharesInput, ProviderInput, SealInput, SealStatusInput,
     UnsealInput, VerifyProvidersInput,
 };
-use api::{Entries, Value, answers};
+use api::{Entries, Value, responses};
 use consensus::{Proposal, ProposeError, Receipt, Replica};
 use key_service::{ProviderKind, ProviderName};
 use policy::Scope;
@@ -206,7 +206,7 @@ struct NodeSealed<'a>(&'a (NodeId, Result<(), String>));
 
 // A node that responds here is unsealed and has no pending shares. The other fields of `SealStatusResponse` apply only
 // to a sealed node, which has its own frontend.
-answers! {
+responses! {
     SealStatusOutput: |told| {
         "Node": told.node,
         "Providers": told.status.providers,

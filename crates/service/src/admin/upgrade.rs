@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::cluster::{FinalizeUpgradeInput, HoldUpgradeInput, RevertUpgradeInput, UpgradeStatusInput};
-use api::{ToValue, Value, answers};
+use api::{ToValue, Value, responses};
 use consensus::{UpgradeError, UpgradeStatus};
 use state::Level;
 use types::{ApiError, ErrorCode, Namespace, NodeId, Principal};
@@ -64,7 +64,7 @@ impl From<UpgradeStatus> for UpgradeOutput {
     }
 }
 
-answers! {
+responses! {
     UpgradeOutput: |upgrade| {
         "Level": upgrade.level,
         "Held": upgrade.held,

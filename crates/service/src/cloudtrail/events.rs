@@ -1,6 +1,6 @@
 //! Audit events as CloudTrail responses present them.
 
-use api::{Entries, Value, answers};
+use api::{Entries, Value, responses};
 use audit::{LocatedRecord, Page, RecordPosition, Resource, cloudtrail};
 use types::{Timestamp, limits};
 
@@ -39,7 +39,7 @@ const fn in_seconds(moment: Timestamp) -> Timestamp {
 /// A resource that an event refers to.
 struct EventResource<'a>(&'a Resource);
 
-answers! {
+responses! {
     Events: |page| {
         "Events": page.events,
         "NextToken": page.next_token,

@@ -1,7 +1,7 @@
 //! The single built-in CloudTrail trail, for tools that audit AWS accounts. It covers all events and is always on.
 
-use api::answers;
 use api::audit::{DescribeTrailsInput, GetEventSelectorsInput, GetTrailInput, GetTrailStatusInput, ListTrailsInput};
+use api::responses;
 use types::{ApiError, ErrorCode, Timestamp};
 
 use crate::cloudwatch::LOG_GROUP;
@@ -105,7 +105,7 @@ pub(crate) struct EventSelectors {
 /// The event selector that matches all events.
 struct AllEventsSelector;
 
-answers! {
+responses! {
     ListedTrails: |listed| {
         "Trails": listed.trails,
     }

@@ -1,7 +1,7 @@
 //! Audit trail verification and signed anchors, for auditors.
 
 use api::cluster::{ListTrailAnchorsInput, VerifyTrailInput};
-use api::{ToValue, Value, answers};
+use api::{ToValue, Value, responses};
 use consensus::Replica;
 use futures_util::future::join_all;
 use types::{ApiError, ErrorCode, NodeId, Principal, TrailChain};
@@ -36,7 +36,7 @@ pub struct TrailAnchorsOutput {
     pub lines: Vec<String>,
 }
 
-answers! {
+responses! {
     VerifyTrailOutput: |verified| {
         "Nodes": verified.nodes,
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use ::cloudwatch::{COMPARISONS, MISSING_DATA, OverBudget, RuleCache, STATES, Statistic, api_name_of};
 use api::monitoring::{DescribeAlarmHistoryInput, DescribeAlarmsForMetricInput, DescribeAlarmsInput};
-use api::{Output, ToValue, Writer, answers};
+use api::{Output, ToValue, Writer, responses};
 use state::{Alarm, AlarmEvent, AlarmEventKind, AlarmState, Metric, MetricWatch, Watched};
 use types::{ApiError, Namespace, Steps, Timestamp};
 
@@ -260,7 +260,7 @@ impl Output for AlarmOutput {
     }
 }
 
-answers! {
+responses! {
     Alarms: |page| {
         "CompositeAlarms": page.composite,
         aws "LogAlarms": Vec::<AlarmOutput>::new(),

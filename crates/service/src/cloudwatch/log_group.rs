@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use ::cloudwatch::{OverBudget, Pattern, Text};
-use api::answers;
 use api::logs::{DescribeLogGroupsInput, DescribeLogStreamsInput, FilterLogEventsInput};
+use api::responses;
 use audit::{LocatedRecord, Page, RecordPosition, Search};
 use types::{ApiError, ErrorCode, Namespace, Steps, Timestamp, limits};
 
@@ -284,7 +284,7 @@ struct Event {
     message: String,
 }
 
-answers! {
+responses! {
     Groups: |groups| {
         "logGroups": groups.0,
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ::cloudwatch::{Pattern, Selector, Text, decimal};
-use api::answers;
 use api::logs::{DeleteMetricFilterInput, DescribeMetricFiltersInput, PutMetricFilterInput, TestMetricFilterInput};
+use api::responses;
 use state::{Command, Dimension, FilterTerms, Metric, MetricFilter};
 use types::{ApiError, Decimal, ErrorCode, Namespace};
 
@@ -199,7 +199,7 @@ pub(crate) struct Matches(Vec<Match>);
 
 struct Match(u64, String);
 
-answers! {
+responses! {
     Filters: |page| {
         "metricFilters": page.filters,
         "nextToken": page.next_token,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ::cloudwatch::{Labeled, OverBudget, Statistic, periods, series_of};
 use api::monitoring::{GetMetricDataInput, GetMetricStatisticsInput, ListMetricsInput, MetricDataQueryInput};
-use api::{answers, omit_if_empty};
+use api::{omit_if_empty, responses};
 use state::{Metric, Monitoring, Point, Series, SeriesKind};
 use types::{ApiError, Decimal, Namespace, Steps, Timestamp};
 
@@ -422,7 +422,7 @@ pub(crate) struct Metrics {
 
 struct Listed(Arc<Series>);
 
-answers! {
+responses! {
     Results: |page| {
         "MetricDataResults": page.results,
         "NextToken": page.next_token,

@@ -1,6 +1,6 @@
 //! SNS `Publish`: sends a caller's message to a topic's subscribers.
 
-use api::answers;
+use api::responses;
 use api::topics::{MessageAttributeInput, PublishInput};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -79,7 +79,7 @@ impl Write for Publish {
 
 pub(crate) struct Published(String);
 
-answers! {
+responses! {
     Published: |published| {
         "MessageId": published.0,
     }

@@ -9,7 +9,7 @@ use api::topics::{
     GetSubscriptionAttributesInput, ListSubscriptionsByTopicInput, ListSubscriptionsInput,
     SetSubscriptionAttributesInput, SubscribeInput, UnsubscribeInput,
 };
-use api::{RequestInput, answers};
+use api::{RequestInput, responses};
 use state::{Applied, Command, Subscription, Topic};
 use types::{ApiError, ErrorCode, Namespace, limits};
 
@@ -308,7 +308,7 @@ pub(crate) struct Subscriptions {
 
 struct Listed(Arc<Topic>, Subscription);
 
-answers! {
+responses! {
     Subscribed: |subscribed| {
         "SubscriptionArn": subscribed.0,
     }

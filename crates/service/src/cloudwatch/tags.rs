@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{Output, Writer, answers, logs, monitoring, topics};
+use api::{Output, Writer, logs, monitoring, responses, topics};
 use state::{AlarmChange, Command, TopicTerms};
 use types::{ApiError, ErrorCode, Namespace, Tag, limits};
 
@@ -117,7 +117,7 @@ impl Output for EmptyOutput {
     fn members(&self, _: &mut dyn Writer) {}
 }
 
-answers! {
+responses! {
     Tags: |tags| {
         "Tags": tags.0,
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::answers;
+use api::responses;
 use api::topics::{
     CreateTopicInput, DeleteTopicInput, GetTopicAttributesInput, ListTopicsInput, SetTopicAttributesInput,
 };
@@ -218,7 +218,7 @@ impl Attributes {
     }
 }
 
-answers! {
+responses! {
     NamedTopic: |topic| {
         "TopicArn": topic.0,
     }

@@ -5,8 +5,8 @@
 use std::sync::OnceLock;
 
 use ::cloudwatch::{GroupBy, Line, report};
-use api::answers;
 use api::monitoring::GetUsageReportInput;
+use api::responses;
 use policy::Scope;
 use types::{ApiError, ErrorCode, Month, Namespace, limits};
 
@@ -108,7 +108,7 @@ impl UsageReport {
 
 struct Listed(Line);
 
-answers! {
+responses! {
     UsageReport: |report| {
         "Month": report.month.to_string(),
         "GroupBy": report.by.to_string(),

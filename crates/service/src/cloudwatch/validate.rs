@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ::cloudwatch::{OverBudget, RESERVED_NAMESPACES, Statistic, UNITS};
 use api::monitoring::DimensionInput;
-use api::{Entries, ToValue, Value, answers};
+use api::{Entries, ToValue, Value, responses};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use state::{Dimension, Metric};
@@ -148,7 +148,7 @@ pub(super) fn dimensions_output(metric: &Metric) -> impl ToValue {
 
 struct DimensionOutput<'a>(&'a Dimension);
 
-answers! {
+responses! {
     DimensionOutput<'_>: |dimension| {
         "Name": dimension.0.name,
         "Value": dimension.0.value,

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::answers;
 use api::console::{ExplainOwnAccessInput, ListAllowedPrincipalsInput};
+use api::responses;
 use policy::{Kind, Policy};
 use serde_json::Value;
 use types::{AccountId, ApiError, ErrorCode, Namespace, Principal, SessionName, limits};
@@ -17,7 +17,7 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::resource_id::secret_target;
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
-use crate::secrets::backed_up::no_policy;
+use crate::secrets::backup_targets::no_policy;
 use crate::secrets::key_uses;
 use crate::secrets::targets::CurrentValue;
 use crate::secrets::validate::malformed;
@@ -188,7 +188,7 @@ struct Allowed {
 #[derive(Debug)]
 pub(crate) struct Denials(BTreeMap<String, String>);
 
-answers! {
+responses! {
     Principals: |principals| {
         "Principals": principals.0,
     }

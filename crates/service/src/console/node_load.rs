@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use api::answers;
 use api::console::DescribeNodeLoadInput;
+use api::responses;
 use types::{ApiError, Namespace, NodeId, Principal, Timestamp};
 
 use crate::admin::use_case::Administration;
@@ -100,7 +100,7 @@ pub(crate) struct NodeLoad {
     samples: Vec<LoadSample>,
 }
 
-answers! {
+responses! {
     NodeLoad: |load| {
         "Node": load.node,
         "Samples": load.samples,

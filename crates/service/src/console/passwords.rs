@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use api::answers;
 use api::login_profiles::{
     ChangePasswordInput, CreateLoginProfileInput, DeleteLoginProfileInput, GetLoginProfileInput,
     UpdateLoginProfileInput,
 };
+use api::responses;
 use key_service::password;
 use state::{Applied, Command, LoginProfile, NotePassword, Password, PutLoginProfile, User};
 use tasks::{FairPool, PoolLimits, Source};
@@ -327,7 +327,7 @@ struct Profile {
     must_change: bool,
 }
 
-answers! {
+responses! {
     LoginProfileOutput: |described| {
         "LoginProfile": described.0,
     }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
 use std::sync::Arc;
 
-use api::answers;
 use api::console::SearchSecretsInput;
+use api::responses;
 use state::{NamespaceIndex, RotationResult, Secret, State};
 use tasks::{FairPool, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Namespace, Region, SecretName, Steps, Timestamp};
@@ -287,7 +287,7 @@ impl Row {
     }
 }
 
-answers! {
+responses! {
     SearchResults: |found| {
         "Secrets": found.secrets,
         "TotalCount": found.total,

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::answers;
 use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
+use api::responses;
 use rotation::{Schedule, Window};
 use types::{ApiError, ErrorCode, Namespace, StagingLabel, Timestamp, VersionId, limits};
 
@@ -89,7 +89,7 @@ pub(crate) struct Windows(Vec<WindowFields>);
 
 struct WindowFields(Window);
 
-answers! {
+responses! {
     History: |history| {
         "Versions": history.versions,
         "Rotations": history.rotations,

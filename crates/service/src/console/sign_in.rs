@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use api::console::CreateConsoleLinkInput;
-use api::{Value, answers};
+use api::{Value, responses};
 use consensus::Published;
 use state::{Applied, Command, EndSession, Parent, Refusal, State};
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode, Namespace, Plaintext, Principal, Timestamp, UserName};
@@ -527,7 +527,7 @@ struct SignedIn(SessionId);
 
 struct SessionId(AccessKeyId);
 
-answers! {
+responses! {
     SignedIn: |signed_in| {
         "Credentials": signed_in.0,
     }

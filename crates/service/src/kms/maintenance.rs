@@ -21,8 +21,8 @@ use types::{KeyId, Principal, ProposalId, Timestamp, limits};
 
 use super::rotation::new_material;
 use crate::pipeline::Pipeline;
+use crate::pipeline::encryption::{UnwrapError, Vault, WrappedDataKey};
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::vault::{UnwrapError, Vault, WrappedDataKey};
 use crate::secrets::{DateOrders, missing_wraps};
 
 /// Interval at which an idle leader checks for work, and the maximum backoff after failures.

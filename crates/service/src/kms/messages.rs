@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub use api::keys::*;
-use api::{Entries, Value, answers};
+use api::{Entries, Value, responses};
 use types::{AccountId, Plaintext, Tag, Timestamp};
 
 /// A key's metadata, as returned by CreateKey and DescribeKey.
@@ -284,7 +284,7 @@ impl fmt::Debug for GrantConstraints {
 /// A tag in the KMS wire format.
 struct KeyTag<'a>(&'a Tag);
 
-answers! {
+responses! {
     KeyMetadata: |key| {
         "AWSAccountId": key.account,
         "KeyId": key.key_id,

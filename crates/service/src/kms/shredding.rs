@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use api::cluster::ShredStatusInput;
-use api::{ToValue, Value, answers};
+use api::{ToValue, Value, responses};
 use consensus::{Holdings, Replica};
 use types::{ApiError, ErrorCode, KeyId, NodeId, Principal, Timestamp};
 
@@ -100,7 +100,7 @@ struct NodeRemains<'a> {
     result: &'a Result<KeyRemains, String>,
 }
 
-answers! {
+responses! {
     ShredStatus: |status| {
         "KeyId": status.key,
         "DestroyedMs": status.destroyed().map(|(at, _)| at.as_millis()),

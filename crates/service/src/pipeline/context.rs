@@ -14,9 +14,9 @@ use super::audit::Recording;
 use super::authenticate::session::Session;
 use super::budget::RequestBudget;
 use super::caller::Caller;
+use super::encryption::Vault;
 use super::replicated::Members;
 use super::resource_id::SecretTarget;
-use super::vault::Vault;
 
 /// The request context: a snapshot of the state, and the caller's principal in that snapshot.
 #[derive(Clone)]

@@ -4,7 +4,7 @@ use state::{Applied, Command, IdentityRefusal, KeyRefusal};
 use types::{ApiError, ErrorCode};
 
 use super::authorize::{Action, Authorized};
-use super::vault::cannot_encrypt;
+use super::encryption::cannot_encrypt;
 use super::{Plan, RequestContext, UseCase, Write};
 
 /// A write that is fully described by the change that it makes.

@@ -11,7 +11,7 @@ use super::RequestContext;
 use super::audit::{OpenRecord, RecordableInput};
 use super::authorize::{Action, Authorized, Decision, Target, authorize};
 use super::caller::ServiceResponse;
-use super::vault::cannot_encrypt;
+use super::encryption::cannot_encrypt;
 
 /// The types, action and input parser of a use case.
 pub(crate) trait UseCase: 'static {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::answers;
+use api::responses;
 pub use api::rotations::*;
 use types::{SecretArn, SecretName, Timestamp, VersionId};
 
@@ -159,7 +159,7 @@ pub struct TestRotatorOutput {
     pub failure: Option<String>,
 }
 
-answers! {
+responses! {
     RotationOutput: |secret| {
         "ARN": secret.arn,
         "Name": secret.name,

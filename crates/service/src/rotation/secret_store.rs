@@ -13,8 +13,8 @@ use types::{ApiError, Plaintext, Principal, ProposalId, SecretArn, StagingLabel,
 
 use super::functions::Function;
 use crate::pipeline::caller::Caller;
+use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::replicated::Replicated;
-use crate::pipeline::vault::SecretValue;
 use crate::pipeline::{Pipeline, Plan, RequestContext};
 use crate::secrets;
 use crate::secrets::messages::GetRandomPasswordInput;
@@ -138,7 +138,9 @@ impl<R: Replicated + 'static> SecretStore<R> {
             Ok(_) => Ok(true),
             Err(Refusal::Conflict | Refusal::Forgotten) => Ok(false),
             Err(Refusal::Api(error)) => Err(api_failure(error)),
-            Err(Refusal::Key(_) | Refusal::Identity(_)) => Err(api_failure(crate::pipeline::vault::cannot_encrypt())),
+            Err(Refusal::Key(_) | Refusal::Identity(_)) => {
+                Err(api_failure(crate::pipeline::encryption::cannot_encrypt()))
+            }
         }
     }
 

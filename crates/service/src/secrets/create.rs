@@ -9,8 +9,8 @@ use super::messages::{CreateSecretInput, CreateSecretOutput};
 use super::replication::{describe, new_replicas, no_cross_account, record_overwritten};
 use super::validate::{self, CreateSecretRequest};
 use crate::pipeline::authorize::{Action, Authorized, also_allowed, may_tag};
+use crate::pipeline::encryption::{SealingKeys, VersionRef};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::vault::{SealingKeys, VersionRef};
 use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {

@@ -7,8 +7,8 @@ use state::{Command, CreateKey, EncryptionKey, KeyManager, KeyState, KmsKeyId, S
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
 
 use crate::pipeline::RequestContext;
+use crate::pipeline::encryption::{SealingKeys, cannot_encrypt};
 use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
-use crate::pipeline::vault::{SealingKeys, cannot_encrypt};
 
 /// Prefix that AWS puts before the KMS error message.
 const INVALID_KEY: &str = "The operation failed because of an invalid KMS key: ";

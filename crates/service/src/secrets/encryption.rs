@@ -11,11 +11,11 @@ use std::sync::Arc;
 use state::{EncryptionKey, KeyVersion, SealedValue, Secret, State, Version, VersionWrap};
 use types::{ApiError, ErrorCode, KeyId, SecretArn, StagingLabel, VersionId};
 
-use super::backed_up::SavedSecret;
+use super::backup_targets::SavedSecret;
 use super::default_key::{customer_key, key_of};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Authorized, Target, authorize, may_use_key};
-use crate::pipeline::vault::{SealingKeys, SecretValue, VersionRef, WrappedDataKey, cannot_decrypt};
+use crate::pipeline::encryption::{SealingKeys, SecretValue, VersionRef, WrappedDataKey, cannot_decrypt};
 
 /// The version ID in the encryption context of a request that only tests access to a key.
 const VALIDATION: &str = "RequestToValidateKeyAccess";

@@ -7,8 +7,8 @@ use super::encryption;
 use super::messages::{GetSecretValueInput, GetSecretValueOutput};
 use super::validate::{self, GetSecretValueRequest};
 use crate::pipeline::authorize::Authorized;
+use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::macros::use_case;
-use crate::pipeline::vault::SecretValue;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {

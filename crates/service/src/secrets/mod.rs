@@ -1,6 +1,6 @@
 //! Secrets Manager operations. Checks run in AWS's order: existence, then scheduled deletion, then everything else.
 
-pub(crate) mod backed_up;
+pub(crate) mod backup_targets;
 mod batch_get;
 mod create;
 mod date_index;

@@ -9,9 +9,9 @@ use super::encryption::seal;
 use super::messages::{PutSecretValueInput, PutSecretValueOutput};
 use super::validate::{self, PutSecretValueRequest};
 use crate::pipeline::authorize::Authorized;
+use crate::pipeline::encryption::{SecretValue, VersionRef};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::vault::{SecretValue, VersionRef};
 use crate::pipeline::{Plan, RequestContext, Write};
 
 /// Plans the write of a value to a secret version.

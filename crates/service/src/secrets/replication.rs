@@ -27,9 +27,9 @@ use super::validate::{
 };
 use crate::pipeline::audit::DeletionEvent;
 use crate::pipeline::authorize::{Authorized, may_overwrite};
+use crate::pipeline::encryption::{Vault, WrappedDataKey, cannot_decrypt};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::DEFAULT_ALIAS;
-use crate::pipeline::vault::{Vault, WrappedDataKey, cannot_decrypt};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const TOO_MANY_WRAPS: &str =

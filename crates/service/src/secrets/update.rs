@@ -12,8 +12,8 @@ use super::put::with_quota_hint;
 use super::replication::plan_replica_key_change;
 use super::validate::{self, UpdateSecretRequest};
 use crate::pipeline::authorize::Authorized;
+use crate::pipeline::encryption::{VersionRef, cannot_decrypt};
 use crate::pipeline::macros::use_case;
-use crate::pipeline::vault::{VersionRef, cannot_decrypt};
 use crate::pipeline::{Plan, RequestContext, Write, not_on_a_replica};
 
 use_case! {

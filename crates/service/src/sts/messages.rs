@@ -1,7 +1,7 @@
 //! Protocol-independent request and response types of the STS API, using AWS's names.
 
 pub use api::sessions::*;
-use api::{Value, answers};
+use api::{Value, responses};
 use types::{AccessKeyId, AccountId, Plaintext, Timestamp};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub struct AssumeRoleWithWebIdentityOutput {
     pub source_identity: Option<String>,
 }
 
-answers! {
+responses! {
     GetCallerIdentityOutput: |caller| {
         "Arn": caller.arn,
         "UserId": caller.user_id,

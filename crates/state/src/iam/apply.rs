@@ -11,11 +11,11 @@ use types::{AccessKeyId, AccountId, GroupName, IamPath, IdentityKind, PolicyName
 use super::access_key::{AccessKey, Owner};
 use super::certificate_binding::{Binding, CertificateName, Holder, NewBinding};
 use super::command::{ChangeIdentity, IdentityApplied, IdentityChange, NewGroup, NewPolicy, NewRole, NewUser};
+use super::error::IdentityRefusal;
 use super::group::Group;
 use super::managed_policy::{ManagedPolicy, PolicyIdentity, PolicyVersion};
 use super::permissions::{InlinePolicy, Permissions, PolicyRef};
 use super::policy_document::Document;
-use super::refusal::IdentityRefusal;
 use super::role::Role;
 use super::tags;
 use super::user::User;

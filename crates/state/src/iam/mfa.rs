@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use types::{AccountId, Tag, Timestamp, UniqueId, limits};
 
-use super::refusal::IdentityRefusal;
+use super::error::IdentityRefusal;
 use super::tags;
 use crate::outcome::Refusal;
 use crate::state::State;

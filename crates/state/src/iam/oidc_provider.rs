@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{AccountId, Tag, Timestamp, limits};
 
-use super::refusal::IdentityRefusal;
+use super::error::IdentityRefusal;
 use super::tags;
 use crate::outcome::Refusal;
 use crate::state::State;

@@ -11,8 +11,8 @@ use std::sync::{Arc, LazyLock};
 use policy::{Kind, Policy};
 use types::{AccountId, ApiError, UniqueId};
 
+use super::error::IdentityRefusal;
 use super::policy_cache::{Parsed, Source};
-use super::refusal::IdentityRefusal;
 use crate::refusals::unknown_principal;
 use crate::state::State;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use types::{Tag, limits};
 
-use super::refusal::IdentityRefusal;
+use super::error::IdentityRefusal;
 
 /// Returns `tags` merged with `new`. An existing key keeps its position and takes the new spelling and value.
 ///

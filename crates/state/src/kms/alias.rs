@@ -6,8 +6,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use types::{AliasName, KeyId, Namespace, Timestamp};
 
+use super::error::KeyRefusal;
 use super::key::{EncryptionKey, KeyManager, KeyState};
-use super::refusal::KeyRefusal;
 use crate::cluster::quotas::Quota;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;

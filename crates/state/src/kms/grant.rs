@@ -11,8 +11,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use types::{AccountId, KeyId, Namespace, Principal, Region, Timestamp, UniqueId};
 
+use super::error::KeyRefusal;
 use super::grant_index::GrantUses;
-use super::refusal::KeyRefusal;
 use crate::cluster::quotas::Quota;
 use crate::iam::is_cross_account;
 use crate::invariants::BrokenInvariant;

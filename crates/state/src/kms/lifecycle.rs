@@ -5,8 +5,8 @@
 use types::{KeyId, Principal, Tag, limits};
 
 use super::command::{ChangeKey, CreateKey, KeyChange, RotateKey};
+use super::error::KeyRefusal;
 use super::key::{EncryptionKey, KeyManager, KeyRotation, KeyState, MaterialRotation, RotationKind};
-use super::refusal::KeyRefusal;
 use crate::cluster::quotas::Quota;
 use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;

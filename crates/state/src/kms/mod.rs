@@ -6,6 +6,7 @@
 
 mod alias;
 mod command;
+mod error;
 mod grant;
 mod grant_index;
 mod index;
@@ -14,18 +15,17 @@ mod key;
 mod lifecycle;
 mod preconditions;
 mod purge;
-mod refusal;
 mod replica_wraps;
 mod rewrap;
 mod store;
 
 pub use alias::{Alias, CreateAlias, DeleteAlias, UpdateAlias};
 pub use command::{ChangeKey, CreateKey, KeyChange, RotateKey};
+pub use error::KeyRefusal;
 pub use grant::{Grant, GrantConstraints, GrantId, GrantOperation, GrantTerms, NewGrant};
 pub use grant_index::GrantUse;
 pub use key::{EncryptionKey, EndedGrant, KeyManager, KeyRotation, KeyState, MaterialRotation, RotationKind};
 pub use purge::{DestroyedKey, PurgeKeys};
-pub use refusal::KeyRefusal;
 pub use replica_wraps::{RegionWrap, RegionWraps, ReplicaWrap, UsedWrap, VersionWrap, VersionWraps, WrapForReplica};
 pub use rewrap::{KeyVersion, Rewrap, RewrapDataKeys, RewrapJob};
 

@@ -124,10 +124,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::codec::strategies;
+    use crate::codec::arbitrary;
 
     fn pack_key() -> impl Strategy<Value = PackKey> {
-        (prop_oneof![0..3_u64, any::<u64>()], strategies::record_key())
+        (prop_oneof![0..3_u64, any::<u64>()], arbitrary::record_key())
             .prop_map(|(checkpoint, first)| PackKey { checkpoint, first })
     }
 

@@ -23,7 +23,7 @@ mod rotation;
 mod secret;
 
 #[cfg(test)]
-pub(crate) mod strategies;
+pub(crate) mod arbitrary;
 #[cfg(test)]
 mod tests;
 

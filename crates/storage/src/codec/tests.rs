@@ -13,33 +13,33 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn envelope_round_trips(envelope in strategies::envelope()) {
+    fn envelope_round_trips(envelope in arbitrary::envelope()) {
         prop_assert_eq!(decode_envelope(&encode_envelope(&envelope)), Ok(envelope));
     }
 
     #[test]
-    fn proposal_round_trips(proposal in strategies::proposal()) {
+    fn proposal_round_trips(proposal in arbitrary::proposal()) {
         prop_assert_eq!(decode_proposal(&encode_proposal(&proposal)), Ok(proposal));
     }
 
     #[test]
-    fn outcome_round_trips(outcome in strategies::outcome()) {
+    fn outcome_round_trips(outcome in arbitrary::outcome()) {
         prop_assert_eq!(decode_outcome(&encode_outcome(&outcome)), Ok(outcome));
     }
 
     #[test]
-    fn record_round_trips((key, record) in strategies::record()) {
+    fn record_round_trips((key, record) in arbitrary::record()) {
         prop_assert_eq!(decode_record(key, &encode_record(&record)), Ok(record));
     }
 
     #[test]
-    fn checkpoint_head_round_trips(head in strategies::checkpoint_head()) {
+    fn checkpoint_head_round_trips(head in arbitrary::checkpoint_head()) {
         prop_assert_eq!(decode_head(encode_head(&head).into()), Ok(head));
     }
 
     #[test]
     fn pack_round_trips(
-        record in strategies::record(), numbers in prop::collection::btree_set(any::<(u64, u64)>(), 1..20),
+        record in arbitrary::record(), numbers in prop::collection::btree_set(any::<(u64, u64)>(), 1..20),
         is_there in prop::collection::vec(any::<bool>(), 1..20),
     ) {
         let mut pack = begin_pack();
@@ -62,7 +62,7 @@ proptest! {
     }
 
     #[test]
-    fn record_decodes_only_under_its_key((key, record) in strategies::record(), other in strategies::record_key()) {
+    fn record_decodes_only_under_its_key((key, record) in arbitrary::record(), other in arbitrary::record_key()) {
         // A version record does not store its secret's ID. The encryption barrier binds the two instead.
         let fits = other == key || (other == RecordKey { id: other.id, ..key } && key.kind == RecordKind::Version);
         let decoded = decode_record(other, &encode_record(&record));
@@ -70,7 +70,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, key in strategies::record_key()) {
+    fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, key in arbitrary::record_key()) {
         let _ = decode_envelope(&bytes);
         let _ = decode_proposal(&bytes);
         let _ = decode_outcome(&bytes);
@@ -81,7 +81,7 @@ proptest! {
 
     #[test]
     fn mutated_record_is_rejected_or_fully_decoded(
-        (key, record) in strategies::record(), at: prop::sample::Index, byte: u8,
+        (key, record) in arbitrary::record(), at: prop::sample::Index, byte: u8,
     ) {
         let mut bytes = encode_record(&record);
         *at.get_mut(&mut bytes) = byte;

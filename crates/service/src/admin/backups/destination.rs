@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use super::{BackupState, store};
 use crate::pipeline::Pipeline;
 use crate::pipeline::caller::Caller;
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::secrets;
 
 /// Object store credentials, as stored in a secret. Accepts the field names of AWS's various tools.

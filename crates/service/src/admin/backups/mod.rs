@@ -9,7 +9,7 @@
 mod audit_export;
 mod destination;
 mod incremental;
-pub(crate) mod recover;
+pub(crate) mod recover_secret;
 mod schedule;
 mod scheduler;
 
@@ -21,7 +21,7 @@ use api::backups::{
     BackupScheduleInput, DescribeBackupsInput, ListBackupsInput, RemoveBackupScheduleInput, RewrapBackupInput,
     SetBackupScheduleInput,
 };
-use api::{Entries, Value, answers};
+use api::{Entries, Value, responses};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::try_join;
@@ -33,7 +33,7 @@ use storage::backup::BackupReader;
 use tasks::{FairPool, PoolLimits};
 use types::{ApiError, ErrorCode, Namespace, Principal, Timestamp, limits};
 
-pub use self::recover::RecoverSecretOutput;
+pub use self::recover_secret::RecoverSecretOutput;
 use self::schedule::{Times, is_overdue};
 use super::cluster::ClusterWide;
 use super::use_case::{Administration, not_in_cluster};
@@ -188,7 +188,7 @@ struct LastBackupFields<'a>(&'a MadeBackup);
 struct BackupListEntry<'a>(Result<&'a BackupInfo, &'a Problem>);
 pub(crate) struct RetainedBackupFields<'a>(pub(crate) &'a KeptBackups);
 
-answers! {
+responses! {
     DescribeBackupsOutput: |told| {
         "Schedule": told.schedule.as_ref().map(|schedule| ScheduleFields(&schedule.terms)),
         "Status": told.status,

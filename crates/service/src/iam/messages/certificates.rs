@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::answers;
+use api::responses;
 use types::Timestamp;
 
 /// Maps a client certificate URI to the principal that it authenticates.
@@ -26,7 +26,7 @@ pub struct ListCertificateBindingsOutput {
     pub marker: Option<String>,
 }
 
-answers! {
+responses! {
     CertificateBinding: |binding| {
         "CertificateUri": binding.certificate_uri,
         "PrincipalArn": binding.principal_arn,

@@ -1,6 +1,6 @@
 //! Response types that explain authorization decisions.
 
-use api::answers;
+use api::responses;
 
 use super::Position;
 
@@ -42,7 +42,7 @@ pub struct ExplainDecisionOutput {
     pub needed: Vec<String>,
 }
 
-answers! {
+responses! {
     ExplainedStatement: |statement| {
         "Layer": statement.layer,
         "Policy": statement.policy,

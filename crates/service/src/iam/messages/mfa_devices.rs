@@ -1,6 +1,6 @@
 //! Response types for MFA devices.
 
-use api::{Value, answers, omit_if_empty};
+use api::{Value, omit_if_empty, responses};
 use types::{Plaintext, Tag, Timestamp, UserName};
 
 use super::UserDescription;
@@ -49,7 +49,7 @@ pub struct ListVirtualMFADevicesOutput {
 /// A new device and its seed, in AWS's wire format.
 struct NewDevice<'a>(&'a CreateVirtualMFADeviceOutput);
 
-answers! {
+responses! {
     CreateVirtualMFADeviceOutput: |output| {
         aws "VirtualMFADevice": NewDevice(output),
         ours "SerialNumber": output.serial_number,

@@ -1,6 +1,6 @@
 //! Response types for OpenID Connect identity providers.
 
-use api::{Entries, Value, answers, omit_if_empty};
+use api::{Entries, Value, omit_if_empty, responses};
 use types::{Tag, Timestamp};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub struct ListOpenIDConnectProvidersOutput {
 /// A provider list entry in AWS's wire format.
 struct ProviderListEntry<'a>(&'a str);
 
-answers! {
+responses! {
     CreateOpenIDConnectProviderOutput: |output| {
         "OpenIDConnectProviderArn": output.open_id_connect_provider_arn,
         "Tags": omit_if_empty(&output.tags),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::{Entries, Output, ToValue, Value, Writer, answers, omit_if_empty};
+use api::{Entries, Output, ToValue, Value, Writer, omit_if_empty, responses};
 use types::{AccessKeyId, GroupName, Plaintext, PolicyName, RoleName, Tag, Timestamp, UniqueId, UserName};
 
 /// A user. Listings omit the permissions boundary and tags.
@@ -339,7 +339,7 @@ struct AccessKeyLastUsed<'a>(Option<&'a LastUsed>);
 /// A role with an empty `RoleLastUsed`. Role use is not tracked, but AWS clients expect the field.
 struct WithLastUse<'a>(&'a RoleDescription);
 
-answers! {
+responses! {
     UserDescription: |user| {
         "Path": user.path,
         "UserName": user.user_name,

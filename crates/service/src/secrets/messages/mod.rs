@@ -12,10 +12,10 @@ pub use resource_policies::{
 };
 pub use watch::{ChangedSecret, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};
 
-use api::{Entries, Output, ToValue, Value, Writer, answers, omit_if_empty};
+use api::{Entries, Output, ToValue, Value, Writer, omit_if_empty, responses};
 use types::{ApiError, Plaintext, Region, SecretArn, SecretName, StagingLabel, Tag, Timestamp, VersionId};
 
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::rotation::messages::RotationDescription;
 
 #[derive(Clone, Debug)]
@@ -150,7 +150,7 @@ pub struct GetRandomPasswordOutput {
     pub random_password: Plaintext,
 }
 
-answers! {
+responses! {
     CreateSecretOutput: |created| {
         "ARN": created.arn,
         "Name": created.name,
@@ -225,7 +225,7 @@ struct SecretFields<'a> {
     is_listed: bool,
 }
 
-answers! {
+responses! {
     SecretFields<'_>: |described| {
         "ARN": described.secret.arn,
         "CreatedDate": described.secret.created_date,

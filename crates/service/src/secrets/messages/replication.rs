@@ -1,6 +1,6 @@
 //! Response types for multi-region replication of secrets.
 
-use api::answers;
+use api::responses;
 use types::{Region, SecretArn, Timestamp};
 
 /// The response of operations that add or remove replica regions.
@@ -31,7 +31,7 @@ pub struct StopReplicationToReplicaOutput {
     pub arn: SecretArn,
 }
 
-answers! {
+responses! {
     ReplicationOutput: |secret| {
         "ARN": secret.arn,
         "ReplicationStatus": secret.replication_status,

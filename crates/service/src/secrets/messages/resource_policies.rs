@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Entries, Value, answers};
+use api::{Entries, Value, responses};
 use types::{SecretArn, SecretName};
 
 /// The name of a secret's only resource policy.
@@ -44,7 +44,7 @@ pub struct ListResourcePoliciesOutput {
 
 struct PolicyListEntry(&'static str);
 
-answers! {
+responses! {
     ResourcePolicyOutput: |secret| {
         "ARN": secret.arn,
         "Name": secret.name,

@@ -80,7 +80,7 @@ impl Output for WatchMessage {
     }
 }
 
-answers! {
+responses! {
     ChangedSecret: |changed| {
         "Secret": SecretFields { secret: &changed.secret, is_listed: true },
         "CurrentVersionId": changed.current_version_id,

@@ -6,8 +6,8 @@ use state::DeleteMode;
 use types::{ApiError, SecretArn, SecretName, StagingLabel, Tag, VersionId};
 
 use super::replication::RequestedReplicas;
+use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::resource_id::SecretTarget;
-use crate::pipeline::vault::SecretValue;
 
 #[derive(Debug)]
 pub(crate) struct CreateSecretRequest {

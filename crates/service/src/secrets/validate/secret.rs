@@ -8,9 +8,9 @@ use super::requests::{
     CreateSecretRequest, DeleteSecretRequest, DescribeSecretRequest, GetSecretValueRequest, PutSecretValueRequest,
     TagResourceRequest, UntagResourceRequest, UpdateSecretRequest, UpdateSecretVersionStageRequest,
 };
+use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::resource_id::{invalid_name, take_secret_id, target};
 use crate::pipeline::validate::{Constraints, Pattern, tags};
-use crate::pipeline::vault::SecretValue;
 use crate::secrets::messages::{
     CreateSecretInput, DeleteSecretInput, DescribeSecretInput, GetSecretValueInput, PutSecretValueInput,
     TagResourceInput, UntagResourceInput, UpdateSecretInput, UpdateSecretVersionStageInput,

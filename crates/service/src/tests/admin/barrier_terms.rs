@@ -19,9 +19,9 @@ use crate::kms::CreateKey;
 use crate::kms::messages::CreateKeyInput;
 use crate::pipeline::Pipeline;
 use crate::pipeline::consistency::RelaxedReads;
+use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
-use crate::pipeline::vault::SecretValue;
 use crate::secrets::GetSecretValue;
 use crate::startup::new_pipeline;
 use crate::tests::support::world::{

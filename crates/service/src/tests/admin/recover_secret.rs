@@ -8,13 +8,13 @@ use storage::log::LogId;
 use storage::{Head, scratch};
 use types::{AccessKeyId, ApiError, ErrorCode, IdentityKind, NodeId, SecretName};
 
-use crate::admin::backups::recover::find;
-use crate::admin::backups::recover::plan::{RecoverRequest, plan};
+use crate::admin::backups::recover_secret::find;
+use crate::admin::backups::recover_secret::plan::{RecoverRequest, plan};
 use crate::pipeline::authorize::{Action, authorize};
 use crate::pipeline::caller::Caller;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::secret_target;
-use crate::secrets::backed_up::SavedSecret;
+use crate::secrets::backup_targets::SavedSecret;
 use crate::secrets::messages::{DeleteResourcePolicyInput, TagInput, TagResourceInput};
 use crate::secrets::{DeleteResourcePolicy, TagResource, decrypt_backup_value};
 use crate::tests::support::principals::{People, USER_KEY, denied, id};

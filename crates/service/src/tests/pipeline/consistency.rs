@@ -43,9 +43,8 @@ async fn value(world: &World) -> Result<(Vec<u8>, Option<Duration>), ApiError> {
     let input = GetSecretValueInput { secret_id: secret_id(), ..GetSecretValueInput::default() };
     let response = read_with_age::<GetSecretValue>(world, input).await?;
     let bytes = match response.output.value {
-        crate::pipeline::vault::SecretValue::String(value) | crate::pipeline::vault::SecretValue::Binary(value) => {
-            value
-        }
+        crate::pipeline::encryption::SecretValue::String(value)
+        | crate::pipeline::encryption::SecretValue::Binary(value) => value,
     };
     Ok((bytes.expose_secret().to_vec(), response.age))
 }

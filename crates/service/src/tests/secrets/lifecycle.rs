@@ -2,7 +2,7 @@
 
 use types::{ApiError, ErrorCode, StagingLabel};
 
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::secrets::messages::{CreateSecretInput, PutSecretValueInput, TagInput};
 use crate::secrets::{CreateSecret, PutSecretValue};
 use crate::tests::support::world::{World, bytes, home, text, token};

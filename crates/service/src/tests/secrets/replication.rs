@@ -5,7 +5,7 @@ use std::sync::Arc;
 use state::Secret;
 use types::{ApiError, ErrorCode, Namespace, SecretId, StagingLabel};
 
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::rotation::rotate_secret::{CancelRotateSecret, RotateSecret};
 use crate::secrets::messages::{
     AssociateCrossAccountReplicaInput, BatchGetSecretValueInput, CancelRotateSecretInput, DeleteResourcePolicyInput,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use types::{ApiError, ErrorCode, limits};
 
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::secrets::messages::{
     GetRandomPasswordInput, RestoreSecretInput, SecretOutput, TagInput, TagResourceInput, UntagResourceInput,
     UpdateSecretInput, UpdateSecretOutput,

@@ -2,7 +2,7 @@
 
 use types::{ApiError, ErrorCode, StagingLabel};
 
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::secrets::messages::{
     ListSecretVersionIdsInput, ListSecretVersionIdsOutput, SecretOutput, UpdateSecretVersionStageInput,
 };

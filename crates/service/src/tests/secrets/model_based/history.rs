@@ -14,7 +14,7 @@ use super::invariants::{
     invariant_previous_is_what_was_current, invariant_quotas_hold, invariant_young_versions_are_kept,
 };
 use super::model::{DAY_MS, Model, Refusal, Value, Version};
-use crate::pipeline::vault::SecretValue;
+use crate::pipeline::encryption::SecretValue;
 use crate::secrets::messages::{
     CreateSecretInput, DeleteSecretInput, GetSecretValueOutput, PutSecretValueInput, RestoreSecretInput, TagInput,
     TagResourceInput, UntagResourceInput, UpdateSecretInput, UpdateSecretVersionStageInput,

@@ -14,12 +14,12 @@ use super::protection::Protection;
 use crate::pipeline::audit::{OpenRecord, RecordableInput};
 use crate::pipeline::authorize::{Action, Authorized, Conditions, KeyObject, Object, Target, also_allowed};
 use crate::pipeline::caller::{Caller, ServiceResponse};
+use crate::pipeline::encryption::SecretValue;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::resource_id::KeyTarget;
-use crate::pipeline::vault::SecretValue;
 use crate::pipeline::{Pipeline, Plan, RequestContext, UseCase, Write};
-use crate::secrets::backed_up::{PlannedSecret, no_policy};
+use crate::secrets::backup_targets::{PlannedSecret, no_policy};
 use crate::secrets::messages::{
     CreateSecretInput, PutResourcePolicyInput, PutSecretValueInput, PutSecretValueOutput, ResourcePolicyOutput,
     TagInput,

@@ -17,8 +17,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ::backup_store::{BackupInfo, DestinationError, Listing, Meter, OpenBackup};
-use api::answers;
 use api::backups::RecoverSecretInput;
+use api::responses;
 use key_service::Barrier;
 use state::{BackupTerms, Document, Record, RecordKind, Secret, Version};
 use storage::backup::{BackupError, BackupReader};
@@ -55,7 +55,7 @@ pub struct RecoverSecretOutput {
     pub policy_restored: bool,
 }
 
-answers! {
+responses! {
     RecoverSecretOutput: |recovered| {
         "Arn": recovered.arn,
         "Name": recovered.name,

@@ -13,7 +13,7 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Decision, also_allowed, authorize, recorded_resource};
 use crate::pipeline::resource_id::SecretTarget;
 use crate::rotation::rotators::may_read;
-use crate::secrets::backed_up::SavedSecret;
+use crate::secrets::backup_targets::SavedSecret;
 use crate::secrets::decrypt_backup_value;
 use crate::secrets::targets::CurrentValue;
 
