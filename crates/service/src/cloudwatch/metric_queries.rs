@@ -356,14 +356,13 @@ impl Read for ListMetrics {
                 && query.dimensions.iter().all(has)
                 && (ctx.now.since(series.last).as_secs() <= query.seconds || holds(series))
         };
-        let left = all.series_from(&ctx.namespace, &Metric::default());
-        let mut left = left.skip_while(|series| query.from.is_some_and(|from| series.uid != from)).peekable();
-        if query.from.is_some() && left.peek().is_none() {
+        let series = || all.series_from(&ctx.namespace, &Metric::default());
+        if query.from.is_some_and(|from| series().all(|series| series.uid != from)) {
             // The token's series has expired, so its position is unknown. An empty page would look like the end.
             return Err(bad_token());
         }
         let mut wanted: Vec<&Arc<Series>> = Vec::new();
-        for series in left {
+        for series in series().skip_while(|series| query.from.is_some_and(|from| series.uid != from)) {
             let comparisons = query.dimensions.len() * series.metric.dimensions.len();
             ctx.work.steps.take((256 + 16 * comparisons + metric_bytes(&series.metric) / 8) as u64);
             if is_wanted(series) && wanted.last().is_none_or(|last| last.metric != series.metric) {

@@ -1,6 +1,6 @@
 //! The WatchSecrets request and the messages of its response stream.
 
-use ::api::{Output, Value, Writer, answers};
+use ::api::{Output, Value, Writer, responses};
 use types::{SecretArn, VersionId};
 
 use super::{GetSecretValueOutput, SecretDescription, SecretFields};
