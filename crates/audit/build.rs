@@ -7,7 +7,7 @@ use std::path::Path;
 const FILE: &str = "conclave/trail/v1/trail.proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // Read at run time, because cargo may reuse a build script that was compiled in another directory.
+    // Read the variable at run time, because cargo may reuse a build script that was compiled in another directory.
     let root = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
     println!("cargo:rerun-if-changed={}", root.join(FILE).display());
     println!("cargo:rerun-if-changed=build.rs");

@@ -43,8 +43,8 @@ const PACKAGES_WITHOUT_SERVERS: &[&str] = &[
 ];
 
 /// Messages that carry a secret or its ciphertext, each with the fields to zeroize on drop. Their `Debug` output is
-/// only the message name. A message that implements `Drop` cannot be destructured, so those with no fields to zeroize
-/// do not implement it.
+/// only the message name. A message that implements `Drop` cannot be destructured, so `Drop` is not implemented for
+/// messages with no fields to zeroize.
 const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.secrets.v1.CreateSecretRequest", &["secret_string", "secret_binary"]),
     ("conclave.secrets.v1.GetSecretValueResponse", &["secret_string", "secret_binary"]),
@@ -169,8 +169,8 @@ fn declarations(descriptors: &FileDescriptorSet) -> Vec<u8> {
     declared.encode_to_vec()
 }
 
-/// Generates a `Method` implementation, with the RPC path and response type, for each client request without a
-/// streaming response.
+/// Generates a `Method` implementation, with the RPC path and response type, for the request type of each client RPC
+/// that does not stream its response.
 fn methods(descriptors: &FileDescriptorSet) -> Result<String, std::fmt::Error> {
     let path = |message: &str| message.trim_start_matches('.').replacen("conclave", "crate", 1).replace('.', "::");
     let mut out = String::new();

@@ -41,8 +41,8 @@ fn cargo_checkout_commit(sources: &Path) -> Option<String> {
 /// Returns the `HEAD` commit of the repository that contains `sources`.
 fn head_commit(sources: &Path) -> Option<String> {
     let entry = sources.ancestors().map(|dir| dir.join(".git")).find(|entry| entry.exists())?;
-    // In a linked worktree, `.git` is a file that points to the worktree's Git directory, which points to the common
-    // one.
+    // In a linked worktree, `.git` is a file that points to the worktree's Git directory, which in turn points to the
+    // common Git directory.
     let dir = match fs::read_to_string(&entry) {
         Ok(text) => entry.parent()?.join(text.strip_prefix("gitdir:")?.trim()),
         Err(_) => entry,

@@ -66,7 +66,7 @@ pub(crate) const SPELLINGS: &[(&str, &str)] = &[
     ("TrailNameList", "trailNameList"),
     ("IncludeShadowTrails", "includeShadowTrails"),
 ];
-/// Packages with special naming: CloudWatch spells `ResourceARN`, and Logs uses lower camel case.
+/// Packages with special naming: CloudWatch writes `ResourceARN`, and Logs uses lower camel case.
 pub(crate) const CLOUDWATCH: &str = "conclave.monitoring.v1";
 pub(crate) const LOGS: &str = "conclave.logs.v1";
 /// Request fields that hold secrets. They are zeroized after use.
@@ -87,7 +87,7 @@ pub(crate) const SECRET: &[&str] = &[
     "token_code",
     "web_identity_token",
 ];
-/// Fields that are not secrets but are omitted from `Debug` output, as encryption contexts are.
+/// Fields that are not secret but, like encryption contexts, are omitted from `Debug` output.
 pub(crate) const OMITTED_FROM_DEBUG: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
 /// Fields without `optional` that count as present when empty, because AWS requires them but allows them to be empty.
 pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[

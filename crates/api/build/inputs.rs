@@ -36,7 +36,7 @@ impl Generator {
                 let (name, place) = (operation_name(&method), places[&path(&method)]);
                 let type_name = format!("{name}Input");
                 let members = self.members(module, &method.input())?;
-                self.input(&type_name, &format!("{name} as it came."), &method.input(), &members)?;
+                self.input(&type_name, &format!("The unvalidated input of {name}."), &method.input(), &members)?;
                 writeln!(self.out, "impl RequestInput for {type_name} {{ const OPERATION: usize = {place}; }}\n")?;
             }
             self.out.push_str("}\n\n");
@@ -107,7 +107,7 @@ impl Generator {
             };
         }
         let doc = self.comment(message.parent_file().name(), message.path()).replace('\n', " ");
-        let doc = if doc.is_empty() { format!("{} as it came.", message.name()) } else { doc };
+        let doc = if doc.is_empty() { format!("An unvalidated {} structure.", message.name()) } else { doc };
         if !holds_secret(message) {
             self.out.push_str("#[derive(Clone)]\n");
         }

@@ -43,8 +43,8 @@ impl Generator {
     }
 }
 
-/// Returns an enum's value names by number, in lower case and without the common prefix. The name of 0 is empty and
-/// means absent.
+/// Returns an enum's value names, indexed by number, in lower case and without the common prefix. Value 0 has an empty
+/// name and means that the field is absent.
 fn names(declared: &EnumDescriptor) -> Vec<String> {
     let values: Vec<_> = declared.values().collect();
     let numbers = values.iter().map(|value| usize::try_from(value.number()).ok());

@@ -24,7 +24,7 @@ pub trait Output: Send {
 
 /// A frontend's encoder for one structure.
 pub trait Writer {
-    /// Returns whether the response is for an AWS client. Some responses have a different shape there.
+    /// Returns whether the response is for an AWS client. Some responses have a different shape in the AWS API.
     fn is_aws(&self) -> bool;
 
     /// Writes a field under its AWS-style name. Absent fields are omitted.

@@ -5,7 +5,7 @@ use crate::{Output, Value, Writer};
 /// Upper bound on the framing of one value, including the payload of a number or timestamp.
 const FRAME_BYTES: usize = 16;
 
-/// Returns how many leading entries fit in `bytes`. The first entry always fits. Sizes are a slight overestimate of the
+/// Returns how many leading entries fit in `bytes`. The first entry is always included. Sizes slightly overestimate the
 /// gRPC encoding.
 pub fn count_fitting<T: Output>(entries: &[T], bytes: usize) -> usize {
     let mut left = bytes;

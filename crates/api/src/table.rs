@@ -6,7 +6,7 @@ use crate::{ABSENT, Absent, BY_PATH, OPERATIONS, RECORDED, STREAMS};
 
 #[derive(Debug)]
 pub struct Operation {
-    /// The operation name. Matches AWS's if AWS has the operation.
+    /// The operation name, which matches the AWS name where there is one.
     pub name: &'static str,
     /// The SigV4 signing name of the AWS service that has this operation, if any.
     pub aws_service: Option<&'static str>,
@@ -87,7 +87,7 @@ pub struct Field {
     pub presence: Presence,
     /// The nested message type, if any.
     pub message: Option<&'static Message>,
-    /// The field name under which AWS wraps each list entry in a single-field structure.
+    /// If AWS wraps each list entry in a single-field structure, the name of that field.
     pub within: Option<&'static str>,
     /// The name in audit records, or `None` if the field must not be recorded.
     pub recorded: Option<&'static str>,

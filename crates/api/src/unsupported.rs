@@ -1,9 +1,9 @@
-//! Stubs for AWS operations on entities that a cluster never has, such as instance profiles and SSH keys, and for
-//! operations that it never permits, such as disabling the audit trail.
+//! Stubs for AWS operations on entities that never exist in a cluster, such as instance profiles and SSH keys, and for
+//! operations that are never permitted, such as disabling the audit trail.
 //!
-//! Clients query such entities before they delete a user or a role. They get the response of an AWS account that has
-//! none: an empty list or NoSuchEntity. Each stub is declared in one line. The stubs are not available over gRPC, and
-//! operations that would create such entities are not served at all.
+//! Clients query such entities before they delete a user or a role. The stubs respond like an AWS account without these
+//! entities: with an empty list or NoSuchEntity. Each stub is declared in one line. The stubs are not available over
+//! gRPC, and operations that would create such entities are not served at all.
 //!
 //! A new stub also needs a privilege tier in `policy/src/action.rs`.
 
@@ -15,7 +15,7 @@ use crate::{Field, Input, Kind, Message, Operation, Presence, Slot};
 pub struct Absent {
     /// The IAM action name, `service:Operation`.
     pub action: &'static str,
-    /// The resource that the caller is authorized against. A user or role must exist.
+    /// The resource that the caller is authorized against. If it is a user or role, it must exist.
     pub subject: Subject,
     pub answer: StubResponse,
 }
@@ -39,7 +39,7 @@ pub enum StubResponse {
     List { name: &'static str, has_pages: bool },
     /// A NoSuchEntity error.
     NoSuchEntity {
-        /// The request field that names the entity. `None` if the subject can have only one.
+        /// The request field that identifies the entity, or `None` if the subject can have only one such entity.
         member: Option<&'static str>,
         /// AWS's message, with `{}` in place of the name.
         text: &'static str,

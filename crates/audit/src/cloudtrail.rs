@@ -349,7 +349,7 @@ impl Serialize for OrderedFields<'_> {
     }
 }
 
-/// Derived fields, followed by stored ones.
+/// Derived fields, followed by the stored fields.
 struct MergedFields<'a>(Vec<(&'a str, &'a str)>, &'a [(String, Value)]);
 
 impl Serialize for MergedFields<'_> {

@@ -20,7 +20,7 @@ pub(crate) enum AwsService {
     Logs,
 }
 
-/// The wire protocol of a request. CloudWatch supports three, and every other service one.
+/// The wire protocol of a request. CloudWatch supports three protocols; every other service supports one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// AWS JSON 1.1.
@@ -42,7 +42,7 @@ pub(crate) enum Format {
     AwsJson10,
     Cbor,
     Xml,
-    /// The structure of the XML response, as JSON.
+    /// JSON with the same structure as the XML response.
     Json,
 }
 
@@ -80,7 +80,7 @@ impl AwsService {
     }
 
     /// Returns whether the service is global. SDKs sign requests to a global service for `us-east-1` even if another
-    /// region is configured. For STS, only older SDKs do.
+    /// region is configured. For STS, only older SDKs do this.
     pub(crate) const fn is_global(self) -> bool {
         matches!(self, Self::Iam | Self::Sts)
     }
@@ -197,8 +197,8 @@ impl AwsService {
         }
     }
 
-    /// Returns whether an error uses the key `Message` instead of `message`. Secrets Manager and CloudTrail do for
-    /// their modelled errors, and KMS never does.
+    /// Returns whether an error uses the key `Message` instead of `message`. Secrets Manager and CloudTrail capitalize
+    /// the key for their modelled errors; KMS never does.
     pub(crate) const fn capitalizes_message_key(self, code: ErrorCode) -> bool {
         match self {
             Self::SecretsManager | Self::CloudTrail => code.is_modelled(),

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use types::{ApiError, ErrorCode, limits};
 use zeroize::Zeroizing;
 
-/// Maximum initial allocation, even if the client announces a greater length.
+/// Maximum initial allocation, even if the client declares a longer body.
 const MAX_INITIAL_CAPACITY: usize = 16 << 10;
 
 /// Reads the whole body and charges it to `held`.
@@ -54,8 +54,8 @@ pub(crate) fn append(whole: &mut Zeroizing<Vec<u8>>, more: &[u8]) {
     whole.extend_from_slice(more);
 }
 
-/// Returns RequestTooLarge after draining the body, unless it is far too large. Many clients do not read the response
-/// until they have sent the whole body.
+/// Returns RequestTooLarge. The body is drained first, unless it is far over the limit, because many clients do not
+/// read the response until they have sent the whole body.
 async fn too_large(mut body: Body, announced: usize) -> ApiError {
     let mut left = Some(limits::DISCARDED_BODY_BYTES).filter(|most| announced <= *most);
     while let Some(bytes) = left {

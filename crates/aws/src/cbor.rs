@@ -117,7 +117,7 @@ pub(crate) fn write(output: &dyn Output) -> Bytes {
 }
 
 /// Encodes an item with all floats in double precision. ciborium would choose the shortest exact form, but Smithy
-/// advises against half precision, and some clients calculate in the precision that they receive.
+/// advises against half precision, and some clients do arithmetic at whatever precision they receive.
 fn append(item: &Item, bytes: &mut Vec<u8>) {
     // A head is encoded like an unsigned integer, with the major type in its first three bits (RFC 8949, section 3).
     let mut head = |major: u8, argument: u64| {

@@ -1,12 +1,12 @@
 //! Handles one AWS API request: reads it, checks it, decodes it, calls the service and writes the response.
 //!
-//! JSON and CBOR requests name their operation in the request head, and Query requests in their form.
+//! JSON and CBOR requests specify their operation in the request head. Query requests specify it in their form.
 //!
 //! Errors are reported in this order: the node is out of memory; the body is too large or times out; the operation is
-//! unknown; the signature has a problem that can be detected without the secret key. Then the service decides. As on
-//! AWS, a decoding error is reported only after the caller is authenticated, so a tampered request fails as a signature
-//! mismatch and gives no hints. A large body is not even decoded before authentication: the signature needs only its
-//! bytes, and the decoded form can be many times larger.
+//! unknown; the signature has a problem that can be detected without the secret key. All remaining checks are up to the
+//! service. As on AWS, a decoding error is reported only after the caller is authenticated, so a tampered request fails
+//! as a signature mismatch and reveals nothing else. A large body is not even decoded before authentication: verifying
+//! the signature needs only the raw bytes, and the decoded form can be many times larger.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ use crate::{body, cbor, gzip, json, query};
 /// The region that SDKs sign for when a service is global.
 pub(crate) const GLOBAL_REGION: &str = "us-east-1";
 
-/// Header from clients that expect the Query protocol's HTTP statuses for CloudWatch errors. All other clients get 400.
+/// Header sent by clients that expect the Query protocol's HTTP statuses for CloudWatch errors. All other clients get
+/// 400.
 const QUERY_MODE: &str = "x-amzn-query-mode";
 
 /// Returns the AWS API handler for `service`. It responds on every path and method, in AWS JSON unless the request is a
@@ -83,7 +84,7 @@ async fn handle<A: UseCases>(frontend: Arc<AwsFrontend<A>>, request: Request) ->
 enum RequestedOperation {
     /// The operation of a JSON or CBOR request.
     Named(Protocol, Result<Operation, ApiError>),
-    /// The location of the form that names the operation.
+    /// The operation is specified in a form, at this location.
     InForm(Form),
 }
 
@@ -101,7 +102,7 @@ impl RequestedOperation {
         }
     }
 
-    /// Returns the operation, if the head names it.
+    /// Returns the operation, if the request head specifies it.
     fn named(&self) -> Option<Operation> {
         match self {
             Self::Named(_, operation) => operation.as_ref().ok().copied(),
@@ -109,7 +110,7 @@ impl RequestedOperation {
         }
     }
 
-    /// Returns the target service, as far as the head shows it. A form is attributed to IAM until it has been read.
+    /// Returns the target service, based only on the request head. A form is attributed to IAM until it has been read.
     fn service(&self, headers: &HeaderMap) -> AwsService {
         match self {
             Self::Named(_, Ok(operation)) => operation.service(),
@@ -170,8 +171,8 @@ impl<A: UseCases> AwsFrontend<A> {
         self.run(operation, (protocol, format), &caller, (body, &held), is_packed).await
     }
 
-    /// Reads a request as far as is possible without the secret key. Returns the caller and the input bytes, whose
-    /// memory stays reserved until the response. Sets `known` once the request has named its operation.
+    /// Reads a request and runs the checks that need no secret key. Returns the caller and the input bytes, whose
+    /// memory stays reserved until the response is ready. Sets `known` as soon as the operation is identified.
     async fn receive(
         &self,
         asked: RequestedOperation,
@@ -185,7 +186,7 @@ impl<A: UseCases> AwsFrontend<A> {
         let body = body::read(body, &held).await?;
         let is_packed_form = asked.protocol() == Protocol::Query && gzip::is_used(&head.headers);
         let (operation, input) = match is_packed_form {
-            // The operation name is compressed too, but no other operation is ever compressed.
+            // The operation name is inside the compressed body, but only PutMetricData requests are ever compressed.
             true => (Operation::put_metric_data()?, &body[..]),
             false => asked.operation(head, &body)?,
         };
@@ -228,7 +229,7 @@ impl<A: UseCases> AwsFrontend<A> {
         let regions = if service.is_global() { &*self.global_regions } else { self.api.regions() };
         let expected = ExpectedScope { service: service.signing_name(), regions, now: self.api.now() };
         let signed = SignedRequest::parse(&ReceivedRequest::new(head, body), &expected, &self.keys)?;
-        // A request to a global service may be signed for a region that is not served.
+        // A request to a global service may be signed for a region that this cluster does not serve.
         let region = Some(signed.region()).filter(|region| self.api.regions().contains(region));
         let region = region.or(self.api.regions().first()).cloned();
         Ok((Credential::Signature(Arc::new(signed)), region))

@@ -45,8 +45,8 @@ pub fn signature(text: &[u8]) {
     verify(&request.into_parts().0, body);
 }
 
-/// Checks that a request is either accepted or rejected with a reason, and that no header can pose as two in the
-/// canonical request.
+/// Checks that a request is either accepted or rejected with a reason, and that no header can inject an extra line into
+/// the canonical request.
 pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
     let received = ReceivedRequest::new(head, body);
     let names: Vec<&str> = head.headers.keys().map(HeaderName::as_str).collect();

@@ -69,8 +69,8 @@ impl<A: UseCases> SignatureLayer<A> {
         self.grpc.handle(Request::from_parts(head, body)).await
     }
 
-    /// Buffers the body and runs the signature checks that need no secret key. The gRPC frontend accounts for the
-    /// body's bytes again.
+    /// Buffers the body and runs the signature checks that need no secret key. The gRPC frontend later makes its own
+    /// memory reservation for the body.
     async fn read(&self, head: &Parts, body: Body) -> Result<(SignedRequest, Zeroizing<Vec<u8>>), ApiError> {
         let peer = head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip());
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;

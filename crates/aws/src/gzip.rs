@@ -1,8 +1,9 @@
 //! Decompression of gzip request bodies, which SDKs use for large PutMetricData requests.
 //!
-//! The body is decompressed before the request is authorized, because policies can depend on its namespace. The work
-//! must therefore be small for every input. It grows with the size of the output and with the number of deflate blocks:
-//! each block needs its own Huffman tables, even if it is empty. Both are limited.
+//! The body is decompressed before the request is authorized, because policies can depend on the metric namespace in
+//! the body. Decompression must therefore be cheap for every input. Its cost grows with the size of the output and with
+//! the number of deflate blocks, since even an empty block needs its own Huffman tables. Both the output size and the
+//! block count are limited.
 
 use http::HeaderMap;
 use http::header::CONTENT_ENCODING;
@@ -15,9 +16,9 @@ use crate::body::append;
 
 /// Maximum number of deflate blocks in one body. Common encoders need fewer than 100 for the largest body.
 const MAX_BLOCKS: usize = 1_024;
-/// Bytes that are decompressed at a time.
+/// Number of bytes decompressed at a time.
 const CHUNK_BYTES: usize = 16 << 10;
-/// zlib's code for a gzip header and a window of up to 32 KiB.
+/// The zlib `windowBits` value that selects a gzip header and a window of up to 32 KiB.
 const GZIP_WINDOW_BITS: u8 = 16 + 15;
 
 /// Returns whether the body of a request is compressed.
@@ -50,7 +51,8 @@ pub(crate) fn decompress(compressed: &[u8], held: &IntakePermit) -> Result<Zeroi
         append(&mut body, output);
         match status {
             Status::StreamEnd => return Ok(body),
-            // A block can end within a byte that was already read, so only the end of the input is an error.
+            // A block can end inside a byte that was already read, so this status is an error only if the input is
+            // exhausted.
             Status::BufError if input.is_none_or(<[u8]>::is_empty) => return Err(invalid()),
             Status::Ok | Status::BufError => blocks += usize::from(output.len() < CHUNK_BYTES),
         }
@@ -80,7 +82,7 @@ mod tests {
         decompress(compressed, &held).map(|body| body.to_vec()).map_err(|error| error.code)
     }
 
-    /// A valid file without content. Five bytes hold four empty blocks.
+    /// Returns a valid gzip file with no content. Every five bytes encode four empty blocks.
     fn empty_blocks(count: usize) -> Vec<u8> {
         let blocks = b"\x02\x08\x20\x80\x00".repeat(count / 4);
         [b"\x1f\x8b\x08\0\0\0\0\0\0\x03", &blocks[..], b"\x03\x00", &[0; 8]].concat()

@@ -85,7 +85,8 @@ impl Operation {
         self.declared
     }
 
-    /// Returns whether the operation's callers have no credentials yet and authenticate with a request field instead.
+    /// Returns whether the operation is unsigned. Its callers have no credentials yet, so they authenticate with a
+    /// request field instead.
     pub(crate) fn is_unsigned(self) -> bool {
         self.declared.name == "AssumeRoleWithWebIdentity"
     }
@@ -93,7 +94,7 @@ impl Operation {
     /// Resolves the operation of a form.
     ///
     /// # Errors
-    /// Serialization if the form names no operation, and UnknownOperation if the operation is not supported.
+    /// Serialization if the form does not specify an operation, and UnknownOperation if the operation is not supported.
     pub(crate) fn of_form(form: &[u8]) -> Result<Self, ApiError> {
         let query::FormOperation { action, version } = query::find_operation(form)?;
         let operation = AwsService::of_version(&version).and_then(|service| Self::named(service, &action));
@@ -103,8 +104,8 @@ impl Operation {
     /// Resolves the operation of a JSON or CBOR request.
     ///
     /// # Errors
-    /// UnknownOperation unless the request is a POST, either to `/` with a known target and its service's JSON media
-    /// type, or to the path of a CloudWatch operation.
+    /// UnknownOperation unless the request is a POST to `/` or to the path of a CloudWatch operation. A POST to `/`
+    /// must also have a known target and the JSON media type of the target's service.
     pub(crate) fn of(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<Self, ApiError> {
         let unknown = |text| Err(ApiError::new(ErrorCode::UnknownOperation, text));
         if let Some(name) = cbor_operation(uri).filter(|_| method == Method::POST) {
@@ -116,10 +117,10 @@ impl Operation {
             };
         }
         if method != Method::POST || !is_root(uri) {
-            return unknown("Requests must be a POST to the path /.");
+            return unknown("The request must be a POST to the path /.");
         }
         let target = target(headers);
-        // Other services have other media types, so this comes first.
+        // Check the target before the media type, because unsupported services use other media types.
         if target.is_none() && headers.contains_key("x-amz-target") {
             return Err(unsupported::unknown_target(None));
         }
@@ -131,7 +132,7 @@ impl Operation {
             return unknown("The Content-Type of a request must be application/x-amz-json-1.1.");
         }
         if headers.get_all("x-amz-target").iter().count() != 1 {
-            return unknown("The request names no operation: it needs exactly one X-Amz-Target header.");
+            return unknown("The request does not specify an operation: it must have exactly one X-Amz-Target header.");
         }
         target.and_then(|(service, name)| Self::named(service, name)).ok_or_else(|| unsupported::unknown_target(target))
     }

@@ -35,8 +35,8 @@ struct ErrorJson<'a> {
     other: Option<&'a str>,
 }
 
-/// Builds the response in the style of `service`, which is Secrets Manager if the request names no service. The HTTP
-/// server adds the `Date` header.
+/// Builds the response in the format used by `service`, which defaults to Secrets Manager if the request does not
+/// specify a service. The HTTP server adds the `Date` header.
 pub(crate) fn respond(
     service: AwsService,
     format: Format,

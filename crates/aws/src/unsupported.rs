@@ -1,13 +1,13 @@
-//! Errors for operations and services of AWS that Conclave does not implement.
+//! Errors for AWS operations and services that Conclave does not implement.
 //!
-//! No message may advise a setting that sends requests for one of Conclave's services to AWS, because those requests
-//! carry secret values and tokens.
+//! These messages must never suggest a setting that would route requests meant for Conclave to AWS, because those
+//! requests carry secret values and tokens.
 
 use types::{ApiError, ErrorCode};
 
 use crate::aws_service::AwsService;
 
-/// Maximum length of a name that an error echoes.
+/// Maximum length of a name that may be echoed in an error message.
 const MAX_QUOTED_BYTES: usize = 64;
 
 const OTHER_SERVICE: &str = "Conclave implements only Secrets Manager, KMS, IAM, STS, CloudTrail, CloudWatch, \
@@ -38,7 +38,8 @@ pub(crate) fn unknown_query_action(action: &str, version: &str) -> ApiError {
     ApiError::new(ErrorCode::UnknownOperation, message)
 }
 
-/// Explains why an operation is missing, in a sentence that starts with a space. Empty if there is no known reason.
+/// Returns a sentence, with a leading space, that explains why an operation is unsupported. Returns an empty string if
+/// there is no known reason.
 fn reason(service: AwsService, operation: &str) -> &'static str {
     match (service, operation) {
         (
@@ -53,13 +54,13 @@ fn reason(service: AwsService, operation: &str) -> &'static str {
             | "Sign"
             | "Verify"
             | "VerifyMac",
-        ) => " It has only symmetric encryption keys, which cannot sign, compute MACs or agree on keys.",
+        ) => " It supports only symmetric encryption keys, which cannot be used for signing, MACs or key agreement.",
         (AwsService::Kms, "DeleteImportedKeyMaterial" | "GetParametersForImport" | "ImportKeyMaterial") => {
-            " The cluster generates all key material and imports none."
+            " The cluster generates all key material; importing it is not supported."
         }
         (AwsService::Kms, "ReplicateKey" | "UpdatePrimaryRegion") => " Each key belongs to one region.",
-        (AwsService::Kms, "GetKeyLastUsage") => " Find the uses of a key with `conclave audit lookup`.",
-        (AwsService::Kms, _) if operation.contains("CustomKeyStore") => " It has no custom key stores.",
+        (AwsService::Kms, "GetKeyLastUsage") => " Use `conclave audit lookup` to see when a key was used.",
+        (AwsService::Kms, _) if operation.contains("CustomKeyStore") => " Custom key stores are not supported.",
         (AwsService::Logs, _) => {
             " The only log group is the audit trail, conclave/cloudtrail. It is read-only; search it with FilterLogEvents."
         }

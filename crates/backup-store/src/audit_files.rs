@@ -23,7 +23,7 @@ const PART: &str = ".part";
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 
 impl BackupDestination {
-    /// Returns the size of each audit file by name.
+    /// Returns the size of each audit file, keyed by file name.
     ///
     /// # Errors
     /// Fails if the destination cannot be listed. A destination without audit files is not an error.
@@ -93,7 +93,7 @@ fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
     for entry in entries {
         let entry = entry?;
         match fs::metadata(entry.path()) {
-            // Retention has just deleted it.
+            // Retention has just deleted the file.
             Err(error) if error.kind() == ErrorKind::NotFound && !entry.path().is_symlink() => {}
             metadata => _ = files.insert(entry.file_name().to_string_lossy().into_owned(), metadata?.len()),
         }
@@ -122,7 +122,7 @@ fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     // SMB cannot rename an open file.
     drop(file);
     if let Err(error) = written.and_then(|()| fs::rename(&part, dir.join(name))) {
-        // The first error is the one to report.
+        // Ignore a cleanup failure, so that the original error is reported.
         let _removed = fs::remove_file(&part);
         return Err(error);
     }

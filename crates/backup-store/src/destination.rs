@@ -93,7 +93,7 @@ impl WrittenDigest {
         self.end = piece.last_chunk().copied().unwrap_or_default();
     }
 
-    /// Reads the file to its end, and compares it with what was written.
+    /// Reads the whole file and compares it with what was written.
     pub(crate) async fn compare(
         self,
         file: Box<dyn Read + Send>,

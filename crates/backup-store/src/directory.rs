@@ -1,12 +1,12 @@
 //! Backups in a directory, which is often an NFS or SMB share.
 //!
 //! A file is written as `NAME.RANDOM.part`, synced, read back and renamed. Its writer keeps it locked, so that the next
-//! writer can recognize the leftovers of a killed process. The directory must exist: creating it would hide that a
-//! share is not mounted.
+//! writer can recognize files left behind by a killed process. The directory must already exist: creating it would hide
+//! the fact that a share is not mounted.
 //!
-//! Shares differ from local disks. SMB locks are mandatory, so only the locking descriptor can read the file. Locks,
-//! ownership changes and directory syncs may be unsupported, inode numbers may be unstable, and an NFS handle goes
-//! stale when another machine deletes or replaces the file.
+//! Shares differ from local disks. SMB locks are mandatory, so only the descriptor that holds the lock can read the
+//! file. Locks, ownership changes and directory syncs may be unsupported, inode numbers may be unstable, and an NFS
+//! handle goes stale when another machine deletes or replaces the file.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -28,11 +28,11 @@ use crate::listing::{BackupInfo, Listing};
 use crate::progress::Meter;
 
 const PART: &str = ".part";
-/// Hexadecimal digits in the name of a partial file.
+/// Number of hexadecimal digits in the name of a partial file.
 const PART_DIGITS: usize = 8;
 /// Age at which an unmodified partial file counts as abandoned, on file systems without locks.
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
-/// Maximum attempts to create a partial file, which another writer may remove before it is locked.
+/// Maximum number of attempts to create a partial file. Another writer may remove the file before it is locked.
 const CREATE_ATTEMPTS: usize = 8;
 
 /// A partial file, which is removed on drop unless it was renamed.
@@ -105,7 +105,7 @@ fn create(directory: &Path, name: &str) -> io::Result<(Part, File)> {
         if let Err(error) = file.lock() {
             tracing::debug!(%error, "the file system does not support locks");
         }
-        // Another writer may have removed it as a leftover before it was locked.
+        // Another writer may have mistaken the file for a leftover and removed it before it was locked.
         if part.0.try_exists()? {
             if let Err(error) = inherit_owner(&file, directory, name) {
                 tracing::debug!(%error, "cannot change the owner of the backup file");
@@ -116,8 +116,8 @@ fn create(directory: &Path, name: &str) -> io::Result<(Part, File)> {
     Err(io::Error::other("another process keeps removing the new file"))
 }
 
-/// When running as root, changes the file's owner to that of the file it replaces, or else of the directory. With mode
-/// 0600, the nodes could not read it otherwise.
+/// When running as root, gives the file the same owner as the file it replaces or, if there is none, as the directory.
+/// Otherwise the nodes could not read it, because its mode is 0600.
 fn inherit_owner(file: &File, directory: &Path, name: &str) -> io::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
@@ -134,7 +134,7 @@ fn reread(file: &File) -> io::Result<File> {
     Ok(reader)
 }
 
-/// Renames a file while it is locked, and closes it.
+/// Renames a file while it is still locked, and then closes it.
 fn rename(file: File, from: &Path, to: &Path) -> io::Result<()> {
     let renamed = fs::rename(from, to);
     drop(file);
@@ -145,7 +145,7 @@ fn rename(file: File, from: &Path, to: &Path) -> io::Result<()> {
 /// Syncs a directory, if its file system supports that.
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
     match File::open(directory)?.sync_all() {
-        // The server of such a share commits the rename by itself.
+        // On shares that do not support this, the server commits the rename itself.
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
         synced => synced,
     }
@@ -157,7 +157,7 @@ fn final_name(file: &Path) -> Option<&str> {
     (random.len() == PART_DIGITS && random.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(name)
 }
 
-/// Removes the partial files of killed writers. A failure does not prevent the next backup.
+/// Removes partial files left by killed writers. A failure does not prevent the next backup.
 fn remove_leftovers(directory: &Path) {
     let files = file_names(directory).unwrap_or_else(|error| {
         tracing::warn!(directory = %directory.display(), %error, "cannot look for partial backups");
@@ -236,7 +236,8 @@ fn inspect_existing(path: &Path, name: &Path) -> Result<Option<BackupInfo>, Back
     inspected.or_else(|error| if is_deleted() { Ok(None) } else { Err(error) })
 }
 
-/// Reads the header and the trailer of a regular file. Returns `None` for anything else: opening a FIFO would block.
+/// Reads the header and the trailer of a regular file. Returns `None` for any other file type, because opening a FIFO
+/// would block.
 fn inspect(path: &Path, name: &Path) -> Result<Option<BackupInfo>, BackupError> {
     if !fs::metadata(path).map_err(BackupError::Read)?.is_file() {
         return Ok(None);

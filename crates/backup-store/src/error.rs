@@ -37,7 +37,7 @@ pub enum DestinationError {
     /// The store at this URL neither accepted nor sent data in time.
     #[error("the store at {0} stopped responding")]
     Stalled(String),
-    /// The store at this URL accepts data more slowly than a node must send it.
+    /// The store at this URL accepts data more slowly than the minimum rate that a node requires.
     #[error("the store at {0} is too slow: a backup needs a link of about 250 kbit/s")]
     TooSlow(String),
     /// The store returned an error.
@@ -55,7 +55,7 @@ pub enum DestinationError {
     /// The object with this key was overwritten during its download.
     #[error("{0} was replaced while it was being read")]
     Replaced(String),
-    /// An upload failed after it may have created an object, and the object was not removed.
+    /// An upload failed and may have created an object, which was not removed.
     #[error("{key} may remain in the bucket without having been verified")]
     Unverified {
         /// The key of the object.

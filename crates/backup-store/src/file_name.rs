@@ -1,4 +1,4 @@
-//! The names under which backups are written. Readers rely on headers instead, because files can be renamed.
+//! Backup file names. Readers rely on headers rather than names, because files can be renamed.
 
 use std::fmt;
 use std::path::Path;
@@ -10,8 +10,9 @@ const NAME_PREFIX: &str = "conclave-";
 const SINCE: &str = "-since-i";
 const NAME_SUFFIX: &str = ".backup";
 
-/// The name of a backup, such as `conclave-7f0c1c9e-e1-i48211907.backup`. An incremental backup based on that one is
-/// named `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Within a cluster, names sort chronologically.
+/// The name of a backup, such as `conclave-7f0c1c9e-e1-i48211907.backup`. An incremental backup based on that backup
+/// would be named `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Within a cluster, names sort
+/// chronologically.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BackupName {
     /// The leading hex digits of the cluster ID.
@@ -31,7 +32,7 @@ impl BackupName {
         Self { cluster, epoch, index: header.index, since: header.since }
     }
 
-    /// Returns the name of the full backup, if this one is incremental.
+    /// Returns the name of the underlying full backup, if this backup is incremental.
     pub fn full(&self) -> Option<Self> {
         Some(Self { index: self.since?, since: None, ..self.clone() })
     }

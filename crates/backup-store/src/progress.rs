@@ -25,7 +25,7 @@ impl Meter {
         Some(self.total.load(Ordering::Relaxed)).filter(|total| *total > 0 && *total >= self.done())
     }
 
-    /// Counts everything that is read from `source`, whose size is 0 if unknown.
+    /// Wraps `source` to count the bytes read from it. `size` is 0 if unknown.
     pub(crate) fn reader(&self, source: impl Read + Send + 'static, size: u64) -> Box<dyn Read + Send> {
         self.total.fetch_add(size, Ordering::Relaxed);
         Box::new(Metered { source, meter: self.clone() })

@@ -47,7 +47,7 @@ impl BackupDestination {
         let is_wanted = |found: &BackupInfo| {
             found.name == *name && (found.cluster, found.founding) == (increment.cluster, increment.founding)
         };
-        // The generated name is only a shortcut, which also works without permission to list the destination.
+        // Try the generated name first. This shortcut works even without permission to list the destination.
         let generated = PathBuf::from(name.to_string());
         let shortcut = match self.open_single(&generated, &Meter::default()).await {
             Ok(full) if is_wanted(&BackupInfo::new(&generated, full.header(), 0, true)) => return Ok(generated),

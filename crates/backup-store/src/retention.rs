@@ -14,8 +14,8 @@ use crate::listing::{BackupInfo, Listing, Problem};
 pub const MIN_FULL_BACKUPS: usize = 3;
 /// All backups are kept up to this age, and one per day after that.
 const KEEP_ALL_FOR: Duration = Duration::from_hours(24);
-/// Number of denied deletions after which a run assumes that all newer backups are locked too. A bucket with a long
-/// lock period holds many thousands of them.
+/// Number of denied deletions after which pruning assumes that all newer backups are locked too. A bucket with a long
+/// lock period holds many thousands of locked backups.
 pub(crate) const MAX_REFUSALS: usize = 50;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -36,8 +36,8 @@ impl BackupDestination {
         now: Timestamp,
     ) -> Result<Listing, DestinationError> {
         let mut listing = self.list_of(cluster).await?;
-        // Delete the oldest first, because their locks expire first. A remaining incremental backup needs its full
-        // backup.
+        // Delete the oldest backups first, because their locks expire first. A full backup must be kept as long as an
+        // incremental backup depends on it.
         let (increments, full): (Vec<_>, Vec<_>) =
             outdated(&listing.backups, keep, verified, now).into_iter().rev().partition(|name| name.since.is_some());
         for names in [increments, full] {
@@ -73,8 +73,7 @@ impl BackupDestination {
     }
 }
 
-/// Returns whether any file is an incremental backup based on `full`. For an unreadable file, its name is the only
-/// hint.
+/// Returns whether any file is an incremental backup based on `full`. An unreadable file is judged by its name.
 fn has_increment(listing: &Listing, full: &BackupName) -> bool {
     let unreadable = listing.problems.iter().filter_map(|problem| BackupName::parse(problem.file.to_str()?));
     let mut bases = listing.backups.iter().map(|found| found.name.full()).chain(unreadable.map(|name| name.full()));

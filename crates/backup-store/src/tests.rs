@@ -84,7 +84,7 @@ async fn backups_are_identified_by_their_headers() {
     write("conclave-7f7f7f7f-e1-i99.backup", &backup(3).0.concat());
     write("monday", &backup(5).0.concat());
     write("increment", &backup_since(8, Some(5)).0.concat());
-    // Occupies the name of the incremental backup's full backup.
+    // This file takes the name of the full backup that the incremental backup depends on.
     write("conclave-7f7f7f7f-e1-i5.backup", &backup(4).0.concat());
     write("conclave-7f7f7f7f-e1-i9.backup.0123abcd.part", &backup(9).0.concat());
     write("conclave.toml", b"[node]");

@@ -83,8 +83,8 @@ pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
     error.context(Hint(hint))
 }
 
-/// Returns whether the reader closed our output, as `head` does. Connection errors are wrapped in client errors, so a
-/// bare I/O error can only come from printing.
+/// Returns whether the reader closed stdout, as `head` does. Connection errors are wrapped in client errors, so a bare
+/// I/O error can only come from printing.
 fn is_closed_output(error: &anyhow::Error) -> bool {
     let kind = match (error.downcast_ref::<io::Error>(), error.downcast_ref::<serde_json::Error>()) {
         (Some(error), _) => Some(error.kind()),
@@ -94,9 +94,9 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
     kind == Some(io::ErrorKind::BrokenPipe)
 }
 
-/// Returns a hint for a TLS or server error. Their messages cannot refer to the CLI's settings or commands.
+/// Returns a hint for a TLS or server error, since those messages cannot refer to the CLI's settings or commands.
 ///
-/// The node may run an older release, so the fragments must match its wording as well as the current one.
+/// The node may run an older release, so the fragments must match both the old and the current wording.
 fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     const OTHER_CA: &str = "the CA in CONCLAVE_CA (--ca) does not belong to this cluster: source the cluster's `env` file again, or \
          run `conclave login --cluster NAME` for a saved cluster";
@@ -129,7 +129,8 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
         ),
         (
             "and the connection has none",
-            "authenticating with an access key instead of a certificate requires nodes on a newer release",
+            "authenticating with an access key instead of a certificate requires upgrading the nodes to a newer \
+             release",
         ),
         ("invalid peer certificate: BadSignature", OTHER_CA),
         ("invalid peer certificate: UnknownIssuer", PEER_PORT),

@@ -2,7 +2,7 @@
 //!
 //! `commands` has one directory per command, with its arguments and its implementation, and `parser` combines the
 //! arguments into one command line. `conclave server`, `dev` and `restore` are implemented by the binary, which passes
-//! them to [`run`]. The public modules are those that the binary needs for them.
+//! them to [`run`]. The public modules exist to support those three commands.
 
 mod commands;
 mod connection;
@@ -26,7 +26,7 @@ pub use crate::commands::operator;
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::server::ServerArgs;
 
-/// Unseals the barrier key terms of the node with the given configuration file, using only providers that need no
+/// Unseals a node's barrier key terms, given the path of its configuration file. Uses only providers that need no
 /// operator input. Also returns the node's audit retention in days.
 pub type OpenBarrier = fn(&Path) -> anyhow::Result<(Barrier, u32)>;
 
@@ -41,7 +41,7 @@ pub struct Binary {
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
     /// Unseals the encryption barrier, to decrypt copies of a node's audit trail.
     pub barrier: OpenBarrier,
-    /// The helper process in which a built-in rotator runs a rotation step.
+    /// Entry point of the helper process that runs a built-in rotator's steps.
     pub rotator_helper: fn() -> ExitCode,
 }
 

@@ -1,8 +1,8 @@
 //! A service that keeps its PostgreSQL connections working across password rotations.
 //!
 //! Run `follow_password SECRET STATUS` with the environment that `conclave dev` writes. SECRET names a secret in AWS's
-//! JSON format for database credentials. The service sends a query every 100 ms and appends `ok` or `error: ...` to the
-//! file STATUS for each, until it receives SIGTERM.
+//! JSON format for database credentials. Until it receives SIGTERM, the service sends a query every 100 ms and appends
+//! the result (`ok` or `error: ...`) to the file STATUS.
 //!
 //! A database only checks the password at login, so the old connections keep working until they are replaced, and no
 //! query fails during a rotation.

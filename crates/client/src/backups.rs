@@ -33,7 +33,8 @@ services! {
         Read describe_backups(DescribeBackupsRequest) -> DescribeBackupsResponse;
         /// Lists the backups at the schedule's destination.
         Read list_backups(ListBackupsRequest) -> ListBackupsResponse;
-        /// Returns an up-to-date keyring for an older backup, so that the current unseal providers can decrypt it.
+        /// Returns an up-to-date keyring for an older backup, so that the current unseal providers can decrypt the
+        /// backup.
         Read rewrap_backup(RewrapBackupRequest) -> RewrapBackupResponse;
         /// Sets the schedule for automatic backups.
         Idempotent set_backup_schedule(SetBackupScheduleRequest) -> SetBackupScheduleResponse;
@@ -42,8 +43,8 @@ services! {
     }
 }
 
-/// A backup file that is being downloaded in chunks. It is encrypted, and the cluster's current unseal providers can
-/// decrypt it.
+/// A backup file that is being downloaded in chunks. The file is encrypted, and can be decrypted with the cluster's
+/// current unseal providers.
 pub struct Backup {
     secrets: u64,
     next: Option<Bytes>,

@@ -14,17 +14,17 @@ use crate::decimal::float;
 use crate::state_change::NewState;
 use crate::statistics::{Statistic, periods, series_of};
 
-/// Time for the nodes to report their request metrics after a period ends.
+/// Time allowed for the nodes to report their request metrics after a period ends.
 const REPORT_TIME: Duration = Duration::from_secs(15);
-/// Extra periods before the evaluation periods that are searched when data points are missing.
+/// Number of additional, earlier periods to search when data points are missing.
 const EARLIER_PERIODS: u32 = 2;
 /// Maximum number of data points listed in a state reason.
 const MAX_LISTED_POINTS: usize = 10;
-/// Steps to find the series of an alarm and to format a reason.
+/// Cost of finding an alarm's series and formatting a state reason.
 const ALARM_STEPS: usize = 1 << 15;
 
-/// Returns the end of the last period that an alarm evaluates at `now`. It advances every minute, or every period if
-/// that is shorter.
+/// Returns the end of the last period that an alarm evaluates at `now`. The result advances every minute, or every
+/// period if the period is shorter.
 pub fn evaluated_through(watch: &MetricWatch, now: Timestamp) -> Timestamp {
     let step_ms = u64::from(watch.period_seconds.clamp(1, 60)) * 1_000;
     Timestamp::from_millis(now.as_millis().saturating_sub(REPORT_TIME.as_secs() * 1_000) / step_ms * step_ms)

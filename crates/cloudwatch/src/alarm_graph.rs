@@ -1,7 +1,7 @@
 //! The dependency graph of a region's composite alarms.
 //!
-//! A region can hold 10 MB of rules, too much to parse for each request. A [`RuleCache`] keeps the parsed rules of a
-//! node, and an [`AlarmGraph`] resolves the children of each alarm at most once.
+//! A region can hold 10 MB of rules, too much to parse for each request. Each node caches parsed rules in a
+//! [`RuleCache`], and an [`AlarmGraph`] resolves the children of each alarm at most once.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -21,13 +21,13 @@ const NAMED_CHILDREN: usize = 10;
 /// The start of the reason data that [`transition`] produces.
 const COMPUTED_DATA_PREFIX: &str = r#"{"triggeringAlarms":"#;
 const PARSE_STEPS_PER_BYTE: usize = 16;
-/// Steps of a hash map operation, in addition to one for each byte of the key.
+/// Base cost of a hash map operation. Each byte of the key costs one more step.
 const LOOKUP_STEPS: usize = 64;
-/// Steps to format the reason of a new state.
+/// Cost of formatting the reason for a new state.
 const REASON_STEPS: usize = 1 << 15;
 
-/// Parsed rules of stored alarms. Entries of deleted or replaced rules are evicted whenever the cache has doubled, so
-/// its size follows that of the rules in the state.
+/// The parsed rules of stored alarms. Entries for deleted or replaced rules are evicted whenever the cache doubles in
+/// size, so it stays proportional to the rules in the state.
 #[derive(Debug, Default)]
 pub struct RuleCache(Mutex<Entries>);
 
@@ -74,7 +74,7 @@ pub struct AlarmGraph<'a> {
 #[derive(Debug)]
 struct Node<'a> {
     alarm: &'a Arc<Alarm>,
-    /// The node of each of [`Rule::children`], or `None` if that alarm does not exist.
+    /// The node index for each entry in [`Rule::children`], or `None` if that alarm does not exist.
     children: OnceCell<Vec<Option<usize>>>,
 }
 
@@ -82,7 +82,7 @@ struct Node<'a> {
 type Pending<'p> = Option<(usize, &'p Alarm)>;
 
 impl<'a> AlarmGraph<'a> {
-    /// Indexes the alarms of a region. Rules are parsed when a walk reaches them.
+    /// Indexes the alarms in a region. Rules are parsed lazily, when a traversal reaches them.
     pub fn new(all: &'a Monitoring, home: &Namespace, rules: &'a RuleCache, steps: &Steps) -> Self {
         let nodes: Vec<_> = all.alarms_from(home, "").map(|alarm| Node { alarm, children: OnceCell::new() }).collect();
         let by_name = nodes.iter().enumerate().map(|(index, node)| (&*node.alarm.name, index)).collect();
@@ -90,19 +90,19 @@ impl<'a> AlarmGraph<'a> {
         Self { rules, nodes, by_name }
     }
 
-    /// Returns whether giving `rule` to the alarm `name` would make that alarm depend on itself.
+    /// Returns whether assigning `rule` to the alarm `name` would make that alarm depend on itself.
     pub fn closes_cycle(&self, name: &str, rule: &Rule, steps: &Steps) -> Result<bool, OverBudget> {
         let Some(&target) = self.by_name.get(name) else { return Ok(false) };
         self.reaches(&self.resolve(rule, steps)?, target, steps)
     }
 
     /// Returns the next state of a composite alarm, or `None` if it keeps its state. A manually set state lasts until a
-    /// child changes, and an alarm on a cycle is not evaluated.
+    /// child changes, and an alarm that is part of a cycle is not evaluated.
     pub fn evaluate(&self, name: &str, steps: &Steps) -> Result<Option<NewState>, OverBudget> {
         self.by_name.get(name).map_or(Ok(None), |&index| self.next_state(index, None, steps))
     }
 
-    /// Yields the composite alarms whose state changes when `child` takes a new state, each with its next state.
+    /// Yields the composite alarms whose state changes when `child` enters a new state, each with its next state.
     pub fn parents_after<'g>(
         &'g self,
         child: &'g Alarm,
@@ -169,7 +169,7 @@ impl<'a> AlarmGraph<'a> {
         if value == alarm.status.value {
             return Ok(None);
         }
-        // A child that changed in the same command as the alarm has had its effect.
+        // A child that changed in the same command as the alarm has already been accounted for.
         let is_news =
             |child: &&Alarm| child.status.transitioned >= alarm.status.updated && child.changed_at != alarm.changed_at;
         let children = edges.iter().flatten().copied().map(child_at);
@@ -178,10 +178,11 @@ impl<'a> AlarmGraph<'a> {
             if !alarm.status.reason_data.as_ref().is_some_and(|data| data.starts_with(COMPUTED_DATA_PREFIX)) {
                 return Ok(None);
             }
-            // The state was not set manually. A child changed between its computation and its commit.
+            // The state was not set manually, so a child must have changed after the state was computed but before it
+            // was committed.
             changed = children.collect();
         }
-        // Concurrent updates of two rules can close a cycle that neither request saw.
+        // Concurrent updates to two rules can create a cycle that neither request detected.
         if self.reaches(edges, index, steps)? {
             return Ok(None);
         }
@@ -190,7 +191,7 @@ impl<'a> AlarmGraph<'a> {
     }
 }
 
-/// Describes the transition of a composite alarm that the children in `changed` caused.
+/// Describes a composite alarm's transition, caused by the children in `changed`.
 fn transition(alarm: &Alarm, value: AlarmState, mut changed: Vec<&Alarm>) -> NewState {
     changed.sort_by_key(|child| std::cmp::Reverse(child.status.transitioned));
     let reason = match changed.first() {

@@ -94,7 +94,7 @@ const BUILT_IN: [BuiltIn; 7] = [
     },
 ];
 
-/// Checks that some sequence of data points puts an alarm into the state `ALARM`.
+/// Checks that some sequence of data points can put an alarm into the `ALARM` state.
 ///
 /// # Errors
 /// Returns the cause, phrased as the end of a sentence.
@@ -136,9 +136,9 @@ fn find_built_in(watch: &MetricWatch) -> Result<Option<&'static BuiltIn>, String
         return Err(if names.is_empty() {
             let mut namespaces = BUILT_IN.map(|known| known.namespace).to_vec();
             namespaces.dedup();
-            format!("the built-in namespaces are {}, and {namespace} is reserved", namespaces.join(", "))
+            format!("the only built-in namespaces are {}, and {namespace} is reserved", namespaces.join(", "))
         } else {
-            format!("the metrics of {namespace} are {}", names.join(", "))
+            format!("the only metrics in {namespace} are {}", names.join(", "))
         });
     };
     known.check_dimensions(name, &watch.metric.dimensions)?;
@@ -158,7 +158,7 @@ impl BuiltIn {
         if given.len() != names.len() || names.iter().any(|name| value_of(name).is_none()) {
             return Err(match (names.is_empty(), self.has_total) {
                 (true, _) => format!("{metric} has no dimensions"),
-                (false, true) => format!("{metric} has either no dimensions or {}", names.join(", ")),
+                (false, true) => format!("{metric} takes either no dimensions or exactly these: {}", names.join(", ")),
                 (false, false) => format!("{metric} needs exactly the dimensions {}", names.join(", ")),
             });
         }
@@ -172,7 +172,7 @@ impl BuiltIn {
                 }
             };
             if !value_of(name).is_some_and(|value| values.contains(&value)) {
-                return Err(format!("the values of the dimension {name} are: {}", values.join(", ")));
+                return Err(format!("the dimension {name} must be one of: {}", values.join(", ")));
             }
         }
         Ok(())

@@ -23,7 +23,7 @@ pub const MISSING_DATA: [(&str, MissingData); 4] = [
     ("notBreaching", MissingData::NotBreaching),
 ];
 
-/// The unit of data points that specify none.
+/// The default unit for data points that do not specify one.
 pub const NO_UNIT: &str = "None";
 
 pub const UNITS: [&str; 27] = [
@@ -61,8 +61,8 @@ pub fn api_name_of<T: PartialEq>(table: &[(&'static str, T)], meaning: &T) -> &'
     table.iter().find(|(_, known)| known == meaning).map_or("", |(word, _)| word)
 }
 
-/// Returns a region's display name for messages: AWS's long name for the regions of `conclave dev`, otherwise the
-/// region code.
+/// Returns a region's display name for messages: AWS's long name for the regions that `conclave dev` uses, and the
+/// region code for all others.
 pub(crate) fn long_name(region: &Region) -> &str {
     match region.as_str() {
         "us-east-1" => "US East (N. Virginia)",

@@ -1,4 +1,4 @@
-//! Step accounting for the matchers and graph walks of this crate.
+//! Step accounting for this crate's matchers and graph traversals.
 
 use std::{error, fmt};
 
@@ -8,13 +8,13 @@ use types::Steps;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OverBudget;
 
-/// Takes `cost` steps, failing if the budget cannot cover them.
+/// Consumes `cost` steps, failing if the budget cannot cover them.
 pub(crate) fn charge(steps: &Steps, cost: usize) -> Result<(), OverBudget> {
     steps.take(cost as u64);
     if steps.is_exhausted() { Err(OverBudget) } else { Ok(()) }
 }
 
-/// Charges for parsing `text` into a JSON value, where two bytes of input can cost an allocation.
+/// Charges for parsing `text` into a JSON value. Every two bytes of input can cause an allocation.
 pub(crate) fn charge_json(steps: &Steps, text: &str) -> Result<(), OverBudget> {
     charge(steps, 32 * text.len())
 }

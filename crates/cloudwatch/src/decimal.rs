@@ -1,5 +1,5 @@
-//! Conversion between the API's floats and the state's decimals. It goes through the text representation, so that 0.1
-//! stays 0.1.
+//! Conversion between the API's floats and the state's decimals. Values are converted through their text
+//! representation, so that 0.1 stays 0.1.
 
 use types::Decimal;
 

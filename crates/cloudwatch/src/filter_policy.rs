@@ -11,9 +11,9 @@ use types::Steps;
 
 use crate::budget::{OverBudget, charge, charge_json, try_all, try_any};
 
-/// Steps of a set lookup, in addition to those for the bytes of the key.
+/// Base cost of a set lookup, excluding the cost per byte of the key.
 const LOOKUP_STEPS: usize = 64;
-/// Steps to compare a value with one operand.
+/// Cost of comparing a value with one operand.
 const COMPARISON_STEPS: usize = 8;
 
 /// Maximum length of a message attribute name.
@@ -25,7 +25,7 @@ const OPERATORS: &str = "the operators are prefix, suffix, equals-ignore-case, a
      match objects in a list, nest the keys without the list";
 const NUMERIC: &str = r#"numeric takes one or two comparisons, such as [">", 0, "<=", 5]"#;
 const ANYTHING_BUT: &str = "anything-but takes a string, a number or a non-empty list of them";
-const NESTED: &str = "nested keys need the FilterPolicyScope MessageBody. Set the scope first";
+const NESTED: &str = "nested keys require FilterPolicyScope to be MessageBody. Set the scope first";
 
 /// A filter policy: the accepted values of each field. Nested keys are joined with dots.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,9 +42,9 @@ struct Choices {
     lowercase: BTreeSet<String>,
     prefixes: BTreeSet<String>,
     suffixes: BTreeSet<String>,
-    /// The values that every `anything-but` excludes, if there is one.
+    /// The values excluded by all `anything-but` operators, or `None` if there is no such operator.
     excluded: Option<ValueSet>,
-    /// The operands of each `numeric`: a sign and a bound.
+    /// The operands of each `numeric` operator, as pairs of a comparison and a bound.
     ranges: Vec<Vec<(&'static str, f64)>>,
     accepts_present: bool,
     accepts_absent: bool,
@@ -52,7 +52,7 @@ struct Choices {
 
 type ValueSet = BTreeSet<Key>;
 
-/// A JSON value in a form that can be ordered. Numbers are equal if their floats are.
+/// A JSON value in a form that can be ordered. Numbers are compared as floats.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
     Number(u64),
@@ -64,7 +64,8 @@ enum Key {
 struct Parser {
     filters_body: bool,
     conditions: Vec<(String, Choices)>,
-    /// The first reason why the policy cannot work as intended. Parsing continues, for stored policies.
+    /// The first reason why the policy cannot work as intended. Parsing continues, because stored policies may contain
+    /// mistakes.
     mistake: Option<String>,
 }
 
@@ -94,7 +95,7 @@ impl Parser {
                     let mut choices = Choices::default();
                     listed.into_iter().try_for_each(|choice| choices.add(choice)).map_err(at_key)?;
                     if self.mistake.is_none() && !choices.ranges.iter().all(|bounds| is_satisfiable(bounds)) {
-                        self.mistake = Some(at_key("no number is in the numeric range, so it can never match"));
+                        self.mistake = Some(at_key("the numeric range is empty, so it can never match"));
                     }
                     self.conditions.push((key, choices));
                 }
@@ -139,7 +140,7 @@ fn is_within(number: f64, bounds: &[(&str, f64)]) -> bool {
     })
 }
 
-/// A range that contains any number also contains a bound or a neighbour of one.
+/// Returns whether the range is non-empty. Any non-empty range contains one of its bounds or a float adjacent to one.
 fn is_satisfiable(bounds: &[(&str, f64)]) -> bool {
     let mut candidates = bounds.iter().flat_map(|(_, bound)| [bound.next_down(), *bound, bound.next_up()]);
     candidates.any(|number| is_within(number, bounds))
@@ -155,7 +156,7 @@ impl FilterPolicy {
         mistake.map_or(Ok(Self(conditions)), Err)
     }
 
-    /// Parses a stored policy, which an earlier release may have accepted despite a mistake.
+    /// Parses a stored policy. It may contain a mistake that an earlier release accepted.
     pub fn parse_stored(text: &str) -> Option<Self> {
         Parser::parse(text, true).ok().map(|parser| Self(parser.conditions))
     }
@@ -188,7 +189,7 @@ fn accepts(conditions: &[Condition<'_>], value: &Value, steps: &Steps) -> Result
     }
     match value {
         _ if nested.is_empty() => Ok(true),
-        // As on AWS, a single entry has to meet all the conditions below a list.
+        // As on AWS, all conditions nested under a list must be met by the same entry.
         Value::Array(entries) if !entries.is_empty() => try_any(entries, |entry| accepts(&nested, entry, steps)),
         Value::Object(fields) => accepts_fields(&nested, fields, steps),
         _ => Ok(nested.iter().all(|(_, choices)| choices.accepts_absent)),

@@ -1,4 +1,4 @@
-//! Targets of `tests/fuzz`: whatever a parser accepts can be evaluated without a panic.
+//! Targets for `tests/fuzz`. They check that any input a parser accepts can be evaluated without a panic.
 
 use state::{AlarmState, NoticeText};
 use types::{AccountId, Namespace, Region, Steps};

@@ -74,14 +74,14 @@ pub struct Gauges {
 }
 
 impl Gauges {
-    /// Records all values of the gauges with this name. An existing gauge that gets no value drops to 0, except that a
-    /// per-key gauge stops reporting.
+    /// Records all values of the gauges with this name. An existing gauge that receives no value drops to 0, except for
+    /// per-key gauges, which stop reporting.
     pub fn measure(&mut self, name: &'static str, values: impl IntoIterator<Item = (Namespace, Gauge, Decimal)>) {
         self.measured.push(name);
         self.values.extend(values.into_iter().map(|(home, gauge, value)| ((home, gauge.metric()), value)));
     }
 
-    /// Returns data points for the gauges whose value differs from that in `state`, grouped by account.
+    /// Returns data points for the gauges whose value has changed from the one in `state`, grouped by account.
     pub fn changes(self, state: &State, now: Timestamp) -> Vec<Datum> {
         let all = state.monitoring();
         let mut next: BTreeMap<_, _> = self.values.into_iter().map(|(key, value)| (key, Some(value))).collect();

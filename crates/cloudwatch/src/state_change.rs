@@ -13,7 +13,7 @@ use types::Timestamp;
 
 use crate::api_names::{COMPARISONS, MISSING_DATA, api_name_of, iso_8601_with_offset, long_name};
 
-/// Maximum characters of an alarm name in a subject, which is limited to 100.
+/// Maximum number of characters of an alarm name to include in a subject. Subjects are limited to 100 characters.
 const NAME_IN_SUBJECT: usize = 48;
 
 /// The next state of an alarm.

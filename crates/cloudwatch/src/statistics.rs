@@ -104,7 +104,7 @@ pub fn series_of<'a>(
 
 /// Returns the periods of a series that have data, oldest first.
 ///
-/// The first period starts at the start of `range`. A gauge has values up to `now`. Merging distinct values dominates
+/// The first period begins at the start of `range`. A gauge has values up to `now`. Merging distinct values dominates
 /// the cost, so they are retained only if `for_percentiles` is set.
 pub fn periods(
     all: &Monitoring,

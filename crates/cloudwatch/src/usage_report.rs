@@ -97,7 +97,7 @@ pub struct Line {
     pub region: Region,
     /// Storage used, in secret-months.
     pub secret_months: Decimal,
-    /// The part of `secret_months` after the free trial.
+    /// The portion of `secret_months` that falls after the free trial.
     pub charged_secret_months: Decimal,
     pub secrets_cost: Decimal,
     pub calls: u64,

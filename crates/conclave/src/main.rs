@@ -46,8 +46,8 @@ fn print_check_report(report: CheckReport, output: Output) -> anyhow::Result<()>
         if let Some(level) = level.filter(|level| *level != levels.newest) {
             writeln!(
                 out,
-                "the data is at level (cluster version) {level}, and this binary supports {levels}: the cluster \
-                 keeps its level until all nodes support the next one"
+                "the data is at cluster version {level}, and this binary supports {levels}: the cluster stays at \
+                 its version until all nodes support the next one"
             )?;
         }
         writeln!(out, "good: node {node} can start with this configuration")

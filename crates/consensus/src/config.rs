@@ -11,7 +11,7 @@ use openraft::SnapshotPolicy;
 use state::Levels;
 use types::{ClusterId, NodeId, Timestamp};
 
-/// Maximum entries per append message. The size is limited by [`types::limits::APPEND_BYTES`].
+/// Maximum number of entries per append message. The message size is limited by [`types::limits::APPEND_BYTES`].
 const ENTRIES_PER_APPEND: u64 = 1_024;
 /// Maximum number of entries by which a learner may lag when it is promoted to voter.
 const LEARNER_LAG: u64 = 1_000;
@@ -28,11 +28,12 @@ pub trait Custody: Send + Sync {
     /// barrier. Idempotent.
     ///
     /// # Errors
-    /// Fails if the file cannot be written or the terms cannot be decrypted with those already held. The node then
-    /// exits.
+    /// Fails if the file cannot be written or the new terms cannot be decrypted with the terms that the node already
+    /// holds. The node then exits.
     fn persist_keyring(&self, keyring: &state::Keyring) -> io::Result<()>;
 
-    /// Reads the node's keyring file, which is the cluster's keyring until one has been replicated through the log.
+    /// Reads the node's keyring file. This file serves as the cluster's keyring until a keyring has been replicated
+    /// through the log.
     fn read_keyring_file(&self) -> io::Result<storage::Keyring>;
 
     /// Durably records that a checkpoint may be encrypted under the newest barrier key term. Called both before and
@@ -43,7 +44,7 @@ pub trait Custody: Send + Sync {
     fn record_checkpoint_term(&self) -> io::Result<()>;
 
     /// Re-encrypts the node's other files under the newest barrier key term where possible, and returns the oldest term
-    /// that they still use. Returns `None` if there are no such files.
+    /// that those files still use. Returns `None` if the node has no other files.
     ///
     /// # Errors
     /// Fails if the oldest term cannot be determined. Older terms are then retained.
@@ -57,8 +58,8 @@ pub trait Custody: Send + Sync {
     /// Returns whether this node may send the barrier key terms to sealed peers.
     fn allows_peer_unseal(&self) -> bool;
 
-    /// Durably records that the barrier key terms are about to be sent to a peer. Returns `false` if the peer has
-    /// received them too often recently.
+    /// Durably records that the barrier key terms are about to be sent to a peer. Returns `false` if they have been
+    /// sent to that peer too many times recently.
     fn record_transfer(&self, to: NodeId, address: SocketAddr) -> io::Result<bool>;
 }
 
@@ -94,14 +95,15 @@ impl Default for Timing {
 /// How long a node waits for its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// Wait for a node being added to respond at its address. It may still be starting.
+    /// How long to wait for a new node to respond at its address. The node may still be starting.
     pub newcomer: Duration,
-    /// Wait for the remaining voters to respond before a node is removed. A new leader has not heard from any of them
-    /// yet.
+    /// How long to wait for the remaining voters to respond before a node is removed. A newly elected leader has not
+    /// heard from any of them yet.
     pub sign_of_life: Duration,
-    /// Wait for the target of a leadership transfer to nearly catch up with the log.
+    /// How long to wait for the target of a leadership transfer to get close to the end of the log.
     pub successor: Duration,
-    /// Wait for a quorum, in multiples of the maximum election timeout. A successful election takes two.
+    /// How long to wait for a quorum, as a multiple of the maximum election timeout. A successful election takes two
+    /// such timeouts.
     pub elections: u32,
 }
 
@@ -121,7 +123,7 @@ pub struct ReplicaConfig {
     pub node: NodeId,
     /// Directory for the log and state. Created if missing.
     pub data_dir: PathBuf,
-    /// Addresses to dial instead of those in the membership.
+    /// Addresses to dial instead of the addresses recorded in the membership.
     pub dial: BTreeMap<NodeId, String>,
     pub timing: Timing,
     pub patience: Timeouts,
@@ -152,8 +154,8 @@ pub(crate) fn raft_config(cluster: ClusterId, timing: Timing) -> Result<openraft
         election_timeout_min: ms(timing.election_min),
         election_timeout_max: ms(timing.election_max),
         enable_pre_vote: Some(true),
-        // A restarted leader may have lost entries that it had appended but not flushed, and that its followers
-        // committed. Resuming the same term would reuse their log IDs for different entries.
+        // A restarted leader may have lost entries that it appended but had not flushed, even though its followers
+        // committed them. If it resumed the same term, it would reuse those log IDs for different entries.
         enable_leader_restore: Some(false),
         max_payload_entries: ENTRIES_PER_APPEND,
         // Our checkpoint task triggers checkpoints and log purges, based on size and age.

@@ -117,7 +117,8 @@ pub(crate) struct ReplicaCore {
     pub(crate) caught_up: AtomicBool,
     /// Set during shutdown, so that no leader transfers leadership to this node.
     pub(crate) stopping: AtomicBool,
-    /// Set after seeing a leader that lacks locally applied entries, so that this is logged only once.
+    /// Set after seeing a leader that is missing entries this node has applied, so that the condition is logged only
+    /// once.
     pub(crate) outlived: AtomicBool,
     /// One permit per heartbeat that may be acknowledged early. See [`MAX_EARLY_RESPONSES`].
     pub(crate) early_answers: Arc<Semaphore>,
@@ -136,7 +137,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) trail: OnceLock<Arc<dyn TrailSource>>,
     /// The purge callback, set once the service has started.
     pub(crate) purge_witness: OnceLock<purge::PurgeObserver>,
-    /// Client address of a member of the previous epoch that was still serving at the last check.
+    /// Client address of a member from the previous epoch that was still serving requests at the last check.
     pub(crate) rival: Mutex<Option<String>>,
     /// Timestamp of the last command in the data directory when this node started.
     pub(crate) lived_until: Timestamp,
@@ -283,8 +284,8 @@ impl Replica {
         self.inner.raft.wait_for_recovery(Some(timeout)).await.is_ok()
     }
 
-    /// Returns whether this node has caught up since it started, that is, whether its state has at some point contained
-    /// every write acknowledged up to then.
+    /// Returns whether this node has caught up since it started, that is, whether at some point its state contained
+    /// every write acknowledged up to that point.
     pub fn has_caught_up(&self) -> bool {
         self.inner.caught_up.load(Ordering::Relaxed)
     }
@@ -309,8 +310,8 @@ impl Replica {
         self.inner.propose_as_system(command, decided_at, timeout).await
     }
 
-    /// Returns the time that this node and a quorum agree on, if this node is the leader. Use it for actions that a
-    /// wrong clock must not trigger.
+    /// Returns the time that this node and a quorum agree on, if this node is the leader. Use it for actions that must
+    /// not be triggered by an incorrect clock.
     pub async fn agreed_time(&self) -> Option<Timestamp> {
         self.inner.agreed_time().await
     }
@@ -355,8 +356,8 @@ impl Replica {
         Box::pin(self.inner.remove_node(id)).await
     }
 
-    /// Transfers leadership to `to`, or to the most up-to-date voter, and returns the new leader. Can be called on any
-    /// node.
+    /// Transfers leadership to `to`, or to the most up-to-date voter if `to` is `None`, and returns the new leader. Can
+    /// be called on any node.
     ///
     /// # Errors
     /// Fails if there is no leader or no such voter takes over. After [`TransferError::Unknown`], the transfer may
@@ -427,7 +428,8 @@ impl ReplicaCore {
 
     /// Resolves when Raft has stopped.
     async fn stopped(&self) {
-        // The server metrics close when Raft stops and, unlike the full metrics, do not change with every entry.
+        // The server metrics channel closes when Raft stops and, unlike the full metrics, is not updated for every
+        // entry.
         let mut server = self.server.clone();
         while !self.has_stopped() && server.changed().await.is_ok() {}
     }

@@ -17,7 +17,7 @@ pub(crate) fn folder() -> &'static str {
     &URL_PREFIX
 }
 
-/// Returns the response for `path` if it names an asset.
+/// Returns the response for `path` if it refers to an asset.
 pub(crate) fn serve(path: &str) -> Option<Response> {
     let (media_type, content) = match path.strip_prefix(folder())? {
         "/console.css" => ("text/css; charset=utf-8", STYLE),

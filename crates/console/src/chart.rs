@@ -34,7 +34,7 @@ impl Chart {
     }
 }
 
-/// Rounds `value` up to the next of 1, 2, 5, 10, 20, 50 and so on.
+/// Rounds `value` up to the next number in the sequence 1, 2, 5, 10, 20, 50 and so on.
 fn round_up(value: f64) -> f64 {
     let rounds = (0..15).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
     rounds.into_iter().find(|round| *round >= value).unwrap_or(value)

@@ -17,7 +17,7 @@ pub(crate) fn from_form(form: &Fields) -> Vec<(&str, Part)> {
     rows.filter(|(key, value)| !key.is_empty() || !value.is_empty()).collect()
 }
 
-/// Builds a JSON object from the form's rows. `before` is the value that they were prefilled from.
+/// Builds a JSON object from the form's rows. `before` is the value that was used to prefill the rows.
 pub(crate) fn to_json(form: &Fields, before: &str) -> Result<Part, ApiError> {
     let rows = from_form(form);
     let keys: BTreeSet<&str> = rows.iter().map(|(key, _)| *key).filter(|key| !key.is_empty()).collect();
@@ -28,7 +28,7 @@ pub(crate) fn to_json(form: &Fields, before: &str) -> Result<Part, ApiError> {
     }
 }
 
-/// Splits a value into rows. Returns `None` unless they would survive a round trip through the browser unchanged.
+/// Splits a value into rows. Returns `None` if the rows would not survive a round trip through the browser unchanged.
 pub(crate) fn from_json(value: &str) -> Option<Vec<(String, Part)>> {
     let members = diff::json_fields(value)?;
     let is_plain = |(key, text): &&(String, Part)| {

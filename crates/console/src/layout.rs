@@ -59,7 +59,7 @@ impl Visit<'_> {
     }
 
     /// Returns the URL of a section. Global sections carry the region in the query, so that it stays selected when the
-    /// user navigates on.
+    /// user navigates to another page.
     pub(crate) fn url_in(&self, region: &Region, section: &str) -> String {
         match section {
             "secrets" | "keys" | "rotators" | "store" | "grant" => format!("/{region}/{section}"),
@@ -108,7 +108,7 @@ impl Visit<'_> {
         if self.regions().first() == Some(&self.region) { String::new() } else { format!(" --region {}", self.region) }
     }
 
-    /// Renders a page. If the form submission failed, the response has that error's status.
+    /// Renders a page. If the form submission failed, the HTTP status reflects the error.
     pub(crate) fn show(&self, page: &impl Template) -> Result<Response, ApiError> {
         Ok(render_page(self.failure.as_ref().map_or(StatusCode::OK, status_of), page))
     }

@@ -36,7 +36,7 @@ use service::{Service, SessionTimeouts};
 pub struct Settings {
     /// Allowed host names and IP addresses. In `*.example.com`, the wildcard matches exactly one label.
     pub hosts: Vec<String>,
-    /// False if the console is served without TLS, on loopback only.
+    /// False if the console is served without TLS, which is allowed only on loopback.
     pub is_https: bool,
     /// Whether to send the HSTS header, which applies to every port of the host.
     pub has_hsts: bool,

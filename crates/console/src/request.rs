@@ -103,7 +103,7 @@ impl Visit<'_> {
         self.head.method == Method::POST
     }
 
-    /// Returns the action named by the submit button.
+    /// Returns the action of the submit button that was clicked.
     pub(crate) fn action(&self) -> &str {
         self.form.get("do")
     }
@@ -134,7 +134,8 @@ pub(crate) fn form_error(message: impl Into<std::borrow::Cow<'static, str>>) -> 
     ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
-/// Returns the error of a later step in a multi-step action, prefixed with what was already done.
+/// Returns the error for a multi-step action that failed partway. The message is prefixed with the steps that
+/// succeeded.
 pub(crate) fn partial_failure(done: &str, error: &ApiError) -> ApiError {
     ApiError::new(error.code, format!("{done}: {}", error.message))
 }
@@ -192,7 +193,7 @@ pub(crate) fn cookie(head: &Parts) -> Option<Plaintext> {
     own.map(|value| Plaintext::copy_from(value.as_bytes()))
 }
 
-/// Sets or clears the session cookie, unless the response already does either.
+/// Sets or clears the session cookie, unless the response already has a `Set-Cookie` header.
 pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) -> Response {
     let (value, end) = cookie.map_or((&[][..], "; Max-Age=0"), |cookie| (cookie.expose_secret(), ""));
     let parts = [COOKIE_NAME.as_bytes(), b"=", value, b"; Path=/; Secure; HttpOnly; SameSite=Strict", end.as_bytes()];

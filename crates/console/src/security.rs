@@ -14,8 +14,8 @@ use crate::Settings;
 
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-/// Under `no-referrer`, browsers would submit forms with `Origin: null`, so each page relaxes the policy to its own
-/// origin.
+/// The security headers. Under `no-referrer`, browsers would submit forms with `Origin: null`, so each page relaxes the
+/// referrer policy for its own origin.
 const HEADERS: [(&str, &str); 5] = [
     ("content-security-policy", CONTENT_SECURITY_POLICY),
     ("x-content-type-options", "nosniff"),

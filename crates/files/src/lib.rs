@@ -1,8 +1,8 @@
-//! Local file access that the server and the command line share.
+//! Local file access shared by the server and the CLI.
 //!
-//! It writes small files atomically, decodes text, TOML and certificate files, and explains permission errors. Errors
-//! name the file and never quote its contents, which may be key material. The Raft log and the state have their own
-//! I/O, in the `storage` crate.
+//! This crate writes small files atomically, decodes text, TOML and certificate files, and explains permission errors.
+//! Errors name the file and never quote its contents, which may be key material. The Raft log and the state have their
+//! own I/O, in the `storage` crate.
 
 mod atomic;
 mod certificates;

@@ -77,7 +77,7 @@ fn ownership_advice(paths: &[&Path], owner: u32, own: u32) -> String {
     let advice = match (owner, own) {
         (0, _) => chown,
         (_, 0) => rerun,
-        _ => format!("{rerun}. Only if the node is meant to run as {own_name}: {chown}"),
+        _ => format!("{rerun}. Alternatively, if the node is meant to run as {own_name}, {chown}"),
     };
     format!("{belong} to user {owner_name}, but this process runs as {own_name}: {advice}")
 }

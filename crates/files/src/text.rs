@@ -42,7 +42,7 @@ fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Resu
     if read.is_err() || bytes.len() > most {
         bytes.zeroize();
         read?;
-        anyhow::bail!("it has more than {most} bytes, the maximum size");
+        anyhow::bail!("it exceeds the maximum size of {most} bytes");
     }
     Ok(bytes)
 }

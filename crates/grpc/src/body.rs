@@ -1,4 +1,4 @@
-//! Limits on a request body: its size, its arrival time, and the node's total memory for bodies.
+//! Limits on a request body: its size, how long it takes to arrive, and the node's total memory for bodies.
 //!
 //! tonic limits only the size of one message. It keeps reading after the message until the body ends, with no timeout.
 

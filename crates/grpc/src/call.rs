@@ -90,8 +90,8 @@ fn caller(
             (Some(client), _) => credential(metadata, client.uri().to_owned())?,
             (None, Some(CallSignature(Ok(signature)))) => Credential::Signature(signature.clone()),
             (None, Some(CallSignature(Err(error)))) => return Err(error.clone()),
-            // The guard admits only the one method whose message carries its own credential. The service rejects all
-            // others.
+            // Without a credential, the guard admits only the one method that carries its credential in the message.
+            // The service rejects all other methods.
             (None, None) => Credential::Nothing,
         },
         region: region(metadata, regions)?,
@@ -131,7 +131,7 @@ fn region(metadata: &MetadataMap, regions: &[Region]) -> Result<Region, ApiError
             })
         }
         (Some(_), Some(_)) => {
-            Err(ApiError::validation(format_args!("The metadata {REGION_METADATA} names more than one region")))
+            Err(ApiError::validation(format_args!("The metadata {REGION_METADATA} specifies more than one region")))
         }
     }
 }

@@ -9,7 +9,7 @@ use proto::tonic::codec::{EncodeBuf, Encoder};
 use service::ServiceResponse;
 use types::{ApiError, ErrorCode};
 
-/// Name of the field that holds the log index of the state behind a response.
+/// Name of the response field that holds the log index of the state that the response reflects.
 const APPLIED_INDEX: &str = "AppliedIndex";
 
 /// A response that has been measured and is ready to encode.
@@ -96,7 +96,7 @@ impl Protobuf<'_> {
                     }
                 });
             }),
-            // A list that can be both present and empty is wrapped in its own message.
+            // A list that must distinguish empty from absent is wrapped in its own message.
             Value::List(_) | Value::Map(_) => {
                 if let Some(list) = field.wrapped() {
                     self.message(field.number, &|out| out.field(list, value));

@@ -1,4 +1,5 @@
-//! Translates field names in error messages. The service uses AWS's names, but gRPC clients know those in `proto/`.
+//! Translates field names in error messages. The service uses AWS's field names, but gRPC clients use the names
+//! declared in `proto/`.
 
 use api::Message;
 use types::ApiError;

@@ -23,8 +23,8 @@ pub(crate) fn values(metadata: &MetadataMap, names: KeySpellings) -> impl Iterat
     names.into_iter().flat_map(move |name| metadata.get_all(name))
 }
 
-/// Rejects unknown `conclave-` metadata keys with a Validation error. Ignoring a misspelled region key would address a
-/// different secret.
+/// Rejects unknown `conclave-` metadata keys with a Validation error. If a misspelled region key were ignored, the call
+/// would act on a different secret.
 pub(crate) fn reject_unknown_keys(metadata: &MetadataMap) -> Result<(), ApiError> {
     let is_known = |name: &str| {
         let is_ours = name.strip_prefix("x-").unwrap_or(name).starts_with("conclave-");
@@ -37,7 +37,7 @@ pub(crate) fn reject_unknown_keys(metadata: &MetadataMap) -> Result<(), ApiError
     names.find(|name| !is_known(name)).map_or(Ok(()), |name| {
         let [[region, _], [session, _], [consistency, _]] = [REGION, SESSION_TOKEN, CONSISTENCY];
         Err(ApiError::validation(format_args!(
-            "The metadata {name} is unknown. Valid keys are {region}, {session} and {consistency}"
+            "Unknown metadata key {name}. Valid keys are {region}, {session} and {consistency}"
         )))
     })
 }

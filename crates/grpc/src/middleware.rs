@@ -21,11 +21,11 @@ use crate::call::{RequestId, caller_from_headers};
 use crate::timeout::ResponseDeadline;
 
 const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a signature, and the call has neither.";
-/// The method for callers that have no credentials yet. Its message, which is small, carries the token.
+/// The method for callers that have no credentials yet. The token is sent in the request message, which is small.
 const UNAUTHENTICATED_METHOD: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
-/// Methods that accept any client certificate, known or not. A sealed node cannot map a certificate to a principal.
-/// Cluster status is needed during outages, so its use case authenticates the caller itself, even without a quorum. The
-/// messages of these methods are small.
+/// Methods that accept any client certificate, even an unknown one, because a sealed node cannot map a certificate to a
+/// principal. Cluster status is needed during outages, so its handler authenticates the caller itself, even without a
+/// quorum. These methods have small request messages.
 const ANY_CERTIFICATE_METHODS: [&str; 4] = [
     "/conclave.cluster.v1.Cluster/Status",
     "/conclave.cluster.v1.Seal/SealStatus",
@@ -39,12 +39,13 @@ pub(crate) struct Guard<'a, U> {
     use_cases: &'a U,
     id: RequestId,
     sender: RequestOrigin,
-    /// The body's memory reservation. It is held until the response, because the decoded message is just as large.
+    /// The body's memory reservation. It is held until the response is ready, because the decoded message is as large
+    /// as the body.
     held: Option<IntakePermit>,
 }
 
 impl<'a, U: UseCases> Guard<'a, U> {
-    /// Assigns a newly arrived request its ID and deadline.
+    /// Assigns an ID and a deadline to a newly arrived request.
     pub(crate) fn new(use_cases: &'a U, request: &mut Request) -> Self {
         let id = RequestId::new();
         request.extensions_mut().insert(id.clone());
@@ -72,7 +73,7 @@ impl<'a, U: UseCases> Guard<'a, U> {
         to_wire_error(error, self.id.as_str()).into_http()
     }
 
-    /// Adds the request ID to the response, and error details to an error that lacks them.
+    /// Adds the request ID to the response. If the response is an error without details, adds those too.
     pub(crate) fn finish_response(self, mut response: Response) -> Response {
         if let Some(status) = Status::from_header_map(response.headers())
             && status.code() != Code::Ok
@@ -129,7 +130,7 @@ impl RequestOrigin {
     }
 }
 
-/// A request that is allowed to send its message.
+/// An admitted request, whose message may now be read.
 struct Admitted {
     held: IntakePermit,
     /// Maximum message size, in bytes.

@@ -5,7 +5,7 @@ use proto::FILE_DESCRIPTOR_SET;
 use proto::tonic::service::Routes;
 use tonic_reflection::server::{Builder, Error};
 
-/// Path prefix of both versions of the service.
+/// Path prefix shared by both versions of the reflection service.
 pub(crate) const PATH_PREFIX: &str = "/grpc.reflection.";
 
 /// Adds both versions of the reflection service, since older tools support only v1alpha.

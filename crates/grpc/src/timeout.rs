@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use http::HeaderMap;
 
 const HEADER: &str = "grpc-timeout";
-/// The timeout is divided by this to get the margin reserved for the response's transit.
+/// The fraction of the timeout (1/N) that is reserved as a margin for the response to reach the client.
 const MARGIN_DIVISOR: u32 = 10;
-/// Upper bound on that margin.
+/// Upper bound on the reserved margin.
 const MAX_MARGIN: Duration = Duration::from_millis(250);
 /// Maximum number of digits in the header, per the gRPC over HTTP/2 specification.
 const MAX_DIGITS: usize = 8;

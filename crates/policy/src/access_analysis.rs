@@ -12,7 +12,7 @@ use crate::explain::{Matched, format_values};
 use crate::layers::{Layers, Named};
 use crate::subject::Subject;
 
-/// Groups of layers within which any one Allow is sufficient.
+/// Groups of layers. Within a group, an Allow in any one layer is sufficient.
 const ALTERNATIVES: [&[Layer]; 4] =
     [&[Layer::Identity, Layer::Resource], &[Layer::Boundary], &[Layer::Session], &[Layer::Guardrail]];
 
@@ -21,7 +21,7 @@ const ALTERNATIVES: [&[Layer]; 4] =
 pub struct Access<'a> {
     /// The statement that allows access, or `None` for the account root.
     pub by: Option<Matched<'a>>,
-    /// Human-readable conditions that a request must all meet. Empty if every request is allowed.
+    /// Human-readable conditions, all of which a request must meet. Empty if every request is allowed.
     pub conditions: Vec<String>,
 }
 
@@ -32,7 +32,7 @@ struct Candidate<'a> {
     open: Vec<String>,
 }
 
-/// Returns the conditions under which `subject` may perform `action`, or `None` if it never may.
+/// Returns the conditions under which `subject` may perform `action`, or `None` if it is never allowed.
 ///
 /// `context` holds the keys common to all requests. `is_open` returns whether a request could supply a key that
 /// `context` lacks.

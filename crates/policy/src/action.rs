@@ -1,17 +1,17 @@
 //! The action table: each action's name in policies and audit records, and its privilege tier.
 //!
-//! The built-in policies are generated from this table, so the tier of a new action determines who gains it at the next
-//! upgrade. `tests/golden/policies/` shows the result.
+//! The built-in policies are generated from this table, so the tier of a new action determines who is granted it after
+//! the next upgrade. `tests/golden/policies/` shows the result.
 
 /// The privilege that an action needs. Each tier includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
     /// Reads metadata of the caller's account or of the cluster. Changes nothing, and reveals no secret value.
     Reader,
-    /// May change things, but leads to no secret value and to no further privilege, even in combination with other
-    /// actions of this tier.
+    /// May make changes, but cannot be used to obtain a secret value or further privileges, even in combination with
+    /// other actions of this tier.
     Operator,
-    /// Can lead to a secret value, to further privileges, or to another account's audit records.
+    /// Can be used to obtain a secret value, further privileges or another account's audit records.
     Root,
 }
 
@@ -225,13 +225,13 @@ actions! {
     GetSessionToken = "sts:GetSessionToken", Operator;
     AssumeRole = "sts:AssumeRole", Root;
     AssumeRoleWithWebIdentity = "sts:AssumeRoleWithWebIdentity", Root;
-    /// Required in addition to the session's own action to pass session tags.
+    /// Required to pass session tags, in addition to the action that creates the session.
     TagSession = "sts:TagSession", Root;
-    /// Required in addition to the session's own action to set a source identity.
+    /// Required to set a source identity, in addition to the action that creates the session.
     SetSourceIdentity = "sts:SetSourceIdentity", Root;
-    /// Required in addition to the read action for a read under the leader's lease.
+    /// Required for a leader lease read, in addition to the read action itself.
     LeaseRead = "conclave:LeaseRead", Operator;
-    /// Required in addition to the read action for a read that may be stale.
+    /// Required for a possibly stale read, in addition to the read action itself.
     StaleRead = "conclave:StaleRead", Operator;
     /// Shows the members of the cluster.
     DescribeCluster = "conclave:DescribeCluster", Reader;
@@ -358,7 +358,7 @@ actions! {
 }
 
 /// Actions on resource types that Conclave does not have, such as instance profiles. Clients call them before deleting
-/// a user or role, so the built-in policies must allow them as AWS's do.
+/// a user or role, so the built-in policies must allow them, as AWS's managed policies do.
 const ABSENT: &[(&str, Tier)] = &[
     ("iam:ListAccountAliases", Tier::Reader),
     ("iam:DeleteAccountAlias", Tier::Root),

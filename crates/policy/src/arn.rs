@@ -142,7 +142,8 @@ impl ArnTemplate {
         self.form == Form::Any
     }
 
-    /// Returns the literal prefix of the last part of every matching ARN. Valid only if the pattern has no variables.
+    /// Returns a literal prefix that the last part of every matching ARN starts with. Valid only if the pattern has no
+    /// variables.
     pub(crate) fn resource_prefix(&self) -> &str {
         let first = match &self.form {
             Form::Any | Form::Open => None,

@@ -107,7 +107,8 @@ impl CompiledStatement {
         })
     }
 
-    /// Returns the result of a match that cannot be decided. It fails closed: an Allow does not apply, and a Deny does.
+    /// Returns the result to use when a match is indeterminate. It fails closed: an Allow does not apply, and a Deny
+    /// does.
     pub(crate) fn indeterminate_result(&self) -> bool {
         self.effect == Effect::Deny
     }
@@ -121,8 +122,8 @@ impl CompiledStatement {
         }
     }
 
-    /// Returns whether the statement counts in an identity policy. Such policies have no principals, so a statement
-    /// that has some is ignored unless it is a Deny.
+    /// Returns whether the statement applies in an identity policy. Identity policies have no principals, so a
+    /// statement with principals is ignored unless it is a Deny.
     pub(crate) fn applies_in_identity_policy(&self) -> bool {
         self.principals.is_none() || self.effect == Effect::Deny
     }

@@ -13,7 +13,8 @@ pub struct Condition {
     pub operator: Operator,
     /// For example, `aws:SourceIp` or `secretsmanager:VersionStage`. Case-insensitive.
     pub key: String,
-    /// Any one must match or, for a negated operator, none. Numbers and booleans are stored as strings.
+    /// At least one value must match. For a negated operator, none may match. Numbers and booleans are stored as
+    /// strings.
     pub values: Vec<String>,
 }
 

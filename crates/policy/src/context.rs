@@ -15,7 +15,7 @@ pub struct Context<'a> {
     /// Key hashes, parallel to `entries`, so that a lookup compares integers first.
     hashes: Vec<u64>,
     entries: Vec<Entry<'a>>,
-    /// Where to start scanning, by hash prefix.
+    /// The index at which to start scanning, for each hash prefix.
     starts: Starts,
 }
 
@@ -79,7 +79,7 @@ pub(crate) struct ContextKey {
 pub(crate) enum KeyLookup<'c> {
     /// The key is missing or has an empty list.
     Absent,
-    /// The key is ambiguous, for example because it was set in different letter cases.
+    /// The key is ambiguous, for example because it was set twice with different capitalization.
     Ambiguous,
     /// At least one value.
     Values(&'c [Cow<'c, str>]),
@@ -96,8 +96,8 @@ impl<'a> Context<'a> {
 
     /// Sets a key to one value. Numbers, booleans, dates and addresses are passed as strings.
     ///
-    /// An existing value is replaced. If the key exists in a different case, as with the tags `Env` and `env`, it
-    /// becomes ambiguous: no Allow that tests it applies, and every Deny that tests it does.
+    /// An existing value is replaced. If the key already exists with different capitalization, as with the tags `Env`
+    /// and `env`, it becomes ambiguous: no Allow that tests it applies, and every Deny that tests it does.
     pub fn set(&mut self, key: impl Into<Cow<'a, str>>, value: impl Into<Cow<'a, str>>) {
         self.put(key.into(), Values::One([value.into()]));
     }
@@ -111,7 +111,7 @@ impl<'a> Context<'a> {
         self.put(key.into(), Values::Many(values.into_iter().map(Into::into).collect()));
     }
 
-    /// Marks a key whose value is unknown as ambiguous: no Allow that tests it applies, and every Deny does.
+    /// Marks a key as ambiguous because its value is unknown: no Allow that tests it applies, and every Deny does.
     pub fn set_ambiguous(&mut self, key: &'a str) {
         self.set(key, "");
         if let Some(entry) = self.position_of(hash_of(key), key).and_then(|at| self.entries.get_mut(at)) {

@@ -7,8 +7,8 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Decision<'a> {
     pub effect: Outcome,
-    /// The deciding layer: either its policies allowed or denied the request, or it was the first required layer
-    /// without an Allow.
+    /// The layer that decided the request: either its policies allowed or denied the request, or it was the first
+    /// required layer without an Allow.
     pub layer: Layer,
     /// The deciding statement, or `None` if no statement matched.
     pub cause: Option<Cause<'a>>,
@@ -61,8 +61,8 @@ impl Decision<'_> {
         self.effect == Outcome::Allow
     }
 
-    /// Returns the end of AWS's denial message, such as `because no identity-based policy allows the kms:Decrypt
-    /// action`.
+    /// Returns the final clause of AWS's denial message, such as `because no identity-based policy allows the
+    /// kms:Decrypt action`.
     #[must_use]
     pub fn reason(&self, action: &str) -> String {
         let layer = self.layer.display_name();

@@ -13,8 +13,8 @@ use crate::document::Effect;
 use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::subject::{Subject, SubjectKind};
 
-/// Whether session policies also restrict a session that a resource policy names directly. AWS's documentation says no
-/// in one place, but AWS was observed to do so in another case. This is the stricter interpretation.
+/// Whether session policies also restrict a session that a resource policy names directly. AWS's documentation says in
+/// one place that they do not, but AWS was observed to apply them in another case. This is the stricter interpretation.
 const SESSION_POLICIES_ALWAYS_LIMIT: bool = true;
 
 /// Actions that exchange a credential for another with the same permissions. They are allowed unless explicitly denied.
@@ -48,7 +48,7 @@ pub fn evaluate<'a>(
 pub struct BudgetedDecision<'a> {
     /// If the budget ran out, unevaluated Allow statements are ignored and unevaluated Deny statements apply.
     pub decision: Decision<'a>,
-    /// Whether the budget sufficed to evaluate everything.
+    /// Whether the evaluation completed within the budget.
     pub is_certain: bool,
 }
 
@@ -250,7 +250,7 @@ impl<'a> AllowEvaluation<'_, 'a> {
             Some((MatchStrength::Account, _)) | None => {}
         }
         let own = self.identity_decision(Limits::OfBoundaryAndSession);
-        // Identity policies cannot grant access to a key or role whose policy does not delegate to the account.
+        // Identity policies cannot grant access to a key or role unless its own policy delegates to the account.
         let is_closed = named.is_none() && matches!(rule, Rule::KeyPolicy | Rule::Trust);
         if own.is_allowed() && is_closed { implicit_deny(Layer::Resource) } else { own }
     }
@@ -288,7 +288,7 @@ impl<'a> AllowEvaluation<'_, 'a> {
         rule == Rule::KeyPolicy && self.layers.granted
     }
 
-    /// A grant names a user directly, but a session only through its role.
+    /// A grant applies to a user directly, but to a session only through its role.
     fn limits_of_grants(&self) -> Limits {
         match self.subject.kind {
             SubjectKind::Session { .. } => Limits::OfBoundaryAndSession,

@@ -22,8 +22,8 @@ pub struct Explanation<'a> {
     pub matched: Vec<Matched<'a>>,
     /// Allow statements that match the action but do not apply, with the reasons.
     pub near_misses: Vec<NearMiss<'a>>,
-    /// Condition keys and variables that are referenced by statements for this action and resource, but are missing
-    /// from the request.
+    /// Condition keys and variables that the statements for this action and resource reference, but that the request
+    /// does not provide.
     pub missing_keys: Vec<String>,
     /// What must change for the request to be allowed, one sentence per item. Empty if it is allowed.
     pub needed: Vec<String>,
@@ -150,7 +150,9 @@ fn failed_conditions(
             let what = match request.context.find(&condition.key) {
                 KeyLookup::Absent => "the request does not have the key".to_owned(),
                 KeyLookup::Ambiguous => {
-                    "the key is ambiguous in the request (for example, it appears in two spellings)".to_owned()
+                    "the key is ambiguous in the request (for example, it appears twice with different \
+                     capitalization)"
+                        .to_owned()
                 }
                 KeyLookup::Values(values) => {
                     format!("the request has {}", format_values(values.iter().map(AsRef::as_ref)))
@@ -217,7 +219,8 @@ struct ExplainedRequest<'q> {
     resource: Option<&'q str>,
 }
 
-/// Lists the changes needed to allow the request, by flipping each deciding layer in turn until it is allowed.
+/// Lists the changes needed to allow the request. Assumes an Allow in each blocking layer in turn, until the request is
+/// allowed.
 fn required_changes<'a>(
     asked: &ExplainedRequest<'_>,
     request: &Request<'_>,

@@ -4,7 +4,7 @@ use types::AccountId;
 
 use crate::document::Policy;
 
-/// A policy with the name that decisions report for it.
+/// A policy and the name used for it in decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct Named<'a> {
     /// The name or ARN of the policy.
@@ -25,7 +25,7 @@ pub struct Layers<'a> {
     pub resource: Option<ResourceLayer<'a>>,
     /// Caps what any principal can be granted. An empty list imposes no limit.
     pub guardrails: &'a [Named<'a>],
-    /// Whether a key grant allows the subject this operation. Applies only to keys.
+    /// Whether a key grant allows the subject to perform this operation. Applies only to keys.
     pub granted: bool,
 }
 
@@ -38,7 +38,7 @@ impl Layers<'_> {
     }
 }
 
-/// The resource's side of an authorization decision.
+/// The resource-related inputs to an authorization decision.
 #[derive(Clone, Copy, Debug)]
 pub struct ResourceLayer<'a> {
     /// The account that owns the resource.
@@ -50,7 +50,7 @@ pub struct ResourceLayer<'a> {
 /// How a resource policy combines with the subject's identity-based policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// Within the same account, an Allow in either is sufficient.
+    /// Within the same account, an Allow in either the resource policy or an identity policy is sufficient.
     Ordinary,
     /// Like an ordinary resource, but a Deny in the topic's policy also applies to the account root.
     Topic,

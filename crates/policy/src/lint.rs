@@ -280,14 +280,14 @@ fn check_never_present_keys(
     }
 }
 
-/// Checks a Deny with `NotPrincipal`, which compares every principal of a request with its list.
+/// Checks a Deny with `NotPrincipal`. Every principal involved in a request is compared with the list.
 fn check_not_principal(findings: &mut Findings, patterns: &[PrincipalPattern]) {
     let has =
         |sort: &str| patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Arn(arn) if arn.contains(sort)));
     let has_account = patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Account(_)));
     if has(":role/") && !(has_account && has(":assumed-role/")) {
-        let message = "NotPrincipal exempts a role session only if the account, the role and the session are all listed. Deny \
-             with a condition on aws:PrincipalArn instead.";
+        let message = "NotPrincipal exempts a role session only if the account, the role and the session are all listed. Use \
+             a Deny with a condition on aws:PrincipalArn instead.";
         findings.add(Warning, "NOT_PRINCIPAL_WITH_ROLE", message);
     } else if has(":user/") && !has_account {
         let message = "List the user's account as well as the user, as AWS requires. A principal with a permissions boundary \

@@ -1,8 +1,8 @@
 //! The policy document parser.
 //!
 //! Objects are deserialized by hand, so that duplicate and unknown keys are rejected with their position. A document
-//! that is nested too deeply or has too many strings is rejected before parsing. So that a parsed number always equals
-//! the written one, JSON numbers with more digits than an `f64` preserves are rejected too.
+//! that is nested too deeply or has too many strings is rejected before parsing. JSON numbers with more digits than an
+//! `f64` preserves are also rejected, so a parsed number always equals the number in the text.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -422,7 +422,7 @@ impl<'de> de::Deserialize<'de> for Scalar {
 
             fn visit_f64<E: Error>(self, value: f64) -> Result<Scalar, E> {
                 let text = value.to_string();
-                // With more digits, the parsed number may differ from the written one.
+                // With more digits, the parsed number may differ from the number in the text.
                 match text.bytes().filter(u8::is_ascii_digit).count() <= EXACT_DIGITS {
                     true => Ok(Scalar(text)),
                     false => {

@@ -27,7 +27,7 @@ const NARROWING: [&str; 16] = [
     "sts:externalid",
 ];
 
-/// A CIDR range with a shorter prefix counts as public.
+/// A CIDR range with a prefix shorter than this counts as public.
 const NARROW_BITS: u8 = 8;
 
 impl Policy {
@@ -46,8 +46,8 @@ pub(crate) fn is_public(statement: &Statement) -> bool {
     statement.effect == Effect::Allow && everybody && !statement.conditions.iter().any(restricts_callers)
 }
 
-/// Returns whether a condition restricts the callers. It must fail when the key is absent, and its values must not
-/// match everything.
+/// Returns whether a condition restricts the callers. To do so, it must fail when the key is absent, and its values
+/// must not match everything.
 fn restricts_callers(condition: &Condition) -> bool {
     let operator = condition.operator;
     let can_fail = !operator.negated && !operator.if_exists && operator.quantifier.is_none();
@@ -60,8 +60,9 @@ fn restricts_callers(condition: &Condition) -> bool {
     can_fail && NARROWING.contains(&condition.key.to_ascii_lowercase().as_str()) && condition.values.iter().all(fixed)
 }
 
-/// Returns whether a pattern has a sufficient literal prefix before its first wildcard. An ARN must be literal through
-/// the account, an account ID must be entirely literal, and other values need at least one alphanumeric character.
+/// Returns whether a pattern has a sufficient literal prefix before its first wildcard. An ARN must be literal up to
+/// and including the account, an account ID must be entirely literal, and other values need at least one alphanumeric
+/// character.
 fn has_literal_prefix(key: &str, value: &str) -> bool {
     let start = value.split(['*', '?']).next().unwrap_or_default();
     let key = key.to_ascii_lowercase();
@@ -73,7 +74,7 @@ fn has_literal_prefix(key: &str, value: &str) -> bool {
     }
     if key.ends_with("arn") {
         let mut parts = start.splitn(6, ':').skip(4);
-        // The part after the account has started, so the account ID is complete.
+        // The literal prefix extends past the account field, so the account ID is complete.
         return parts.next().is_some_and(|account| !account.is_empty()) && parts.next().is_some();
     }
     start.chars().any(char::is_alphanumeric)

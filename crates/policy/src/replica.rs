@@ -6,10 +6,10 @@ use crate::pattern::ResourcePattern;
 use crate::template::{Template, Wildcards, matches_without_variables};
 
 impl Policy {
-    /// Returns the policy of a replica in the region `replica`, or `None` if it equals that of the primary.
+    /// Returns the policy for a replica in the region `replica`, or `None` if it is the same as the primary's.
     ///
-    /// A replica's ARN differs from the primary's in its region, so a Deny that names the primary would miss it. Such
-    /// statements are extended to the replica. Allow statements stay as written.
+    /// A replica's ARN has a different region than the primary's, so a Deny that names the primary would not match it.
+    /// Such statements are extended to the replica. Allow statements stay as written.
     pub fn for_replica(&self, primary: &str, replica: &str) -> Option<Self> {
         let mut extended = None;
         for (number, statement) in self.statements.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Scopes of actions whose one name covers both harmless and dangerous requests.
+//! Scopes, which subdivide actions that cover both harmless and dangerous requests.
 //!
 //! A scope is the value of a condition key rather than an action of its own. A policy that names the action, in
 //! `Allow`, `Deny` or `NotAction`, therefore covers all of its scopes.
@@ -51,8 +51,8 @@ scopes! {
 impl Scope {
     pub const KEY: &'static str = "conclave:Scope";
 
-    /// Returns whether only the root principal may make such a request, whatever the policies say. An unseal provider
-    /// decrypts every backup, including root's access keys.
+    /// Returns whether only the root principal may make such a request, regardless of policies. An unseal provider can
+    /// decrypt every backup, including root's access keys.
     pub const fn is_root_only(self) -> bool {
         matches!(self, Self::AddProvider)
     }

@@ -270,7 +270,7 @@ struct PreparedSimulation<'s, 'a> {
 
 impl<'a> PreparedSimulation<'_, 'a> {
     fn result(&self, action: &'a str, resource: &'a str) -> EvaluationResult<'a> {
-        // A KMS key restricts its account's identity policies only if a key policy was provided.
+        // For a KMS key, the key policy rule applies only if the simulation provides a key policy.
         let is_key = action.to_ascii_lowercase().starts_with("kms:") && self.simulation.resource_policy.is_some();
         let layers = Layers {
             identity: &self.identity,

@@ -44,7 +44,7 @@ enum Substitution<'a> {
     Complete(Substitutes<'a>),
     /// A variable has no value, so the template matches nothing.
     Missing,
-    /// A variable's key is present in two spellings, so its value is unknown.
+    /// A variable's key appears twice with different capitalization, so its value is unknown.
     Ambiguous,
 }
 
@@ -184,7 +184,7 @@ impl Token {
         }
     }
 
-    /// Returns a copy of the token with a variable replaced by its value.
+    /// Returns a copy of the token. If it is a variable, it is replaced by its value.
     pub(crate) fn substituted(&self, substitutes: &Substitutes<'_>) -> Self {
         match self {
             Self::Variable(number) => Self::Text(substitutes.text(*number).into()),

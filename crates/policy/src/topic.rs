@@ -1,4 +1,4 @@
-//! Topic policies: the statements that a cluster can enforce, and the request that an alarm makes to publish.
+//! Topic policies: checks that a cluster can enforce their statements, and authorizes alarms to publish.
 
 use types::{AccountId, Steps};
 
@@ -35,7 +35,7 @@ const ENFORCED_ACTIONS: [Action; 14] = [
     Action::UntagTopic,
 ];
 
-/// Actions that Conclave never authorizes, but that AWS's default policy and common modules list with the enforced
+/// Actions that Conclave never checks, but that AWS's default policy and common modules list alongside the enforced
 /// ones.
 const UNUSED_ACTIONS: [&str; 4] =
     ["sns:GetDataProtectionPolicy", "sns:PutDataProtectionPolicy", "sns:Receive", "sns:RemovePermission"];
@@ -74,7 +74,7 @@ const CONDITION_KEYS: &[&str] = &[
 /// An alarm's request to publish to a topic of its own account.
 #[derive(Clone, Copy, Debug)]
 pub struct AlarmMessage<'a> {
-    /// The account of the alarm and the topic.
+    /// The account that owns both the alarm and the topic.
     pub account: AccountId,
     pub alarm_arn: &'a str,
     pub topic_arn: &'a str,
@@ -89,7 +89,7 @@ impl Policy {
         for (number, (statement, compiled)) in (1..).zip(self.statements.iter().zip(self.compiled.statements())) {
             let unknown_key = compiled.context_keys().find(|key| !is_listed(key, CONDITION_KEYS));
             let cause = unknown_key
-                .map(|key| format!("uses the condition key {key}, which no request on a topic has"))
+                .map(|key| format!("uses the condition key {key}, which is never present in requests on a topic"))
                 .or_else(|| unsupported_action(statement))
                 .or_else(|| unsupported_grant(statement, owner));
             if let Some(cause) = cause {
@@ -99,10 +99,10 @@ impl Policy {
         Ok(())
     }
 
-    /// Returns whether this topic policy lets an alarm publish. `context` has the keys of the time, the region and the
-    /// topic; the keys that identify the alarm are added here.
+    /// Returns whether this topic policy lets an alarm publish. `context` holds the condition keys for the time, region
+    /// and topic; the keys that identify the alarm are added here.
     ///
-    /// Only alarms have `aws:SourceOwner`. AWS's default policy allows everybody who has that key to administer the
+    /// `aws:SourceOwner` is set only for alarms. AWS's default policy lets any caller with that key administer the
     /// topic, so setting it for users would bypass their identity policies.
     pub fn allows_alarm<'a>(&self, message: AlarmMessage<'a>, mut context: Context<'a>, steps: &Steps) -> bool {
         context.set("aws:SourceArn", message.alarm_arn);
@@ -135,7 +135,8 @@ fn unsupported_action(statement: &Statement) -> Option<String> {
     (!has_effect).then(|| "covers no action that Conclave supports".to_owned())
 }
 
-/// Finds an Allow for callers that can never reach a topic. A Deny for them always holds, so it is accepted.
+/// Finds an Allow for callers that can never reach a topic. A Deny for such callers is trivially enforced, so it is
+/// accepted.
 fn unsupported_grant(statement: &Statement, owner: AccountId) -> Option<String> {
     if statement.effect == Effect::Deny {
         return None;
@@ -162,7 +163,7 @@ fn unsupported_grant(statement: &Statement, owner: AccountId) -> Option<String> 
     })
 }
 
-/// Returns whether a condition admits the values that it lists.
+/// Returns whether a condition is a non-negated string or ARN match.
 const fn is_positive(condition: &Condition) -> bool {
     !condition.operator.negated
         && matches!(
@@ -181,7 +182,7 @@ fn outside_principal(principal: &PrincipalPattern, owner: AccountId) -> Option<S
     }
 }
 
-/// Finds a value of a condition that names another account, or a source that is not an alarm.
+/// Finds a condition value that refers to another account, or to a source other than an alarm.
 fn outside_source(condition: &Condition, owner: AccountId) -> Option<String> {
     let is_other_service = |value: &str| {
         let service = value.split(':').nth(2).filter(|_| is_listed(&condition.key, &["aws:sourcearn"]));
@@ -192,7 +193,7 @@ fn outside_source(condition: &Condition, owner: AccountId) -> Option<String> {
     Some(format!("{} {value}", condition.key))
 }
 
-/// The account that a value of a condition key names, if the key identifies the caller.
+/// Returns the account in a condition value, if the condition key identifies the caller.
 fn account_in(key: &str, value: &str) -> Option<AccountId> {
     if is_listed(key, &["aws:principalaccount", "aws:sourceaccount", "aws:sourceowner"]) {
         value.parse().ok()

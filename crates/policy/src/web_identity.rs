@@ -45,7 +45,8 @@ pub(crate) const REQUEST_KEYS: &[&str] = &[
 ];
 
 impl Policy {
-    /// Explains why a GitHub repository of any owner could assume a role with this trust policy; `None` if none could.
+    /// Explains why any GitHub repository, whoever owns it, could assume a role with this trust policy. Returns `None`
+    /// if the policy does not allow that.
     ///
     /// `aliases` are the names of providers that accept GitHub's tokens under another URL, without the scheme.
     pub fn open_github_trust(&self, aliases: &[&str]) -> Option<String> {
@@ -62,7 +63,8 @@ pub fn is_github_issuer(url: &str) -> bool {
     !url.contains('/') && host.trim_end_matches('.').eq_ignore_ascii_case(GITHUB)
 }
 
-/// Returns whether the keys `ISSUER:claim` could spell a built-in condition key, such as `aws:SourceIp`.
+/// Returns whether a key of the form `ISSUER:claim` could collide with a built-in condition key, such as
+/// `aws:SourceIp`.
 pub fn is_reserved_issuer(issuer: &str) -> bool {
     let (host, rest) = issuer.split_once(':').unwrap_or((issuer, ""));
     // No built-in key has a digit after its namespace, so a host with a port is harmless.
@@ -78,7 +80,7 @@ pub(crate) fn open_github_trust(statement: &Statement, aliases: &[&str]) -> Opti
     let is_github = |issuer: &str| is_github_issuer(issuer) || aliases.contains(&issuer);
     if let Some((principal, issuer)) = providers(statement).find(|(_, issuer)| is_github(issuer) && !is_pinned(issuer))
     {
-        // The first sentence is AWS's.
+        // The first sentence matches AWS's error message.
         return Some(format!(
             "Trust policy with trusted principal {principal} must evaluate, using StringEquals, StringLike or \
              StringEqualsIgnoreCase, {issuer}:sub or {issuer}:job_workflow_ref which is not scoped to all. Every value \
@@ -94,7 +96,7 @@ pub(crate) fn open_github_trust(statement: &Statement, aliases: &[&str]) -> Opti
     })
 }
 
-/// The issuers other than GitHub whose every subject the statement admits.
+/// Returns the issuers, other than GitHub, for which the statement allows every subject.
 pub(crate) fn open_issuers(statement: &Statement) -> impl Iterator<Item = &str> {
     let is_open = |issuer: &&str| {
         allows_web_identity(statement)
@@ -134,7 +136,7 @@ pub(crate) fn covers(statement: &Statement, action: &str) -> bool {
     RequestAction::parse(action).is_some_and(|action| ActionSet::new(&statement.actions).has(&action))
 }
 
-/// The claim that a condition key names, if the key belongs to the issuer.
+/// Returns the claim name in a condition key, if the key belongs to the issuer.
 pub(crate) fn claim_of<'k>(key: &'k str, issuer: &str) -> Option<&'k str> {
     strip_prefix_ignoring_case(key, issuer)?.strip_prefix(':')
 }
@@ -156,7 +158,7 @@ fn allows_web_identity(statement: &Statement) -> bool {
     statement.effect == Effect::Allow && covers_web_identity(statement)
 }
 
-/// Returns false if the statement requires a key that no request with a token of the issuer has.
+/// Returns false if the statement requires a key that is never present for this issuer's tokens.
 fn is_satisfiable(statement: &Statement, issuer: &str) -> bool {
     let may_be_present = |key: &str| claim_of(key, issuer).is_some() || is_listed(key, REQUEST_KEYS);
     statement.conditions.iter().all(|condition| may_be_present(&condition.key) || !fails_without_key(condition))
@@ -180,7 +182,8 @@ struct Literal<'v> {
     is_exact: bool,
 }
 
-/// The values of a condition that holds only if the key is present and matches one of them; `None` for all others.
+/// Returns a condition's values if it is satisfied only when the key is present and matches one of them. Returns `None`
+/// for any other condition.
 fn required_values<'c>(
     statement: &Statement,
     condition: &'c Condition,
@@ -203,7 +206,7 @@ fn required_values<'c>(
     })
 }
 
-/// Returns whether the condition admits only tokens of GitHub owners that it names.
+/// Returns whether the condition restricts tokens to explicitly named GitHub owners.
 fn pins_owner(statement: &Statement, condition: &Condition, issuer: &str) -> bool {
     let Some(claim) = claim_of(&condition.key, issuer) else { return false };
     let pins =
@@ -211,8 +214,8 @@ fn pins_owner(statement: &Statement, condition: &Condition, issuer: &str) -> boo
     required_values(statement, condition, issuer).is_some_and(|mut values| values.all(pins))
 }
 
-/// GitHub's subject is a list `claim:value:claim:value`. Each repository can choose which claims it contains, so even
-/// an exact value such as `environment:production` identifies nobody.
+/// GitHub's subject has the form `claim:value:claim:value`. Each repository can choose which claims to include, so even
+/// an exact value such as `environment:production` does not identify an owner.
 fn subject_names_owner(subject: Literal<'_>) -> bool {
     let parts: Vec<&str> = subject.prefix.split(':').collect();
     if let [word] = parts.as_slice() {
@@ -225,10 +228,10 @@ fn subject_names_owner(subject: Literal<'_>) -> bool {
     })
 }
 
-/// The owner must be complete: anyone can register `corp-x` to match `corp*`.
+/// The owner name must be given in full: anyone can register `corp-x` to match `corp*`.
 fn names_owner(claim: &str, value: Literal<'_>) -> bool {
     let is_owner_prefixed = is_listed(claim, OWNER_PREFIXED_CLAIMS);
-    // Immutable subjects spell an owner as `NAME@ID`.
+    // Immutable subjects write the owner as `NAME@ID`.
     let owner = match value.prefix.split_once(['/', '@']) {
         Some((owner, _)) => Some(owner),
         None => value.is_exact.then_some(value.prefix),

@@ -59,8 +59,8 @@ pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "
 /// Metadata key for the region of a request.
 pub const REGION_METADATA: &str = "conclave-region";
 
-/// Metadata key for the session token. The token is valid only on connections that use the certificate the session was
-/// created with.
+/// Metadata key for the session token. The token is valid only on connections that use the same certificate as when the
+/// session was created.
 pub const SESSION_TOKEN_METADATA: &str = "conclave-session-token";
 
 /// Metadata key for the request ID, present in both successful and error responses.

@@ -6,7 +6,7 @@ use types::limits;
 
 include!(concat!(env!("OUT_DIR"), "/lists.rs"));
 
-/// A message type and those of its fields that are repeated or are messages themselves.
+/// A message type, with its repeated and message-typed fields.
 struct Shape {
     name: &'static str,
     fields: &'static [Field],
@@ -15,7 +15,7 @@ struct Shape {
 struct Field {
     number: u64,
     entries: Entries,
-    /// Index of the field's type in [`SHAPES`], if that type also has such fields.
+    /// Index of the field's type in [`SHAPES`], if that type also has repeated or message-typed fields.
     inside: Option<usize>,
 }
 
@@ -29,13 +29,13 @@ enum Entries {
     Packed,
 }
 
-/// Rejects an encoded request with `InvalidArgument` if its lists and maps together have too many entries. `name` is
-/// the fully qualified message name. Responses and peer messages have their own limits.
+/// Rejects an encoded request with `InvalidArgument` if the total number of entries in its lists and maps exceeds the
+/// limit. `name` is the fully qualified message name. Responses and peer messages have their own limits.
 pub fn check_entry_limit(name: &str, message: &[u8]) -> Result<(), Status> {
     if is_within_limit(name, message, limits::REQUEST_ENTRIES) {
         return Ok(());
     }
-    let text = format!("The request has more than {} entries in its lists.", limits::REQUEST_ENTRIES);
+    let text = format!("The request contains more than {} list entries.", limits::REQUEST_ENTRIES);
     Err(Status::invalid_argument(text))
 }
 
@@ -71,8 +71,8 @@ fn consume_entry_budget(position: usize, mut message: &[u8], left: &mut usize) -
     true
 }
 
-/// Returns the number and content of the first field, and the remaining bytes. Fields inside a group are counted like
-/// any others: the API has no groups, and decoders skip them.
+/// Returns the field number and content of the first field, and the remaining bytes. Fields inside a group are counted
+/// like any other field: the API has no groups, and decoders skip them.
 fn field(message: &[u8]) -> Option<(u64, &[u8], &[u8])> {
     let (key, rest) = varint(message)?;
     let length = match key & 7 {
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn long_strings_and_responses_are_not_limited() {
-        // Parsed as a message, these bytes would be repeated fields.
+        // If these bytes were parsed as a message, they would be counted as repeated fields.
         let mut request = CreateSecretRequest::default();
         request.secret_string = Some(String::from_utf8([0x3a, 0x00].repeat(10_000)).unwrap());
         assert!(fits(&request));

@@ -34,7 +34,7 @@ pub(crate) struct Cron {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct BitSet(u64);
 
-/// The matching days of a month: the union of all fields.
+/// The matching days of a month. A day matches if any of the fields selects it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Days {
     of_month: BitSet,

@@ -16,9 +16,9 @@ const SPREAD_OVER: u64 = 4;
 
 /// The queue in which a rotation waits.
 ///
-/// Interrupted rotations resume immediately. The other queues are served round-robin so that none can starve another,
-/// whether with retries for a thousand secrets whose database is down, or with windows that cannot start because of
-/// clock skew.
+/// Interrupted rotations resume immediately. The other queues are served round-robin so that none can starve another.
+/// Otherwise a queue could monopolize the planner with retries for a thousand secrets whose database is down, or with
+/// windows that cannot start because of clock skew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QueueClass {
     /// The target service may already have the new value while applications still get the old one. No step has failed:
@@ -48,7 +48,7 @@ impl QueueClass {
 pub enum Progress {
     /// There is nothing to resume.
     Idle,
-    /// The rotation failed at this time. The next window retries it.
+    /// The rotation failed at this time and is retried in the next window.
     Failed(Timestamp),
     /// The rotation is in progress, or must continue despite a failure. Its next step does not run before this time.
     InProgress(QueueClass, Timestamp),
@@ -59,7 +59,7 @@ pub enum Progress {
 pub struct Entry {
     /// `None` if the secret does not rotate automatically.
     pub schedule: Option<Arc<Schedule>>,
-    /// The time from which its windows are computed.
+    /// The reference time for computing the secret's windows.
     pub counted_from: Timestamp,
     pub progress: Progress,
     /// The rotator whose concurrency limit applies.
@@ -79,7 +79,7 @@ pub struct ConcurrencyLimits {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Task {
     pub secret: u64,
-    /// The window in which the rotation starts, or `None` if it resumes.
+    /// The window in which the rotation starts, or `None` if it is being resumed.
     pub window: Option<Window>,
 }
 
@@ -92,7 +92,7 @@ type Queue = (QueueClass, Arc<str>);
 #[derive(Debug, Default)]
 pub struct Planner {
     entries: BTreeMap<u64, Entry>,
-    /// For each queue, the times at which to check its secrets. They may be early but are never late.
+    /// For each queue, the times at which to check its secrets. These times may be too early, but never too late.
     waiting: BTreeMap<Queue, BTreeSet<(Timestamp, u64)>>,
     /// Each secret's position in `waiting`.
     places: BTreeMap<u64, (Queue, Timestamp)>,
@@ -226,7 +226,7 @@ const fn splitmix64(number: u64) -> u64 {
 /// The backoff schedule for a failed step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retries {
-    /// The delay before each retry. The rotation fails once they are exhausted.
+    /// The delay before each retry. The rotation fails once the retries are exhausted.
     pub pauses: Vec<Duration>,
 }
 

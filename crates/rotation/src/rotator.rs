@@ -1,5 +1,5 @@
-//! The interface between the rotation engine and rotators. A [`Rotator`] runs steps, and [`Store`] is its access to the
-//! cluster.
+//! The interface between the rotation engine and rotators. A [`Rotator`] runs steps and accesses the cluster through a
+//! [`Store`].
 //!
 //! The engine invokes the steps in order. Any step may be repeated with the same token, after a failure or a leader
 //! change, so rotators must be idempotent.
@@ -26,7 +26,7 @@ pub struct Invocation {
 }
 
 /// The reason why a step failed. The message is stored and shown to callers who may not be allowed to read the secret.
-/// It must not quote the value, a function's output, or a host or user named in the secret.
+/// It must not include the secret value, a function's output, or a host or user named in the secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {

@@ -44,10 +44,10 @@ pub enum InvalidSchedule {
     Never,
     #[error("Duration must be at least 1 hour, at most 24 hour.")]
     Duration,
-    /// The window of a rate extends into the next window or the next day.
+    /// For a rate expression, the window extends into the next window or the next day.
     #[error("Duration cannot be greater than Rate in hour.")]
     LongerThanRate,
-    /// The window of a cron expression extends into the next window or the next UTC day.
+    /// For a cron expression, the window extends into the next window or the next UTC day.
     #[error("Starting hour and duration must be within a day.")]
     PastMidnight,
 }
@@ -155,8 +155,8 @@ impl Schedule {
         Some(window)
     }
 
-    /// Returns the AutomaticallyAfterDays value to report: the days from a rotation at `after` to the next, clamped to
-    /// 1..=1000.
+    /// Returns the AutomaticallyAfterDays value to report: the number of days between a rotation at `after` and the
+    /// next one, clamped to 1..=1000.
     pub fn automatically_after_days(&self, after: Timestamp) -> u64 {
         let days = match &self.starts {
             Recurrence::EveryDays(days) => *days,

@@ -10,7 +10,7 @@ use types::{SecretArn, limits};
 use crate::config::{InvalidConfig, RotatorAllowlist};
 use crate::connection::MAX_ADDRESSES;
 
-/// The suffix of an alternate user's name, following AWS's functions.
+/// The suffix of an alternate user's name, as in AWS's rotation functions.
 pub(crate) const CLONE_SUFFIX: &str = "_clone";
 
 /// A parsed [`RotatorAllowlist`].

@@ -1,10 +1,10 @@
 //! Built-in database rotators, which follow the steps of AWS's rotation functions.
 //!
 //! A secret with a `masterarn` uses the alternating-users strategy: while `app` is in use, the master secret's user
-//! sets a new password for `app_clone`. Without one, a single user changes its own password.
+//! sets a new password for `app_clone`. Without a `masterarn`, a single user changes its own password.
 //!
 //! Any step can be repeated at any time, even after a partial attempt. Each step therefore checks the database first,
-//! and always applies the value of the same version.
+//! and always applies the value from the same secret version.
 
 mod endpoint;
 mod mongodb;
@@ -48,7 +48,7 @@ const NO_PRIMARY: &str = "the replica set has no primary, which would take the c
 /// The prefix of rustls's certificate errors.
 const BAD_CERTIFICATE: &str = "invalid peer certificate";
 const CA_ADVICE: &str = "give the rotator the server's authority with --rotator-ca, or another --tls-mode";
-/// The advice for a certificate with a trusted issuer but the wrong host name.
+/// The hint for a certificate with a trusted issuer but the wrong host name.
 const HOST_NAME_ADVICE: &str = "name a host that the certificate has, or choose --tls-mode verify-ca";
 
 /// The reason why a login failed.
@@ -89,7 +89,7 @@ pub(crate) trait Server: fmt::Debug + Send + Sync + 'static {
         ""
     }
 
-    /// Returns the servers that a secret names: a single one, or the members of a replica set.
+    /// Returns the servers listed in a secret: a single server, or the members of a replica set.
     ///
     /// # Errors
     /// Fails if the secret's host has an unsupported format.
@@ -107,8 +107,8 @@ pub(crate) trait Server: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Self::Session, LoginError>> + Send;
 }
 
-/// A database session. At least while it makes changes, the server closes it after [`crate::SESSION_IDLE_LIMIT`] of
-/// inactivity.
+/// A database session. The server closes it after [`crate::SESSION_IDLE_LIMIT`] of inactivity, at least while the
+/// session is making changes.
 pub(crate) trait Session: Send {
     /// Runs a trivial query, or the secret's test query ([`Login::test_query`]). The query is read-only and limited to
     /// [`crate::STATEMENT_LIMIT`], and a large result is not read in full.
@@ -232,7 +232,7 @@ impl<S: Server> BuiltIn<S> {
         let current = self.read(store, SecretStage::Current).await?;
         let is_changed = !current.same_credentials(&pending);
         if is_changed && pending.master().is_none() {
-            // A single user's privileges have not changed. Failing now would lock out the application.
+            // With a single user, the privileges have not changed. Failing now would lock out the application.
             return session.run_test(None).await;
         }
         let Err(failure) = session.run_test(Some(query)).await else { return Ok(()) };
@@ -282,8 +282,8 @@ impl<S: Server> BuiltIn<S> {
         session.change_other_password(new, before, store).await
     }
 
-    /// Logs in with the old password. Falls back to the one before, which is still in effect if no rotation has
-    /// completed since.
+    /// Logs in with the old password. Falls back to the password before that, which is still in effect if no rotation
+    /// has completed since it was set.
     async fn log_in_with_old_password(&self, old: &OldLogin, older: Option<&Login>) -> Result<S::Session, Failure> {
         let denied = match self.log_in(&old.login).await {
             Ok(session) => return Ok(session),

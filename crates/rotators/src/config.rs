@@ -51,8 +51,8 @@ pub enum Database {
     MongoDb,
 }
 
-/// The hosts, users and master secrets that a built-in rotator may use. A secret names its database, but only this
-/// allowlist permits the connection.
+/// The hosts, users and master secrets that a built-in rotator may use. A secret specifies its database, but the
+/// rotator connects only if this allowlist permits it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RotatorAllowlist {
     /// Host names, as written in secrets. `*.db.internal` matches every name with that suffix.
@@ -82,7 +82,7 @@ pub enum InvalidConfig {
     #[error("a built-in rotator needs {0}")]
     Missing(&'static str),
     #[error(
-        "a rotator can have at most {} each of hosts, networks, users and master secrets",
+        "a rotator can have at most {} entries in each of its lists of hosts, networks, users and master secrets",
         limits::ROTATOR_ALLOWLIST_ENTRIES
     )]
     TooMany,
@@ -137,7 +137,7 @@ pub(crate) fn parse_url(url: &str) -> Result<Uri, InvalidConfig> {
     }
     let authority = uri.authority().ok_or(InvalidConfig::Url("it has no host"))?;
     if authority.host().is_empty() || authority.port_u16() == Some(0) {
-        return Err(InvalidConfig::Url("it has no valid host and port"));
+        return Err(InvalidConfig::Url("its host or port is missing or invalid"));
     }
     if authority.as_str().contains('@') || uri.query().is_some() {
         return Err(InvalidConfig::Url("it must not contain user info or a query"));

@@ -107,8 +107,8 @@ const WRONG_NAME: &str = "certificate not valid for name";
 /// The replacement message, which omits the host names.
 pub(crate) const WRONG_HOST: &str = "certificate not valid for this host";
 
-/// Formats an error and its causes without duplicates. Some libraries repeat their causes, while others are
-/// uninformative without them.
+/// Formats an error and its causes without duplicates. Some libraries repeat the cause in their own message, while the
+/// messages of others are uninformative without it.
 ///
 /// Host names are removed, because they may come from a secret's value.
 pub(crate) fn error_chain(error: &dyn Error) -> String {

@@ -19,7 +19,7 @@ pub trait RotatorEgress: fmt::Debug + Send + Sync {
     fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a>;
 }
 
-/// Allows every address that is not always forbidden, such as link-local and cloud metadata addresses.
+/// Allows all addresses except those that are always forbidden, such as link-local and cloud metadata addresses.
 #[derive(Debug)]
 pub(crate) struct DefaultEgress;
 

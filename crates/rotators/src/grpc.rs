@@ -30,7 +30,7 @@ impl Service {
         // tonic rejects `https` unless it handles TLS itself, so dial `http` and set the real URL as the origin.
         let authority = url.authority().map_or("", |authority| authority.as_str());
         let dialled = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
-        let dialled = dialled.map_err(|_| InvalidConfig::Url("it has no valid host and port"))?;
+        let dialled = dialled.map_err(|_| InvalidConfig::Url("its host or port is missing or invalid"))?;
         let dialling = url.clone();
         let endpoint = Endpoint::from(dialled).origin(url.clone());
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {

@@ -6,7 +6,8 @@
 //! **Empty responses.** In some languages (.NET), a function that succeeds without a return value produces an empty
 //! body. Before version 1.15, the emulator responds the same way when the function's process has exited. Mistaking that
 //! for a successful testSecret would activate a password that no server knows. An empty response from an emulator
-//! therefore counts only once the emulator has proved to be newer ([`Function::ensure_exits_are_reported`]).
+//! therefore counts as success only after a probe shows that the emulator is newer
+//! ([`Function::ensure_exits_are_reported`]).
 
 use std::sync::Arc;
 
@@ -138,8 +139,8 @@ impl Rotator for Function {
     }
 }
 
-/// Returns a token that identifies the rotation in all its steps, in a format that AWS's SDKs let a function pass back.
-/// It is not a credential: a function that puts a value authenticates as itself.
+/// Returns a token that identifies the rotation across all its steps, in a format that a function can pass back through
+/// AWS's SDKs. The token is not a credential: a function that stores a value authenticates as itself.
 pub(crate) fn rotation_token(invocation: &Invocation) -> String {
     let hash = Sha256::new().chain_update(invocation.secret.as_str()).chain_update([0]);
     hex::encode(hash.chain_update(invocation.token.as_str()).finalize())

@@ -52,14 +52,14 @@ pub use subprocess::{ChildCommand, helper_main};
 pub const SESSION_IDLE_LIMIT: Duration = Duration::from_secs(2);
 /// The timeout for one database statement.
 pub const STATEMENT_LIMIT: Duration = Duration::from_secs(3);
-/// The time after which nothing that a former leader started in a database can still take effect. It covers the latest
-/// possible send, the statement and the commit, each at its limit, plus two seconds for the server's timers.
+/// The time after which no database operation started by a former leader can still take effect. It is the sum of the
+/// limits on sending the statement, running it and committing, plus two seconds for the server's timers.
 pub const FENCE: Duration = Duration::from_secs(10);
 
 /// Creates a rotator. Must be called within a Tokio runtime.
 ///
-/// A built-in rotator runs in child processes started with `helper`. Without one it runs in this process, which is
-/// appropriate only if the process holds no keys.
+/// A built-in rotator runs in child processes started with `helper`. If `helper` is `None`, it runs in this process,
+/// which is appropriate only if the process holds no keys.
 ///
 /// # Errors
 /// Returns [`InvalidConfig`], with a user-facing message, if the configuration is invalid.

@@ -1,9 +1,9 @@
 //! A local proxy between the MySQL or MongoDB driver and its server.
 //!
-//! Left to itself, such a driver resolves names again, follows any members that a server names, trusts more CAs than
-//! were configured, and sends a password to any server that asks. The driver therefore gets only a private Unix socket.
-//! The relay forwards it to the checked address, verifies TLS against the host name in the secret, and limits the bytes
-//! received.
+//! On their own, these drivers resolve host names again, connect to any members that a server advertises, trust more
+//! CAs than were configured, and send a password to any server that asks. The driver therefore gets only a private Unix
+//! socket. The relay forwards its traffic to the checked address, verifies the TLS certificate against the host name in
+//! the secret, and limits the bytes received.
 
 use std::fs::Permissions;
 use std::io;
@@ -183,7 +183,7 @@ impl Relay {
 impl Drop for Relay {
     fn drop(&mut self) {
         // The MySQL driver sends its quit message after the connection is dropped, and servers log and count clients
-        // that do not. The detached tasks exit once they have forwarded it.
+        // that disconnect without one. The detached tasks exit once they have forwarded the message.
         if self.protocol == Protocol::MySql {
             self.tasks.detach_all();
         }

@@ -159,7 +159,8 @@ impl Child {
     }
 }
 
-/// Serves a request if the step needs it. A child compromised by a server gains no more access than its step has.
+/// Serves a request if the step needs it, so that a child compromised by a server has no more access than its step
+/// requires.
 async fn serve_request(ask: StoreRequest, step: Step, store: &dyn Store) -> StoreResponse {
     let answered = match (ask, step) {
         (StoreRequest::Value(which), _) => store.value(which).await.map(StoreResponse::Value),

@@ -24,7 +24,7 @@ impl ReceivedFlag {
     }
 }
 
-/// A stream that sets its [`ReceivedFlag`] flag on the first byte read.
+/// A stream that sets its [`ReceivedFlag`] when the first byte is read.
 pub(crate) struct TrackedStream<S> {
     socket: S,
     heard: ReceivedFlag,

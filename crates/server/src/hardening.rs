@@ -1,7 +1,7 @@
 //! Process hardening and resource limits for a process that holds keys.
 //!
 //! Every connection uses a file descriptor, and an I/O error in the log stops the node. Client connections are
-//! therefore capped at what the open file limit leaves after other uses.
+//! therefore capped at the open file limit minus the descriptors reserved for other uses.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -74,7 +74,7 @@ fn raise_open_file_limit() {
 }
 
 fn lock_pages() {
-    // With a finite limit, later allocations would fail rather than stay unlocked, so do not lock at all.
+    // With a finite limit, later allocations would fail instead of being left unlocked, so skip locking entirely.
     if getrlimit(Resource::Memlock).current.is_some() {
         defer_warning("memory is not locked: the limit on locked memory is not `unlimited`".to_owned());
         return;

@@ -1,8 +1,8 @@
 //! `conclave server`: assembles and runs one node.
 //!
-//! The startup order is a contract. The configuration is validated first (see [`Prepared::load`]). Sockets are bound
+//! The startup order is guaranteed. The configuration is validated first (see [`Prepared::load`]). Sockets are bound
 //! next, so that a second server fails immediately. Then the keyring is unsealed, the replica opens its log and state,
-//! and both ports start listening. Any client that can connect therefore gets either service or an explanation, such as
+//! and both ports start listening. Any client that can connect is therefore either served or given a reason, such as
 //! that the node has no quorum or is sealed.
 //!
 //! To seal itself, a node shuts down normally and then re-executes the binary under the same PID. Zeroizing the known
@@ -78,7 +78,7 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     let Prepared { config, keeper, services, defects, warnings } = prepared;
     hardening::log_pending_warnings();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    defects.iter().for_each(|defect| tracing::error!("starting with a setting that cannot work: {defect:#}"));
+    defects.iter().for_each(|defect| tracing::error!("starting despite an unusable setting: {defect:#}"));
     match runtime.block_on(Box::pin(serve(config, keeper, services, args)))? {
         ExitReason::Stopped => Ok(Outcome::Stopped),
         ExitReason::InterruptedDuringStartup => {
@@ -337,7 +337,8 @@ async fn serve(
         tracing::warn!("sealing before the checkpoint was written");
     }
     stop_serving(&stop_peers, peers).await;
-    // Requests wait for their audit records only if they change state or return a value, so others may be unflushed.
+    // Requests wait for their audit records only if they change state or return a value, so the records of other
+    // requests may not be flushed yet.
     match tokio::time::timeout(step_timeout.min(AUDIT_FLUSH_TIMEOUT), trail.flush().durable()).await {
         Ok(Ok(())) => {}
         Ok(Err(reason)) => tracing::warn!(%reason, "the last audit records were lost"),
@@ -348,12 +349,12 @@ async fn serve(
             "an audit sink has not confirmed the last records; they will be sent again after the next start"
         );
     }
-    // The node may next start sealed, and then this file is its only way to recognize root.
+    // If the node next starts sealed, this file is its only way to recognize root.
     if let Err(error) = root_certificates::write_if_changed(&keyring, cluster, &replica.local_state()) {
         tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
     }
-    // The log records its commit index with a delay. After long downtime, this file may be the only source of the
-    // peers' keys.
+    // The log persists its commit index with a delay. After a long downtime, the peers file may be the only source of
+    // the peers' keys.
     known_peers::write_if_changed(&replica, &config.node.data_dir, KnownPeers::default());
     tracing::info!("node stopped");
     match ended {

@@ -1,7 +1,7 @@
 //! The memory allocator and the Tokio runtime of a node.
 //!
-//! The allocator is mimalloc, because a put costs mostly allocations. Huge pages are off: with them a node takes twice
-//! the memory.
+//! The allocator is mimalloc, because allocations dominate the cost of a put. Huge pages are disabled because they
+//! double a node's memory use.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! The input and output types of all operations, for frontends. They use AWS's names and belong to no protocol.
+//! The input and output types of all operations, for frontends. They use AWS's names and are protocol-independent.
 //!
 //! An `...Input` is a decoded request: every field is optional, and only its type has been checked. The crate `api`
 //! generates inputs from `proto/`. An `...Output` is a response; each feature declares its own in `messages`.

@@ -1,7 +1,7 @@
 //! Conclave's API operations, behind a single request pipeline: authenticate, authorize, execute, audit.
 //!
-//! A frontend decodes a request, states who claims to have sent it ([`Caller`]), and receives a response or an API
-//! error. This crate is protocol-independent, and frontends make no access decisions.
+//! A frontend decodes a request, passes it in with the sender's claimed identity ([`Caller`]), and receives a response
+//! or an API error. This crate is protocol-independent, and frontends make no access decisions.
 //!
 //! Authentication, authorization and data access all use the same state snapshot, and a write is evaluated again after
 //! a `Conflict`. Secret values are encrypted before they are proposed.
@@ -14,15 +14,16 @@
 //! kms          KMS keys
 //! iam          users, groups, roles and policies
 //! sts          temporary credentials
-//! cloudtrail   searches and verification of the audit trail
+//! cloudtrail   audit trail search and verification
 //! cloudwatch   metrics, alarms, SNS topics and usage
 //! console      sign-in and the queries behind the web console
 //! admin        membership, upgrades, seal, certificates, accounts, quotas, backups and restore
 //! startup      builds the `Service` and registers each feature's runtime state
 //! ```
 //!
-//! A feature holds its use cases, its input validation (`validate`), its input and output types (`messages`) and its
-//! authorization targets (`targets`). Features depend on the pipeline, which runs a use case without knowing its type.
+//! Each feature module contains its use cases, its input validation (`validate`), its input and output types
+//! (`messages`) and its authorization targets (`targets`). Features depend on the pipeline, which runs a use case
+//! without knowing its type.
 //!
 //! [`Intake`] bounds the memory that frontends use for requests before they reach the pipeline.
 //!

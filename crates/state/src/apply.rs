@@ -43,7 +43,8 @@ impl State {
             return known.outcome.clone();
         }
         if self.proposals.may_have_evicted(decided_at) {
-            // This rejection need not be stored: the floor never decreases, so every retry is rejected too.
+            // This rejection does not need to be stored: the eviction threshold never decreases, so every retry is
+            // rejected too.
             return Err(Refusal::Forgotten);
         }
         (self.stamped, self.applying) = (stamped, index);
@@ -66,7 +67,7 @@ impl State {
         outcome
     }
 
-    /// Returns whether the identity, key and policy with which the command was authorized are unchanged.
+    /// Returns whether the identity, key and policy used to authorize the command are unchanged.
     fn preconditions_hold(&self, principal: &Principal, decided_at: u64, command: &Command) -> bool {
         if matches!(command, Command::Bootstrap(_)) {
             return true;
@@ -267,7 +268,7 @@ impl State {
         let secret = self.secret_by_arn(&command.target).ok_or(Refusal::Conflict)?.clone();
         self.ensure_not_replica(&secret)?;
         if self.is_replicated(&secret) {
-            // On retry, the proposer sees the replicas and can word the error with the identifier that the caller used.
+            // On retry, the proposer sees the replicas and returns an error that quotes the caller's secret ID.
             return Err(Refusal::Conflict);
         }
         let deletion_date = match command.mode {
@@ -291,7 +292,7 @@ impl State {
     /// Purges the listed secrets whose recovery windows have expired, and skips the others.
     ///
     /// Log time is not used here, because one leader with a fast clock advances it permanently. A window must have
-    /// expired according to both the leader that appended the command and the quorum behind `not_after`.
+    /// expired according to both the leader that appended the command and the quorum that agreed on `not_after`.
     pub(crate) fn purge_due(&mut self, command: &Purge) -> Applied {
         if self.is_paused_after_restore() {
             return Applied::Purged;
@@ -327,7 +328,7 @@ impl State {
         next.last_changed = self.time.max(next.last_changed.next());
         if let Some(before) = self.secrets.get(&next.uid) {
             config::update_rotation_times(before, &mut next, self.stamped);
-            // Most secrets have never been rotated, so spare their writes the reference count update.
+            // Most secrets have never been rotated, so avoid the reference count update for them.
             if before.rotation.is_some() {
                 let before = before.clone();
                 self.reconcile_rotation_job(&before, &mut next);
@@ -337,7 +338,7 @@ impl State {
         self.replace(next);
     }
 
-    /// Like [`Self::change`], for a command without a value. A no-op does not count as a change.
+    /// Like [`Self::change`], for a command that writes no secret value. A no-op does not count as a change.
     fn change_unless_same(&mut self, next: Secret) -> Applied {
         let applied = written(&next, None);
         if self.secrets.get(&next.uid).is_none_or(|secret| **secret != next) {
@@ -346,8 +347,8 @@ impl State {
         applied
     }
 
-    /// Returns a copy of the secret with a new value, stored in the token's placeholder version or else in a new
-    /// version.
+    /// Returns a copy of the secret with a new value. The value is stored in the token's placeholder version if there
+    /// is one, and otherwise in a new version.
     ///
     /// # Errors
     /// Returns LimitExceeded if the label or version quota is exceeded.

@@ -53,7 +53,7 @@ pub struct Proposal {
     pub id: ProposalId,
     /// The principal that requested the command.
     pub principal: Principal,
-    /// The log index of the state against which the request was authenticated and authorized.
+    /// The log index of the state used to authenticate and authorize the request.
     pub decided_at: u64,
     pub command: Command,
 }
@@ -146,7 +146,7 @@ macro_rules! commands {
         }
 
         impl State {
-            /// Executes a command. The caller has checked that the state it was authorized against is unchanged.
+            /// Executes a command. The caller must have checked that the state used to authorize it is unchanged.
             pub(crate) fn execute_command(&mut self, by: ApplyContext<'_>, command: Command) -> Outcome {
                 match command {
                     $(Command::$kind(command) => {
@@ -163,12 +163,13 @@ macro_rules! commands {
     };
 }
 
-// Each entry pairs a command with the function that executes it. `apply` first checks that the state which the
-// authorization depended on is unchanged. `on target` extends that check to the secret in the `target` field and its
-// policy. `with_keys` extends it to the encryption keys that the command uses.
+// Each entry pairs a command with the function that executes it. `apply` first checks that the state used to authorize
+// the command is unchanged. `on target` extends that check to the secret in the `target` field and its policy.
+// `with_keys` extends it to the encryption keys that the command uses.
 //
-// `from 2` marks a command that was introduced in level 2. A command that gained a field or a variant later names a
-// method instead, which checks whether the addition is used. A command without `from` is available at the first level.
+// `from 2` marks a command that was introduced in level 2. A command that later gained a field or a variant specifies a
+// method instead, which returns the level depending on whether the addition is used. A command without `from` is
+// available at the first level.
 commands! {
     // Commands that change an encryption key or wrap something with one.
     with_keys {
@@ -237,8 +238,8 @@ commands! {
         AnchorTrail: |state, _, command| state.anchor_trail(&command);
         /// Starts the change history that watches resume from.
         BeginHistory: |state, by, command| state.begin_history(by.index, &command);
-        /// Changes the level. Before proposing this, the caller must make sure that no member without support for the
-        /// new level receives it.
+        /// Changes the level. Before proposing this command, the caller must ensure that every member that will receive
+        /// it supports the new level.
         SetLevel: |state, _, command| state.set_level(&command);
         /// Garbage-collects old proposal results and tombstones.
         Forget from 2: |state, _, command| Ok(state.collect_garbage(&command));
@@ -313,7 +314,7 @@ pub struct Bootstrap {
     pub access_key_secret: Arc<[u8]>,
     /// The URI SAN of the root client certificate.
     pub root_certificate_uri: Arc<str>,
-    /// The HMAC key used to compare secret values without decrypting them, encrypted.
+    /// The encrypted HMAC key used to compare secret values without decrypting them.
     pub idempotency_key: Arc<[u8]>,
     pub default_key: KeyId,
     /// The default encryption key's initial key material, encrypted.
@@ -466,7 +467,7 @@ pub struct Touch {
     pub entries: Vec<Access>,
 }
 
-/// A version that was read. UIDs and parts are never reused, so no name is needed.
+/// A version that was read. UIDs and part numbers are never reused, so the secret's name is not needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Access {
     pub secret: SecretUid,
@@ -479,8 +480,8 @@ pub struct Access {
 pub struct Purge {
     /// Secrets that have since been restored or removed are skipped.
     pub secrets: Vec<SecretUid>,
-    /// The time that a quorum of nodes agreed on when this was proposed. Only windows that end before this time count
-    /// as expired.
+    /// The time that a quorum of nodes agreed on when the command was proposed. Only windows that end before this time
+    /// count as expired.
     pub not_after: Timestamp,
 }
 

@@ -8,7 +8,7 @@ use types::{Timestamp, limits};
 use crate::outcome::Applied;
 use crate::state::State;
 
-/// Up to this many old results do not justify a command, which would leave a result of its own.
+/// The number of old results that are tolerated without collecting them, since the command stores a result of its own.
 const GC_RESULT_THRESHOLD: usize = 16;
 
 /// Removes one batch of old proposal results and expired tombstones.

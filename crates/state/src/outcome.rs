@@ -16,10 +16,10 @@ pub enum Applied {
     Bootstrapped,
     /// A secret was created or changed.
     Written {
-        /// The secret's ARN. For a reused client token, this is the existing secret's.
+        /// The secret's ARN. If the client token was reused, this is the ARN of the existing secret.
         arn: SecretArn,
         name: SecretName,
-        /// The version of the value in the command, or `None` if it had no value.
+        /// The ID of the version that holds the command's value, or `None` if the command had no value.
         version: Option<VersionId>,
         /// The labels now on that version: AWSCURRENT, AWSPENDING and AWSPREVIOUS first, then the others in
         /// lexicographic order.
@@ -96,15 +96,16 @@ pub enum Applied {
 pub enum Refusal {
     /// State that the command depends on has changed since `decided_at`. The proposer must evaluate the request again.
     Conflict,
-    /// The command predates the retained proposal results, so it is unknown whether an earlier attempt was applied. A
-    /// first attempt is evaluated again, and a retry is reported as having an unknown outcome.
+    /// The command predates the retained proposal results, so it is unknown whether an earlier attempt was applied. If
+    /// this was the first attempt, the request is evaluated again. If it was a retry, its outcome is reported as
+    /// unknown.
     Forgotten,
     /// A client error.
     Api(ApiError),
-    /// A client error about an encryption key. The service words it for the operation, which may be on the key or on a
-    /// secret.
+    /// A client error about an encryption key. The service builds a message to suit the operation, which may target the
+    /// key or a secret.
     Key(KeyRefusal),
-    /// A client error about an identity. The service words it and adds the identity's name.
+    /// A client error about an identity. The service builds a message that includes the identity's name.
     Identity(IdentityRefusal),
 }
 

@@ -120,7 +120,7 @@ impl Stored for ProposalResult {
         ensure(memory.by_id.get(&self.proposal) == Some(&self.index), "is missing from the proposal ID index")?;
         ensure(
             self.index > memory.forgotten_through,
-            "has a log index that is not above the floor of the proposal results",
+            "has a log index at or below the eviction threshold for proposal results",
         )?;
         ensure(self.at <= state.time, "has a timestamp in the future")
     }

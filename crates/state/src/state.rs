@@ -1,7 +1,7 @@
 //! The replicated state. It is built from persistent maps, so a clone is O(1) and gives a consistent snapshot.
 //!
-//! Values that follow from records, such as a replica's view of its primary or the next rotation date, are computed and
-//! never stored. A record that belongs to a secret must be handled in `State::purge` and
+//! Values that can be derived from records, such as a replica's view of its primary or the next rotation date, are
+//! computed and never stored. A record that belongs to a secret must be handled in `State::purge` and
 //! `State::copy_dependent_records`; the compiler does not detect an omission there.
 
 use std::sync::Arc;
@@ -55,8 +55,8 @@ fn is_same<R>(record: Option<&Arc<R>>, earlier: Option<&Arc<R>>) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     pub(crate) time: Timestamp,
-    /// The leader's timestamp on the command being applied, or zero between commands. After a clock jump, periods
-    /// counted from it recover as soon as the clock does, whereas log time stays ahead.
+    /// The leader's timestamp on the command being applied, or zero between commands. After a forward clock jump, this
+    /// is correct again as soon as the clock is, whereas log time stays ahead.
     pub(crate) stamped: Timestamp,
     /// Log index of the command being applied, or zero between commands.
     pub(crate) applying: u64,
@@ -89,7 +89,7 @@ pub struct State {
     /// CAs for the node certificates and for the client-facing ports.
     pub(crate) authorities: Table<Authority>,
     pub(crate) certificates: Table<NodeCertificates>,
-    /// `None` while the members' local files alone define the client CAs.
+    /// `None` while the client CAs are defined only by the members' local files.
     pub(crate) client_authorities: Option<Arc<ClientAuthorities>>,
     /// `None` if the cluster has never been restored from a backup.
     pub(crate) founding: Option<Arc<Founding>>,

@@ -78,7 +78,7 @@ macro_rules! golden {
     };
 }
 
-/// Returns the barrier of the keyring in `tests/golden/key-service/keyring.txt`.
+/// Returns the encryption barrier for the keyring in `tests/golden/key-service/keyring.txt`.
 pub(crate) fn barrier() -> Arc<Barrier> {
     let golden = Golden::parse(include_str!("../../../tests/golden/key-service/keyring.txt"));
     unsealed(&Keyring::decode(golden.bytes("file")).unwrap())
@@ -616,7 +616,7 @@ fn proposals_match_golden() {
         let request = Proposal { principal, ..request.clone() };
         golden.check(name, &encode_proposal(&request));
         let decoded = decode_proposal(golden.bytes(name)).unwrap();
-        // Principals compare by ID only, so compare the ARN too, which includes the names.
+        // Principals are compared by ID only, so also compare the ARNs, which include the names.
         assert_eq!((decoded.principal.arn(), &decoded), (request.principal.arn(), &request), "{name}");
     }
 }

@@ -11,7 +11,7 @@ pub struct Head {
     pub last: LogId,
     /// The entry that set the membership, or `None` for the cluster's initial membership.
     pub membership_log_id: Option<LogId>,
-    /// The membership, in the encoding of the `consensus` crate.
+    /// The membership, as encoded by the `consensus` crate.
     pub membership: Vec<u8>,
 }
 

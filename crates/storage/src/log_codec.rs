@@ -1,8 +1,8 @@
 //! Encryption of log payloads. The leader encrypts each payload once, and the same bytes go to disk and to peers.
 //!
-//! The leader does this because it sets the timestamp inside the payload. A command is
+//! Encryption happens on the leader because the leader sets the timestamp inside the payload. A command is encoded as
 //! `proposal id 16 | barrier record`, with the proposal ID as the record key, so a payload can be replicated and stored
-//! without decrypting it. A membership is a barrier record whose key contains the entry's index.
+//! without decrypting it. A membership is encoded as a barrier record whose key contains the entry's index.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -17,19 +17,19 @@ use crate::codec::{DecodeError, decode_envelope_from, encode_envelope};
 use crate::log::Payload;
 
 const PROPOSAL_BYTES: usize = 16;
-/// Prefix of a membership's record key. It ensures that the key never has the length of a proposal ID.
+/// Prefix of a membership's record key. It ensures that the key is never the same length as a proposal ID.
 const MEMBERSHIP: &[u8; 10] = b"membership";
 
 /// An error decrypting or decoding a log payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    /// Shorter than a proposal ID.
+    /// The payload is shorter than a proposal ID.
     #[error("the log payload is truncated")]
     TooShort,
-    /// Not encrypted by this cluster for this proposal or index.
+    /// The payload was not encrypted by this cluster for this proposal or index.
     #[error("cannot decrypt the log payload")]
     Open(#[from] OpenError),
-    /// Authentic, but in a format that this release does not know.
+    /// The payload is authentic, but this release does not recognize its format.
     #[error("cannot decode the log payload")]
     Decode(#[from] DecodeError),
     /// The envelope's proposal ID differs from the payload's prefix.
@@ -44,7 +44,7 @@ pub struct LogCodec {
     kept: Arc<Mutex<HashMap<ProposalId, (Bytes, Envelope)>>>,
 }
 
-/// Guard that caches a payload's plaintext envelope until the payload is opened or the guard is dropped.
+/// Guard that caches a payload's plaintext envelope until the payload is decrypted or the guard is dropped.
 #[must_use]
 pub struct CachedEnvelope<'a> {
     codec: &'a LogCodec,
@@ -64,12 +64,12 @@ impl LogCodec {
         self.barrier.seal_with_prefix(proposal, SealedKind::LogPayload, proposal, &encode_envelope(envelope)).into()
     }
 
-    /// Caches `envelope`, so that this codec and its clones need not decrypt `payload`, which [`Self::seal_command`]
-    /// created from it.
+    /// Caches `envelope`, so that this codec and its clones do not have to decrypt `payload`. `payload` must be the
+    /// result of calling [`Self::seal_command`] on `envelope`.
     ///
     /// # Correctness
-    /// The cache matches only this exact buffer, not equal bytes. It compares addresses, and no other buffer can have
-    /// the same address while the entry holds a reference.
+    /// The cache matches only this exact buffer, not another buffer with the same contents. It compares addresses, and
+    /// no other buffer can have the same address while the cache entry holds a reference.
     pub fn cache_envelope(&self, payload: &Bytes, envelope: &Envelope) -> CachedEnvelope<'_> {
         self.lock_cache().insert(envelope.proposal.id, (payload.clone(), envelope.clone()));
         CachedEnvelope { codec: self, proposal: envelope.proposal.id, payload: payload.clone() }
@@ -118,7 +118,7 @@ impl Drop for CachedEnvelope<'_> {
     }
 }
 
-/// Returns the barrier key term that encrypts a payload, or `None` if the payload is blank or malformed.
+/// Returns the barrier key term under which a payload is encrypted, or `None` if the payload is blank or malformed.
 pub fn payload_term(payload: &Payload) -> Option<u32> {
     match payload {
         Payload::Blank => None,

@@ -1,5 +1,5 @@
-//! Temporary directories and keyrings for tests. Directories are on tmpfs if it has space, because most tests sync
-//! after every entry.
+//! Temporary directories and keyrings for tests. Directories are created on tmpfs if it has enough free space, because
+//! most tests sync after every entry.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use key_service::{Keyfile, Keyring};
 use tempfile::TempDir;
 use types::{ClusterId, Timestamp};
 
-/// Free space that tmpfs must have to be used. sled blocks forever on a full file system.
+/// Minimum free space required to use tmpfs. sled blocks forever on a full file system.
 const MIN_TMPFS_FREE_BYTES: u64 = 512 << 20;
 
 /// Creates a temporary directory that is deleted on drop.

@@ -180,7 +180,8 @@ fn encodings(needle: &[u8]) -> Vec<(NeedleEncoding, Vec<u8>)> {
     distinct
 }
 
-/// Returns the base64 characters that depend only on the needle when it starts `alignment` bytes into a 3-byte group.
+/// Returns the base64 characters that are determined by the needle alone, assuming that it starts `alignment` bytes
+/// into a 3-byte group.
 fn base64_core(engine: &impl Engine, needle: &[u8], alignment: usize) -> Vec<u8> {
     let shifted = [vec![0; alignment], needle.to_vec()].concat();
     let text = engine.encode(&shifted).into_bytes();

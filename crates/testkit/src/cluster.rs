@@ -78,7 +78,7 @@ pub struct Cluster {
     environment: BTreeMap<String, String>,
     /// Environment variables for the nodes only.
     settings: BTreeMap<String, String>,
-    /// Cached channels for the frequent admin calls, to avoid repeated handshakes.
+    /// Cached channels for admin calls, which are frequent. Caching avoids repeated handshakes.
     channels: Mutex<BTreeMap<u64, Channel>>,
 }
 
@@ -398,8 +398,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits up to [`WAIT_TIMEOUT`] until every member is reachable, there is a leader, and all have applied the highest
-    /// commit index seen at that point.
+    /// Waits up to [`WAIT_TIMEOUT`] until every member is reachable and there is a leader, and then until every member
+    /// has applied the highest commit index seen at that moment.
     pub async fn settled(&self) -> Result<()> {
         let count = self.ids()?.len();
         let mut target = None;

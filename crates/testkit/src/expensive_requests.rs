@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 use types::limits;
 use uuid::Uuid;
 
-/// The word that occurs at the end of every attribute of a costly secret, and nowhere else.
+/// The word that occurs at the end of every attribute of an expensive secret, and nowhere else.
 const LAST: &str = "ab";
-/// A word that occurs in no costly secret.
+/// A word that does not occur in any expensive secret.
 const ABSENT: &str = "qq";
 
-/// Returns a CreateSecret body with the longest description and the maximum number and length of tags.
+/// Returns a CreateSecret body with a maximum-length description and as many maximum-length tags as the API allows.
 pub fn secret(name: &str) -> Value {
     let tag = |number: usize| {
         json!({
@@ -26,8 +26,8 @@ pub fn secret(name: &str) -> Value {
     })
 }
 
-/// Returns the maximum number and length of list filters. No value matches, so each one forces a full scan of every
-/// attribute. Half of the values repeat one word that is present, and half use many different words.
+/// Returns as many maximum-length list filters as the API allows. No value matches, so each one forces a full scan of
+/// every attribute. Half of the values repeat one word that is present, and half use many different words.
 pub fn filters() -> Value {
     let room = limits::FILTER_VALUE_CHARS - "!".len() - ABSENT.len();
     let same = format!("!{}{ABSENT}", format!("{LAST} ").repeat(room / 3));
@@ -38,7 +38,7 @@ pub fn filters() -> Value {
     Value::Array(vec![json!({"Key": "all", "Values": values}); limits::FILTERS])
 }
 
-/// Returns a policy that allows batch reads and listings. With a user agent of [`USER_AGENT_CHARS`] times `a`,
+/// Returns a policy that allows batch reads and listings. If the user agent is `a` repeated [`USER_AGENT_CHARS`] times,
 /// authorizing each secret uses nearly the whole step budget of a policy evaluation.
 pub fn policy() -> Value {
     let pattern = format!("*{}b*", "?a".repeat(PATTERN_TOKENS / 2));
@@ -51,10 +51,10 @@ pub fn policy() -> Value {
 
 /// Length of the user agent that makes [`policy`] expensive.
 pub const USER_AGENT_CHARS: usize = 8_000;
-/// Number of tokens in the policy's pattern. Each is matched against every character.
+/// Number of tokens in the policy's pattern. Each token is matched against every character of the user agent.
 const PATTERN_TOKENS: usize = 120;
 
-/// Returns at most `chars` characters of short words.
+/// Returns a string of short words, at most `chars` characters long.
 fn attribute(chars: usize) -> String {
     "zz ".repeat((chars - LAST.len()) / 3) + LAST
 }

@@ -1,7 +1,7 @@
-//! Seeded fault injection: plans a sequence of faults, then injects and heals each.
+//! Seeded fault injection: plans a sequence of faults, then injects and heals each one.
 //!
-//! A [`Plan`] refers to nodes by role (leader or follower), because which node leads at the time of a fault depends on
-//! timing, not on the seed.
+//! A [`Plan`] refers to nodes by role (leader or follower), because the identity of the leader at the time of a fault
+//! depends on timing, not on the seed.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::links::Links;
 use crate::process::{is_alive, signal};
 use crate::wait::{WAIT_TIMEOUT, until};
 
-/// Range of fault durations, from less than one election to several.
+/// Range of fault durations, from shorter than one election to as long as several.
 const DURATION_MS: std::ops::Range<u64> = 200..1_500;
-/// One in this many faults overlaps with a second one.
+/// One fault in N overlaps with a second fault.
 const OVERLAP_ONE_IN: u8 = 4;
-/// Timeout for a leadership transfer. It does not have to succeed, because the attempt is the fault.
+/// Timeout for a leadership transfer. The transfer need not succeed, because the attempt itself is the injected fault.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Identifies a node by its role at the time of the fault.
@@ -59,7 +59,7 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
     pub fault: Fault,
-    /// A second fault that starts halfway through.
+    /// A second fault that starts halfway through the first.
     pub joined_by: Option<Fault>,
     /// Time until all faults are healed.
     pub lasts: Duration,

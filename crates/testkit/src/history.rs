@@ -1,8 +1,8 @@
 //! Records the history of client operations on secrets, as input for the linearizability checker.
 //!
-//! All clients of a run share one [`Recorder`] in one process. An invocation takes its tick before anything is sent,
-//! and a completion takes its tick after the whole response has arrived. Ticks come from one atomic counter, so they
-//! preserve the real-time order of operations. Durations are for display only.
+//! All clients of a run share one [`Recorder`] in one process. An invocation is assigned its tick before anything is
+//! sent, and a completion after the whole response has arrived. Ticks come from one atomic counter, so they preserve
+//! the real-time order of operations. Durations are for display only.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -130,7 +130,7 @@ pub struct Tally {
     pub operations: usize,
     /// Acknowledged writes.
     pub acknowledged: usize,
-    /// Gets that returned a result.
+    /// Get requests that returned a result.
     pub reads: usize,
     /// Writes rejected because of the secret's state.
     pub declined: usize,
@@ -138,7 +138,7 @@ pub struct Tally {
     pub refused: usize,
     /// Writes with an unknown outcome.
     pub unknown: usize,
-    /// Gets without a response.
+    /// Get requests that received no response.
     pub unanswered: usize,
 }
 

@@ -4,14 +4,15 @@
 //! # Correctness
 //! After the faults are healed and writes have stopped, the oracle requires that:
 //! * every acknowledged version exists, with its value;
-//! * no rejected version exists, and its value appears nowhere;
+//! * no rejected version exists, and no rejected value appears anywhere;
 //! * a version with an unknown outcome either exists with its value or does not exist;
-//! * the current version either was acknowledged, with no other acknowledged write to the secret sent after that
-//!   acknowledgement, or has an unknown outcome, since such a write may take effect at any time after it was sent.
+//! * if the current version was acknowledged, no other acknowledged write to the secret was sent after that
+//!   acknowledgement. The current version may instead have an unknown outcome, since such a write can take effect at
+//!   any time after it was sent.
 //!
 //! Events are ordered by the [`Ticks`] that all writers share, not by log index. A retry of a write that was already
-//! applied returns the index of the state that it saw, not the index of the write. A write counts as acknowledged if a
-//! retry with the same token was acknowledged.
+//! applied returns the index of the state that the retry saw, not the index of the original write. A write counts as
+//! acknowledged if a retry with the same token was acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +65,7 @@ pub struct Counts {
     pub refused: usize,
     /// Writes whose outcome was unknown when the load stopped.
     pub unknown: usize,
-    /// The unknown writes that turned out to have been applied.
+    /// Writes with an unknown outcome that turned out to have been applied.
     pub unknown_applied: usize,
 }
 
@@ -141,7 +142,7 @@ fn check_version(secret: &str, version: &str, write: &Write, seen: &ObservedSecr
     match write.known {
         WriteStatus::Acknowledged { .. } => {
             counts.acknowledged += 1;
-            ensure!(found.is_some(), "LOST: version {version} of {secret} was acknowledged");
+            ensure!(found.is_some(), "LOST: version {version} of {secret} was acknowledged but does not exist");
         }
         WriteStatus::Refused => {
             counts.refused += 1;

@@ -25,7 +25,7 @@ impl fmt::Display for Rejection {
 pub enum WriteFailure {
     /// The write was not applied and never will be.
     Refused(Rejection),
-    /// The write may take effect, now or later. The server either said so or did not respond.
+    /// The write may take effect, now or later. The server either reported an unknown outcome or did not respond.
     Unknown(String),
 }
 

@@ -7,8 +7,8 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
-/// The range to allocate from. It is above the ephemeral ports, where an outgoing connection could take the port of a
-/// stopped server, and above the ports that `conclave dev` picks.
+/// The range to allocate from. It is above the ports that `conclave dev` picks, and above the ephemeral range, in which
+/// an outgoing connection could take the port of a stopped server.
 const PORTS: Range<u16> = 61_000..65_500;
 /// Number of candidates to try before giving up.
 const ATTEMPTS: usize = 1_000;

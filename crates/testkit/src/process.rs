@@ -200,11 +200,12 @@ pub fn unread_bytes(port: u16) -> Result<u64> {
 /// Returns a process's user and system CPU time, in clock ticks (100 per second on Linux).
 pub fn cpu_ticks(pid: u32) -> Result<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let (_, rest) = stat.rsplit_once(") ").context("/proc has no process name")?;
+    let (_, rest) = stat.rsplit_once(") ").context("the process's stat file in /proc has no command name")?;
     // utime and stime are fields 14 and 15 of proc(5); `rest` begins with field 3.
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
-    let field =
-        |number: usize| -> Result<u64> { Ok(fields.get(number - 3).context("/proc has too few fields")?.parse()?) };
+    let field = |number: usize| -> Result<u64> {
+        Ok(fields.get(number - 3).context("the process's stat file in /proc has too few fields")?.parse()?)
+    };
     Ok(field(14)? + field(15)?)
 }
 

@@ -16,7 +16,8 @@ pub const TOOLS_VARIABLE: &str = "CONCLAVE_TEST_TOOLS";
 /// If [`TOOLS_VARIABLE`] has no link with this name, or the link is dangling.
 pub fn tool(name: &str) -> Result<PathBuf> {
     let directory = env::var_os(TOOLS_VARIABLE).map(PathBuf::from);
-    // Follows exactly one link. Python and Node.js are links themselves, and their packages are found next to those.
+    // Follow exactly one symlink. The Python and Node.js executables are themselves symlinks, and their packages are
+    // located relative to those symlinks.
     let path = directory.and_then(|directory| Some(directory.join(fs::read_link(directory.join(name)).ok()?)));
     path.filter(|path| path.exists()).with_context(|| missing(name))
 }

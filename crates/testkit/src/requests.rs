@@ -28,7 +28,7 @@ pub fn put_secret_value(secret: &str, token: &str, value: &str) -> PutSecretValu
     }
 }
 
-/// Builds a GetSecretValue request for `version`, or for the current version.
+/// Builds a GetSecretValue request for `version`, or for the current version if `version` is `None`.
 pub fn secret_value(secret: &str, version: Option<&str>) -> GetSecretValueRequest {
     GetSecretValueRequest { secret_id: secret.to_owned(), version_id: version.map(str::to_owned), version_stage: None }
 }

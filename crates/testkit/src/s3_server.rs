@@ -117,7 +117,7 @@ impl StoreServer {
         Ok(())
     }
 
-    /// Sends a signed request to the URL of the bucket followed by `suffix`.
+    /// Sends a signed request to the bucket's URL with `suffix` appended.
     async fn send(&self, method: Method, suffix: &str, body: &'static str) -> Result<StatusCode> {
         let uri = format!("{}/{BUCKET}{suffix}", self.endpoint());
         let identity = Credentials::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY, None, None, "test").into();

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::ops::Mul;
 use std::str::FromStr;
 
-/// Multiplies the number of iterations, secrets or faults in the tests that can run longer. The default is 1.
+/// A multiplier for the number of iterations, secrets or faults in tests that support longer runs. The default is 1.
 pub const SCALE_VARIABLE: &str = "CONCLAVE_TEST_SCALE";
 /// Seeds the randomized tests. `.cargo/config.toml` sets the default.
 pub const SEED_VARIABLE: &str = "CONCLAVE_TEST_SEED";

@@ -30,7 +30,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 pub struct SignedClient {
     address: String,
     tls: Arc<ClientConfig>,
-    /// The connection pool, shared by all clients derived from the same original.
+    /// The connection pool, shared with all clones and derived clients.
     idle: Arc<Mutex<Vec<SignedConnection>>>,
     access_key_id: String,
     secret_access_key: String,

@@ -21,8 +21,8 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Moves a directory onto a tmpfs of `bytes`. No process may use it during the move. The original is kept as
-    /// `*.before`.
+    /// Moves a directory onto a tmpfs with a capacity of `bytes`. No process may use the directory during the move. The
+    /// original is kept as `*.before`.
     ///
     /// # Errors
     /// Fails if this process is not allowed to mount, or if the files do not fit.

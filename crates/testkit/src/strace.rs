@@ -1,8 +1,8 @@
 //! Records the system calls of a process, in order, with strace.
 //!
-//! A traced thread is stopped at each system call entry and exit until strace has recorded the event. So if one call is
-//! recorded as returning before another is recorded as starting, it really did, even across processes traced by
-//! different strace instances.
+//! A traced thread is stopped at each system call entry and exit until strace has recorded the event. So if the trace
+//! shows one call returning before another starts, that is the order in which they really happened, even across
+//! processes traced by different strace instances.
 
 use std::fs;
 use std::path::Path;

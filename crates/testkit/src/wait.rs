@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// The timeout for an event that must happen. It is generous, because a busy machine is not a failure. No test asserts
-/// on it.
+/// The timeout for an event that must happen eventually. It is generous, so that a busy machine does not fail a test.
+/// No assertion depends on its value.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

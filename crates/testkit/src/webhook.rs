@@ -27,7 +27,7 @@ use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 
 use crate::Cluster;
 
-/// The key with which the nodes of [`Webhook::cluster`] sign requests.
+/// The request signing key of the nodes started by [`Webhook::cluster`].
 pub const SIGNING_KEY: &str = "0123456789abcdef";
 /// Requests whose path starts with this prefix never get a response.
 pub const UNRESPONSIVE: &str = "/unresponsive";

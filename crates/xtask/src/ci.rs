@@ -9,7 +9,7 @@ use crate::script_lints;
 use crate::step::{Step, exists, in_parallel, print_status, root, target};
 use crate::test::{self, Compiler, TestArgs};
 
-/// Versions available on conda-forge. From 0.20, cargo-deny requires `--config` before `check`.
+/// Tool versions that are available on conda-forge. From version 0.20, cargo-deny requires `--config` before `check`.
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_MACHETE: &str = "0.9.1";
 
@@ -61,7 +61,8 @@ fn denied_dependencies(target: &Path) -> Result<()> {
     print_status("dependencies: SKIPPED advisories: the advisory database is missing (run `cargo deny fetch db`)")
 }
 
-/// Returns `git status --porcelain`, which is empty in a clean clone, or an empty string if git is not installed.
+/// Returns the output of `git status --porcelain`, which is empty in a clean clone. Returns an empty string if git is
+/// not installed.
 fn git_status() -> Result<String> {
     if !exists("git", "--version") {
         return Ok(String::new());

@@ -10,7 +10,8 @@ fn read(page: impl AsRef<Path>) -> String {
     fs::read_to_string(root().join(page)).unwrap()
 }
 
-/// Returns the code spans that look like relative paths: they contain a slash, and otherwise only file name characters.
+/// Returns the code spans that look like relative paths: they contain a slash and otherwise only characters used in
+/// file names.
 fn paths(text: &str) -> Vec<&str> {
     let is_of_path = |character: char| character.is_ascii_alphanumeric() || "/._-".contains(character);
     let is_path = |code: &&str| code.contains('/') && !code.starts_with('/') && code.chars().all(is_of_path);
@@ -27,9 +28,9 @@ fn anchor(heading: &str) -> String {
 fn code_map_paths_exist() {
     let map = read("crates/README.md");
     let paths = paths(&map);
-    assert!(paths.len() > 50, "the paths were not found: {paths:?}");
+    assert!(paths.len() > 50, "found too few paths in the code map: {paths:?}");
     let missing: Vec<&str> = paths.into_iter().filter(|path| !root().join("crates").join(path).exists()).collect();
-    assert!(missing.is_empty(), "crates/README.md names files that do not exist: {missing:#?}");
+    assert!(missing.is_empty(), "crates/README.md refers to files that do not exist: {missing:#?}");
 }
 
 #[test]

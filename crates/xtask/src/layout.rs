@@ -1,4 +1,4 @@
-//! Checks of the source tree that the compiler cannot make.
+//! Source tree checks that the compiler cannot perform.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,8 +24,8 @@ fn files(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Tests enable the `all-clients` feature of `proto` for all crates, so otherwise only a release build would catch
-/// this.
+/// Tests enable the `all-clients` feature of `proto` for all crates. Without this check, only a release build would
+/// notice that product code uses a test-only client.
 #[test]
 fn product_uses_no_test_only_clients() {
     let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";

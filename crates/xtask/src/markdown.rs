@@ -45,7 +45,8 @@ pub(crate) fn prose(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Returns the relative links of a page, each as a path from the repository root and an anchor, which may be empty.
+/// Returns the relative links on a page. Each consists of a path from the repository root and an anchor, which may be
+/// empty.
 pub(crate) fn links(page: &Path) -> Result<Vec<(PathBuf, String)>> {
     let text = fs::read_to_string(root().join(page)).with_context(|| format!("cannot read {}", page.display()))?;
     let targets = prose(&text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split_once(')'));

@@ -48,6 +48,6 @@ fn check_out(revision: &str, tree: &Path) -> Result<()> {
     if tree.join(".git").exists() {
         return git.args(["-C"]).args([tree]).args(["checkout", "--quiet", "--force", "--detach", revision]).run();
     }
-    // `--force`, because an earlier worktree may still be registered after its directory was deleted.
+    // Use `--force`, because an earlier worktree may still be registered after its directory was deleted.
     git.args(["worktree", "add", "--quiet", "--force", "--detach"]).args([tree]).args([revision]).run()
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask prove`: checks that the tests of key guarantees can fail.
+//! `cargo xtask prove`: checks that the tests for the most important guarantees can actually fail.
 //!
 //! Each guarantee is broken deliberately by a Cargo feature, in a separate build, and its test must detect the
 //! violation. These features are never on by default and stay out of release builds.
@@ -44,14 +44,15 @@ pub(crate) fn run(args: &ProveArgs) -> Result<()> {
         linearizability(&format!("consensus/{WITHOUT_BARRIER}"), None)?;
     }
     if chosen(Proof::Sync) {
-        // Kill all nodes. A single node that loses entries it acknowledged to the leader only falls behind permanently,
-        // which is not a violation.
+        // Kill all nodes. If only one node loses entries that it acknowledged to the leader, it just falls behind
+        // permanently, which is not a linearizability violation.
         linearizability(&format!("storage/{BEFORE_SYNC}"), Some("kill-all"))?;
     }
     Ok(())
 }
 
-/// Runs the linearizability test against a binary built with `feature`. It must fail, and only with a violation.
+/// Runs the linearizability test against a binary built with `feature`. The test must fail, and the failure must be a
+/// linearizability violation.
 fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
     let binary = unsafe_binary(feature, "dev")?;
     let test = Step::cargo("linearizability").args(["test", "--package", "tests", "--locked"]);
@@ -73,7 +74,7 @@ fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
         format!("linearizability: a run with {feature} failed, but not with a violation\n{printed}")
     })?;
     let shown = found.split("\nreplay").next().unwrap_or(found);
-    print_status(format_args!("linearizability: detected with {feature}: {VIOLATION}{shown}"))
+    print_status(format_args!("linearizability: violation detected with {feature}: {VIOLATION}{shown}"))
 }
 
 /// Builds the binary with `feature` at a separate path, so that a concurrent test run does not pick it up.

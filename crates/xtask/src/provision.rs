@@ -21,7 +21,7 @@ use crate::step::{Step, exists, print_status, root};
 
 const REQUIREMENTS: &str = "tests/clients/python/requirements.txt";
 
-/// The pinned Ansible collections. They include the AWS ones, and PyPI has no smaller package that does.
+/// The pinned Ansible collections. No smaller PyPI package includes the AWS collections.
 const COLLECTIONS: &str = "ansible==12.3.0";
 
 /// The files that pin the JavaScript packages and their dependencies.
@@ -55,7 +55,8 @@ const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", directory: "sops", 
 /// The latest major version of MySQL.
 const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", directory: "mysql-9", program: "mysqld" };
 
-/// Older versions in common use. `CONCLAVE_TEST_DATABASES=all` repeats the database tests against each.
+/// Older database versions that are still in common use. `CONCLAVE_TEST_DATABASES=all` repeats the database tests
+/// against each one.
 pub(crate) const OLDER_DATABASES: [OlderDatabase; 5] = [
     OlderDatabase {
         package: CondaPackage { name: "postgresql=17", directory: "postgres-17", program: "postgres" },
@@ -102,7 +103,7 @@ const SEAWEEDFS_PACKAGE: &str = "seaweedfs=4.18";
 const TERRAFORM_PACKAGES: [&str; 2] = ["terraform=1", "terraform-provider-aws=6"];
 /// The conda-forge packages for the Kubernetes API server, kubectl and etcd.
 const KUBERNETES_PACKAGES: [&str; 3] = ["kubernetes-server=1", "kubernetes-client=1", "etcd=3"];
-/// The binaries that tests run from those packages, each with an argument that makes it exit successfully.
+/// The binaries from these packages that tests run, each with an argument that makes it exit successfully.
 const KUBERNETES_PROGRAMS: [(&str, &str); 3] =
     [("kube-apiserver", "--version"), ("etcd", "--version"), ("kubectl", "help")];
 /// The minimum Node.js version for the AWS SDK.
@@ -126,7 +127,7 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
     Step::new("python packages", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement", REQUIREMENTS])
         .run()?;
-    // Skip bytecode compilation, which takes a minute, while the tests use only a few modules.
+    // Skip bytecode compilation: it takes a minute, and the tests use only a few modules.
     Step::new("ansible collections", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--no-compile"])
         .args([COLLECTIONS])
@@ -135,7 +136,8 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
     Ok(interpreter)
 }
 
-/// Creates an empty virtual environment with the first interpreter that can, installing Python if necessary.
+/// Creates an empty virtual environment with the first interpreter that supports `venv`, installing Python if
+/// necessary.
 fn interpreter_with_venv(directory: &Path) -> Result<&'static str> {
     let make = |base: &'static str| -> Result<bool> {
         if !exists(base, "--version") {
@@ -286,7 +288,7 @@ pub(crate) fn softhsm() -> Result<PathBuf> {
 }
 
 /// Returns the directory of the PostgreSQL server binaries, installing them if necessary. Prefers the latest version
-/// from conda-forge to the distribution's.
+/// from conda-forge over the distribution's version.
 pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
     if exists("micromamba", "--version") && is_accessible_without_root(target) {
         return conda_package(target, &POSTGRES);
@@ -349,7 +351,8 @@ fn newest_postgres() -> Option<PathBuf> {
     newest.join("initdb").is_file().then_some(newest)
 }
 
-/// Returns the directory of the MariaDB binaries, installing them if necessary. The packages contain no service.
+/// Returns the directory of the MariaDB binaries, installing them if necessary. The packages do not install a system
+/// service.
 pub(crate) fn mariadb() -> Result<PathBuf> {
     if on_path("mariadb-install-db").is_err() || on_path("my_print_defaults").is_err() {
         debian_packages(&["mariadb-server-core", "mariadb-client-core"])?;
@@ -358,7 +361,8 @@ pub(crate) fn mariadb() -> Result<PathBuf> {
     Ok(program.parent().context("the path of mariadb-install-db has no parent directory")?.to_owned())
 }
 
-/// Returns the directory of the MongoDB server: the one on `PATH`, or else one installed from conda-forge.
+/// Returns the directory of the MongoDB server binary. Uses the binary on `PATH` if there is one, and otherwise
+/// installs it from conda-forge.
 pub(crate) fn mongodb(target: &Path) -> Result<PathBuf> {
     match on_path(MONGODB.program) {
         Ok(server) => Ok(server.parent().context("the path of mongod has no parent directory")?.to_owned()),
@@ -405,7 +409,7 @@ pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<Pa
 /// would replace the system's syslog service.
 pub(crate) fn rsyslog(target: &Path) -> Result<PathBuf> {
     let directory = target.join("tools/rsyslog");
-    // The server is unpacked last.
+    // The server is unpacked last, so its presence means that everything is there.
     if !directory.join("usr/sbin/rsyslogd").is_file() {
         unpack(&directory, &["libestr0", "libfastjson4", "rsyslog-gnutls", "rsyslog"], "rsyslogd")?;
     }
@@ -545,8 +549,8 @@ pub(crate) fn check_can_chroot() -> Result<()> {
     Ok(())
 }
 
-/// Returns a pinned Cargo tool under `target/tools`. If it is missing, installs it from conda-forge or else from
-/// source.
+/// Returns the path of a pinned Cargo tool under `target/tools`. If the tool is missing, installs it from conda-forge,
+/// falling back to a source build.
 pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static str) -> Result<PathBuf> {
     let dir = target.join(format!("tools/{package}-{version}"));
     let program = dir.join("bin").join(package);

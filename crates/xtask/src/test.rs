@@ -60,16 +60,16 @@ const MONGODB: &str = "rotators/real-mongodb";
 const FEATURES: [&str; 7] = [CLUSTERS, SOFTHSM, POSTGRES, PGBOUNCER, MARIADB, MYSQL, MONGODB];
 /// The environment variable that selects database versions: `newest` or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
-/// The variable that multiplies the size of tests.
+/// The environment variable that scales up the size of tests.
 pub(crate) const SCALE: &str = "CONCLAVE_TEST_SCALE";
 /// The cluster tests that rotate PostgreSQL passwords.
 const POSTGRES_TESTS: &[&str] =
     &["rotation::rotators::databases_", "rotation::rotators::postgres_", "rotation::applications::"];
-/// A module in the `rotators` crate.
+/// These tests are a module in the `rotators` crate.
 const PGBOUNCER_TESTS: &[&str] = &["pooler::"];
 const MARIADB_TESTS: &[&str] = &["rotation::rotators::databases_"];
 const MONGODB_TESTS: &[&str] = &["clients::kms_tools::mongodb_", "rotation::rotators::databases_"];
-/// A module in the `rotators` crate. No cluster test uses MySQL.
+/// These tests are a module in the `rotators` crate. No cluster test uses MySQL.
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
 const STORE_TESTS: &[&str] = &[
@@ -92,7 +92,7 @@ const STRACE_TESTS: &[&str] =
 const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
 /// The tests that shift clocks.
 const FAKETIME_TESTS: &[&str] = &["operations::certificates::offline_cluster_"];
-/// The tests that run documentation examples that use jq.
+/// The tests whose documentation examples need jq.
 const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
 /// The tests that need the binary of the previous release.
 const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::previous_release_"];
@@ -260,7 +260,7 @@ impl TestDependencies {
             Ok(debian) => provided.debian = Some(debian),
             Err(error) => provided.skipped.push((DEBIAN_TESTS, error)),
         }
-        // Privileges cannot be installed, so tests that lack one are always skipped and reported.
+        // Privileges cannot be installed, so tests that need a missing privilege are always skipped and reported.
         let allowed = [(STRACE_TESTS, provision::check_can_trace()), (MOUNT_TESTS, provision::check_can_mount(target))];
         for (tests, allowed) in allowed {
             if let Err(error) = allowed
@@ -320,7 +320,7 @@ impl TestDependencies {
         [CLUSTERS].into_iter().chain(self.crate_features()).collect::<Vec<_>>().join(",")
     }
 
-    /// Returns the enabled features other than the one for cluster tests.
+    /// Returns the enabled features, except the cluster test feature.
     fn crate_features(&self) -> impl Iterator<Item = &'static str> {
         let provided = [
             (&self.softhsm, SOFTHSM),

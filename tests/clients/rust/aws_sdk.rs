@@ -34,7 +34,7 @@ async fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Sends a request. A service error counts as a response.
+/// Sends a request. A service error is treated as a normal response.
 macro_rules! send {
     ($request:expr) => {
         match $request.send().await {

@@ -1,4 +1,4 @@
-//! Fuzzes the policy parser, and every use of a policy that it accepts.
+//! Fuzzes the policy parser, and every operation on the policies that it accepts.
 #![no_main]
 
 #[path = "../../../crates/policy/tests/it/fuzz_target.rs"]

@@ -77,8 +77,8 @@ async fn call(channel: &mut Channel, method: &MethodDescriptor) {
     GrpcService::call(channel, request).await.unwrap().into_body().collect().await.unwrap();
 }
 
-/// A test in `service` checks the declarations of all operations. This one checks that every path through the request
-/// pipeline passes its input to the audit record.
+/// A test in `service` checks the declarations of all operations. This test checks that every path through the request
+/// pipeline passes the operation's input to the audit record.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn denied_changes_record_resource_and_caller() {
@@ -101,7 +101,7 @@ async fn denied_changes_record_resource_and_caller() {
     let events = found["events"].as_array().unwrap();
     // Unseal and AssumeRoleWithWebIdentity have no authenticated caller.
     assert!(events.len() >= methods.len() - 2, "{} events of {} methods", events.len(), methods.len());
-    // A key has no name before it exists.
+    // A key has no ARN until it has been created.
     let changes = events.iter().filter(|event| event["readOnly"] == false && event["eventName"] != "CreateKey");
     let unnamed: Vec<_> = changes.filter(|event| event["resources"][0]["ARN"].is_null()).collect();
     assert!(unnamed.is_empty(), "{unnamed:#?}");

@@ -87,7 +87,7 @@ async fn recorded(cluster: &Cluster, node: u64) -> Result<BTreeSet<String>> {
 /// Request counts by event name and error code. The code is empty for a success.
 type Counts = BTreeMap<(String, String), u64>;
 
-/// Clients of one node, one for each kind of outcome.
+/// Clients of one node, with one client for each kind of request outcome.
 #[derive(Clone)]
 struct Senders {
     root: SignedClient,
@@ -252,8 +252,8 @@ async fn kill_during_reads(cluster: &Cluster, victim: u64, answered: &ServedRequ
     cluster.settled().await.map(drop)
 }
 
-/// Verifies a copy of a node's audit trail offline, both with the CLI and another node's keyring and with the manual's
-/// example, and checks that tampering is detected.
+/// Verifies a copy of a node's audit trail offline in two ways: with the CLI, using another node's keyring, and with
+/// the manual's example. Also checks that tampering is detected.
 fn verify_offline(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let path = |name: &str| dir.path().join(name).display().to_string();

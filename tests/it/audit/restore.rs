@@ -128,7 +128,7 @@ async fn trail_restores_from_bucket_or_reports_loss() {
 
     let [blocked, damaged, manual] = [(); 3].map(|()| TempDir::new().unwrap());
     first_scheduled_backup(&cluster, &["--to", damaged.path().to_str().unwrap()]);
-    // A dangling symlink lets the backup succeed, but makes the copy of the trail fail.
+    // With a dangling symlink, the backup succeeds but copying the audit trail fails.
     std::os::unix::fs::symlink("missing/audit", blocked.path().join("audit")).unwrap();
     let status = first_scheduled_backup(&cluster, &["--to", blocked.path().to_str().unwrap()]);
     assert!(status["failure"].to_string().contains("copying the audit trail failed"), "{status}");

@@ -1,12 +1,12 @@
-//! Unauthenticated traffic takes little space in the audit trail. The `audit` crate tests eviction itself, since the
-//! smallest trail of a real node takes minutes to fill.
+//! Unauthenticated traffic takes little space in the audit trail. Eviction itself is tested in the `audit` crate, since
+//! even the smallest trail on a real node takes minutes to fill.
 
 use std::collections::BTreeMap;
 
 use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 const REQUESTS: u64 = 400;
-/// The per-second limit on individual records for one address, plus one summary for each of two errors.
+/// The per-second limit on individual records for one address, plus one summary record for each of the two errors.
 const RECORDS_PER_SECOND: usize = 50 + 2;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

@@ -19,7 +19,7 @@ use types::{AccountId, ClusterId};
 
 use crate::docs::example;
 
-/// A name that the documented configuration permits.
+/// A host name that the documented configuration permits.
 const PERMITTED: &str = "node1.conclave.example.com";
 const SECRET_VALUE: &str = "canary-of-the-syslog-sink";
 
@@ -139,7 +139,7 @@ async fn rsyslog_receives_every_record_across_restarts() {
     let cluster =
         Cluster::start_with(1, &[("CONCLAVE_AUDIT_SYSLOG", &syslog), ("CONCLAVE_AUDIT_FILE", &file)]).unwrap();
 
-    // rsyslog rejects the name only after the handshake, when writes already succeed.
+    // rsyslog rejects the certificate name only after the handshake, by which time the node's writes already succeed.
     make_requests(&cluster, "rejected").await;
     let log = cluster.node(1).unwrap().log;
     until("the rejection to be logged", WAIT_TIMEOUT, || {
@@ -161,7 +161,7 @@ async fn rsyslog_receives_every_record_across_restarts() {
     let rsyslog = Rsyslog::start(home, port);
     until_all_arrived(home, "while-stopped");
 
-    // The kernel accepts these records for a server that never reads them, and then both sides crash.
+    // The kernel buffers these records, but the server never reads them. Then both sides crash.
     signal(rsyslog.0.id(), Signal::STOP);
     make_requests(&cluster, "while-hanging").await;
     until("the file sink to have the reads", WAIT_TIMEOUT, || {

@@ -16,9 +16,9 @@ use crate::support::server::Running;
 
 /// A marker embedded in names, the webhook URL and messages.
 const CANARY: &str = "canary-of-alarms";
-/// The number of leader kills.
+/// The number of times that the leader is killed.
 const KILLS: u64 = 3;
-/// The time allowed for a request to become a data point and for its period to end.
+/// The time allowed for a request to be counted in a data point and for that data point's period to end.
 const EVALUATION: Duration = Duration::from_secs(180);
 const TOPIC: &str = "arn:aws:sns:us-east-1:123456789012:security";
 
@@ -89,7 +89,7 @@ fn shell(cluster: &Cluster, commands: &str) -> testkit::ProcessOutput {
     cluster.program("/bin/bash").envs([("PATH", path)]).args(["-ec", commands]).run().unwrap()
 }
 
-/// Returns the commands under a heading of the manual's page on alarms.
+/// Returns the commands under a heading on the manual's alarms page.
 fn commands_under(heading: &str) -> String {
     let page = fs::read_to_string(source_root().join("deploy/docs/guides/alarms.md")).unwrap();
     let (_, section) = page.split_once(&format!("\n## {heading}\n")).unwrap();

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 /// The timeout for an event that must happen eventually.
 const EVENTUAL_TIMEOUT: Duration = Duration::from_secs(60);
-/// The number of reads per node that must start after a change is acknowledged, and must reflect it.
+/// The number of reads per node that must start after a change is acknowledged. Each of them must reflect the change.
 const READS: usize = 20;
 
 fn script(name: &str) -> String {
@@ -128,7 +128,7 @@ async fn wait_for_reads(readers: &mut [Reader], reads: usize) {
     }
 }
 
-/// Asserts the outcome of the reads that lie entirely between two instants, and returns their number.
+/// Asserts the outcome of the reads that started and finished between two instants, and returns how many there were.
 fn assert_reads_between(reads: &[Read], from: Instant, until: Instant, must: Option<&str>) -> usize {
     let within: Vec<&Read> = reads.iter().filter(|read| read.began >= from && read.ended <= until).collect();
     for read in &within {
@@ -210,7 +210,7 @@ async fn shared_endpoint_rejects_cross_service_signatures() {
     let described = expect_error(&kms, "DescribeKey", json!({})).await;
     assert_eq!(described.0, "ValidationException");
     assert_eq!(expect_error(&kms, "Encrypt", json!({"KeyId": 7})).await.0, "SerializationException");
-    // A duplicate JSON key is rejected rather than resolved.
+    // A duplicate JSON key is rejected, instead of one of the values being chosen.
     let twice = kms.request("GenerateRandom", r#"{"NumberOfBytes": 1, "NumberOfBytes": 2}"#);
     let response = kms.send(kms.sign(twice, now).unwrap()).await.unwrap();
     assert_eq!(response.error_code(), "SerializationException");
@@ -261,7 +261,7 @@ async fn rust_client_and_cli_use_keys() {
     assert_eq!(opened.plaintext.expose_bytes(), b"hunter2");
     let error = keys.decrypt(Decrypt::new(sealed.ciphertext_blob.clone())).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::InvalidCiphertext));
-    // A ciphertext from one API decrypts through the other.
+    // A ciphertext created through one API can be decrypted through the other.
     let kms = cluster.signed(cluster.ids().unwrap()[2]).unwrap().kms();
     let blob = STANDARD.encode(&sealed.ciphertext_blob);
     let context = json!({"app": "billing"});

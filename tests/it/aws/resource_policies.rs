@@ -99,7 +99,7 @@ async fn policies_are_replicated_durable_and_encrypted() {
     assert!(message.starts_with("This resource policy contains a syntax error. "), "{message}");
     ok(&nodes[2], "DeleteSecret", json!({"SecretId": "window", "RecoveryWindowInDays": 7})).await;
 
-    // One policy is in the checkpoint, and one is in the log after it.
+    // One policy is in the checkpoint, and another is in the log entries that follow the checkpoint.
     let markers = [&checkpointed, &replaced, &deleted, &logged, &refused_one, &validated];
     let needles = markers.map(|marker| (marker.split('-').nth(1).unwrap_or_default(), marker.as_str()));
     let scanner = Canary::new(needles).unwrap();
@@ -124,7 +124,8 @@ async fn policies_are_replicated_durable_and_encrypted() {
         }
     }
 
-    // The policy returns with a secret restored within its recovery window, but not after a forced deletion.
+    // Restoring a secret within its recovery window also restores its policy. After a forced deletion, the policy is
+    // gone.
     let node = cluster.signed(ids[0]).unwrap();
     let (code, _) = expect_error(&node, "GetResourcePolicy", json!({"SecretId": "window"})).await;
     assert_eq!(code, "InvalidRequestException");

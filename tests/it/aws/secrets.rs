@@ -89,7 +89,7 @@ impl Api<'_> {
         self.ok("DescribeSecret", json!({"SecretId": self.named(name)})).await
     }
 
-    /// Returns the sorted staging labels of a version, or none if the version is hidden or missing.
+    /// Returns the sorted staging labels of a version, or an empty list if the version is hidden or missing.
     async fn labels(&mut self, name: &str, version: &str) -> Vec<String> {
         let described = self.describe(name).await;
         let labels = described["VersionIdsToStages"][version].as_array().cloned().unwrap_or_default();

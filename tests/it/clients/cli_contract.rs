@@ -206,7 +206,8 @@ fn status_and_digest_cover_every_node(cluster: &Cluster) {
     .unwrap();
 }
 
-/// Waits for a status with `reachable` nodes and a leader. A busy node may miss a single status request.
+/// Waits for a status that shows `reachable` nodes and a leader. A busy node may fail to respond to a single status
+/// request.
 fn status_with(cluster: &Cluster, reachable: usize) -> Value {
     until(&format!("{reachable} nodes in the status"), WAIT_TIMEOUT, || {
         let status = cluster.conclave(["cluster", "status", "--output", "json"]).run()?.json()?;

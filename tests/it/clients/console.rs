@@ -16,8 +16,7 @@ use types::ErrorCode;
 const CANARY: &str = "canary-of-the-console";
 /// The number of secrets in the long list.
 const MANY: usize = 1_020;
-/// The sampling stride over the random principals whose access is compared with `policy explain`.
-/// The test scale divides it.
+/// Every Nth random principal has its access compared with `policy explain`. The stride is divided by the test scale.
 const SAMPLE_STRIDE: usize = 3;
 
 /// Runs a browser script, then scans the nodes' data and logs for the canary.

@@ -8,10 +8,11 @@ use serde_json::json;
 use testkit::provision::source_root;
 use testkit::{Cluster, Program, SignedClient, WAIT_TIMEOUT, tool, until};
 
-/// The variable that points Terraform to running providers. A provider prints its value once it is listening.
+/// The variable that points Terraform to running providers. A provider prints the value to use once it is listening.
 const PROVIDERS_VARIABLE: &str = "TF_REATTACH_PROVIDERS";
 
-/// The receivers that the configuration subscribes. Its alarms have their actions disabled, so nothing is sent to them.
+/// The receivers that the configuration subscribes to its topics. The alarms have their actions disabled, so nothing is
+/// sent to these receivers.
 const WEBHOOK: &str = "https://localhost:9/alarms";
 const RECEIVERS: [(&str, &str); 3] = [
     ("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"),
@@ -77,8 +78,8 @@ impl<'a> Terraform<'a> {
     }
 
     fn with_environment(&self, path: PathBuf) -> Program {
-        // Only the configuration specifies the CA. `AWS_ENDPOINT_URL` stays set, so that a service missing from
-        // `endpoints` cannot reach AWS.
+        // The CA is specified only in the Terraform configuration. `AWS_ENDPOINT_URL` stays set, so that requests for a
+        // service missing from `endpoints` cannot reach AWS.
         let program = self.cluster.program(path).envs([("AWS_CA_BUNDLE", "")]);
         // Each command loads the provider's whole schema, and would otherwise spend most of its time in garbage
         // collection.

@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// The number of writes while nodes are killed.
+/// The number of writes made while nodes are being killed.
 const WRITES: usize = 150;
 /// The number of revocations.
 const REVOCATIONS: usize = 5;
@@ -75,7 +75,7 @@ struct ResumingWatcher {
     at: usize,
     request: pb::WatchSecretsRequest,
     stream: Option<Streaming<pb::WatchSecretsResponse>>,
-    /// The current version of each secret.
+    /// The current version of each secret, as known to this watcher.
     known: BTreeMap<String, String>,
     /// The secret names received on the latest stream.
     told: Vec<String>,
@@ -208,7 +208,7 @@ async fn cli_watch_survives_node_crashes() {
     let (after, change) = line.split_once(' ').unwrap();
     assert_eq!(change, format!("changed {KEPT} {version}"));
 
-    // One of these is the node that the command is connected to.
+    // The command is connected to one of these nodes.
     for id in cluster.ids().unwrap() {
         cluster.kill_9(&[id]).unwrap();
         put(&nodes, "other", "later").await;

@@ -1,5 +1,5 @@
 //! Two hundred clients race on one secret through three nodes. Their writes must have a total order that the naive API
-//! model accepts, and concurrent reads must see states from that order.
+//! model accepts, and concurrent reads must see only states that occur in that order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -238,7 +238,7 @@ async fn racing_writes_are_totally_ordered() {
     cluster.common_digest().await.unwrap();
 }
 
-/// Puts values while the version quota allows, and moves labels away from where other clients put them.
+/// Puts values until the version quota is reached, and moves labels that other clients have attached.
 async fn write_until(end: Instant, number: usize, mut client: Client) -> Vec<Acknowledged> {
     let mut random = fastrand::Rng::with_seed(number as u64);
     let mut written = Vec::new();

@@ -1,4 +1,4 @@
-//! The guarantees that concurrent readers and writers observe.
+//! Consistency guarantees for concurrent readers and writers.
 
 mod concurrent_writes;
 mod linearizability;

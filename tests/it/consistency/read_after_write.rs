@@ -40,8 +40,8 @@ async fn reads_see_all_previously_acked_writes() {
     load.stop().await.unwrap();
 }
 
-/// Increments a value round-robin over the nodes while a reader on each node reads continuously. No read may return a
-/// value older than the one acknowledged when the read started.
+/// Increments a value, sending the writes to the nodes round-robin, while a reader on each node reads continuously. No
+/// read may return a value older than the last one acknowledged before the read started.
 async fn track_secret(secret: String, nodes: Vec<SecretsClient<Channel>>) {
     create(&mut nodes[0].clone(), &secret, "0").await;
     let acknowledged = Arc::new(AtomicU64::new(0));

@@ -1,5 +1,5 @@
-//! Stale and lease reads are rejected until enabled. They then work over both APIs, but only if the caller itself
-//! requests them.
+//! Stale and lease reads are rejected unless they are enabled. Once enabled, they work over both APIs, but only if the
+//! caller itself requests them.
 
 use std::time::SystemTime;
 

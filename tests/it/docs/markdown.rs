@@ -13,7 +13,7 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Returns the file that the block shows, which is the last one named in backticks in the preceding paragraph.
+    /// Returns the name of the file that the block shows: the last file name in backticks in the preceding paragraph.
     pub(super) fn file(&self) -> Option<&str> {
         let code = self.paragraph.split('`').skip(1).step_by(2);
         code.filter(|code| code.contains('.') && !code.contains(' ')).last()

@@ -116,7 +116,8 @@ fn read_blocks(path: impl AsRef<Path>) -> Vec<Block> {
     blocks(&fs::read_to_string(source_root().join(path)).unwrap())
 }
 
-/// Runs the commands of `pages` in one shell, each rewritten by `adapt`, and compares their output with the pages.
+/// Runs the commands of `pages` in one shell, after rewriting each with `adapt`, and compares their output with the
+/// output shown on the pages.
 fn run_pages(pages: &[Page], adapt: impl Fn(&str) -> String) {
     let (home, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut run: Vec<(&Page, Command)> = Vec::new();
@@ -187,8 +188,8 @@ impl Page {
     }
 }
 
-/// Handles a code block that shows a file: writes out Python, compares Rust with the repository's copy, and parses
-/// JSON.
+/// Handles a code block that shows a file. Python is written to disk, Rust is compared with the repository's copy, and
+/// JSON is parsed.
 fn write_example_file(block: &Block, dir: &Path) {
     let text = &block.text;
     match block.language.as_str() {

@@ -14,7 +14,7 @@ pub(super) struct Page {
     pub(super) left: &'static [Skipped],
     /// Commands that are expected to fail, each with part of its error message.
     pub(super) refused: &'static [(&'static str, &'static str)],
-    /// Setup to run before a command: steps that the page gives no command for, or waits that a human would not need.
+    /// Setup to run before a command: steps for which the page shows no command, or waits that a human would not need.
     pub(super) before: &'static [(&'static str, &'static str)],
 }
 
@@ -88,7 +88,7 @@ pub(super) const README: &[Page] = &[
     },
 ];
 
-/// Pages that run against the cluster that the installation page creates, in this order.
+/// Pages that run, in this order, against the cluster created by the installation page.
 pub(super) const GUIDE: &[Page] = &[
     Page {
         left: &[
@@ -268,7 +268,7 @@ pub(super) const GUIDE: &[Page] = &[
     },
 ];
 
-/// The remaining pages that show commands, each with the reason why it is in neither list.
+/// The remaining pages that show commands, each with the reason why it is not in either list above.
 pub(super) const EXCLUDED: &[(&str, &str)] = &[
     ("deploy/docs/guides/alarms.md", "`aws/cloudwatch.rs` runs the alarms; the usage report is an illustration"),
     ("deploy/docs/guides/grpc.md", "it installs code generators; its example clients have their own test"),

@@ -15,7 +15,7 @@ pub(super) struct CommandResult {
     pub(super) output: String,
 }
 
-/// Runs the commands in one shell, which stops everything that it started when it exits. Scratch files go to `dir`.
+/// Runs the commands in one shell. On exit, the shell stops every process that it started. Scratch files go to `dir`.
 pub(super) fn run(bash: Program, dir: &Path, commands: &[String]) -> Result<Vec<CommandResult>> {
     let file = |number: usize, kind: &str| dir.join(format!("{number}.{kind}"));
     let mut script = "trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT\n".to_owned();

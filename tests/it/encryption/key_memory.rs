@@ -45,7 +45,8 @@ impl Keys {
         Self(keys)
     }
 
-    /// Returns the labels of the keys found in a process's memory, or `None` if the test may not read it.
+    /// Returns the labels of the keys found in a process's memory, or `None` if the test is not allowed to read that
+    /// memory.
     fn in_memory(&self, pid: u32) -> Option<Vec<&'static str>> {
         let escaped = |key: &[u8; 32]| key.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>();
         let any: Vec<String> = self.0.iter().map(|(_, key)| escaped(key)).collect();
@@ -60,7 +61,7 @@ impl Keys {
     }
 }
 
-/// Returns the populated pages of a process as contiguous chunks, or `None` if the test may not read them.
+/// Returns the populated pages of a process as contiguous chunks, or `None` if the test is not allowed to read them.
 pub(crate) fn memory(pid: u32) -> Option<impl Iterator<Item = Vec<u8>>> {
     let memory = fs::File::open(format!("/proc/{pid}/mem")).ok()?;
     let pages = fs::File::open(format!("/proc/{pid}/pagemap")).ok()?;
@@ -187,7 +188,7 @@ fn as_nobody(program: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Returns whether the user that a process runs as can read its memory.
+/// Returns whether a process's memory can be read by the user that the process runs as.
 fn may_read(pid: u32) -> bool {
     // Read one byte of the stack, which every process has.
     let read = format!(

@@ -18,12 +18,12 @@ struct Step {
     /// The path relative to the node's data directory, or empty for the directory itself. `PID` stands for the node's
     /// process ID.
     file: &'static str,
-    /// The occurrence of the call, counting from 1.
+    /// Which occurrence of the call to intercept, counting from 1.
     when: u32,
 }
 
-/// The steps in order: append the command, record the keyring revision, then replace the file. The response follows the
-/// last step.
+/// The steps in order: append the command, record the keyring revision, then replace the file. The response is sent
+/// after the last step.
 const STEPS: [Step; 7] = [
     Step { what: "before the command is durable", call: "fdatasync", file: "log", when: 1 },
     Step { what: "before the revision is recorded", call: "rename", file: "keyring.revision.PID.tmp", when: 1 },
@@ -34,9 +34,9 @@ const STEPS: [Step; 7] = [
     Step { what: "after the file is replaced", call: "fsync", file: "", when: 2 },
 ];
 
-/// Arranges for the leader to be killed when it reaches `step`. Returns `None` if it got there before strace had
-/// attached to all its threads, which can happen because the leader also appends its own commands, such as
-/// last-accessed dates.
+/// Arranges for the leader to be killed when it reaches `step`. Returns `None` if the leader reached the step before
+/// strace had attached to all its threads. This can happen because the leader also appends its own commands, such as
+/// updates to last-accessed dates.
 fn kill_at(cluster: &Cluster, leader: u64, step: Step) -> Option<Strace> {
     let node = cluster.node(leader).unwrap();
     let path = match step.file {

@@ -192,7 +192,8 @@ async fn missing_token_falls_back_to_second_provider() {
     assert!(report["opens"] == false && report["error"].as_str().unwrap().contains("was not found"), "{reports}");
     operator(&cluster, &["rotate-barrier"]);
 
-    // With both providers unavailable, the missing token is reported. The keyfile unseals the nodes once it is back.
+    // With both providers unavailable, the missing token is reported. Once the keyfile is restored, it unseals the
+    // nodes.
     for id in &ids {
         hide_keyfile(&cluster, *id);
     }

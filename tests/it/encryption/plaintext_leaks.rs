@@ -31,7 +31,8 @@ async fn no_plaintext_on_disk_or_in_logs() {
     needles.push(("AWS_SECRET_ACCESS_KEY".into(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().into()));
     let scanner = Canary::new(needles).unwrap();
 
-    // Scan with the data in the Raft log, then in checkpoints too, then after a restart from the checkpoints.
+    // Scan three times: with the data only in the Raft log, with it in checkpoints too, and after a restart from the
+    // checkpoints.
     expect_clean(&cluster, &scanner, "before a checkpoint");
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     expect_clean(&cluster, &scanner, "after a checkpoint");
@@ -42,7 +43,7 @@ async fn no_plaintext_on_disk_or_in_logs() {
     expect_clean(&cluster, &scanner, "after a restart");
 }
 
-/// Writes, reads and triggers errors with a canary in every field, and returns the canaries.
+/// Puts a canary in every field while writing, reading and triggering errors. Returns the canaries.
 async fn write_canaries(frontend: &mut Frontend, number: usize) -> Vec<(String, Vec<u8>)> {
     let label = |kind: &str| format!("{kind} over {} at node {number}", frontend.name());
     let [name, description, key, value, text, second, stage, missing] =
@@ -96,8 +97,8 @@ async fn write_canaries(frontend: &mut Frontend, number: usize) -> Vec<(String, 
     needles
 }
 
-/// Replicates secrets and promotes the replicas. Returns the canaries in the inherited versions and in those written
-/// after promotion.
+/// Replicates secrets and promotes the replicas. Returns the canaries in the inherited versions and in the versions
+/// written after promotion.
 async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Vec<u8>)> {
     let abroad = home.in_region("us-west-2");
     let [name, old, pending, own, binary] = ["name", "old", "pending", "own", "binary"].map(canary);

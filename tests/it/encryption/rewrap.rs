@@ -17,12 +17,12 @@ use testkit::{Cluster, Node, SignedClient, WAIT_TIMEOUT, scaled, until};
 use tokio::task::JoinSet;
 use uuid::Uuid;
 
-/// The number of secrets under the key.
+/// The number of secrets encrypted under the key.
 const SECRETS: usize = 1_000;
-/// The number of concurrent requests while creating them.
+/// The number of concurrent requests used to create the secrets.
 const WRITERS: usize = 16;
-/// The number of leaders killed regardless of their progress. On a slow machine, the rewrap may finish before the next
-/// kill.
+/// The number of leaders that are killed regardless of their progress. On a slow machine, the rewrap may finish before
+/// any further kill.
 const KILLS: u64 = 1;
 
 fn name(number: usize) -> String {

@@ -11,13 +11,13 @@ use crate::support::bulk;
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 16;
-/// The number of missed writes, which exceeds one replication message.
+/// The number of missed writes. It is more than fits in one replication message.
 const MISSED: u64 = 1_200;
 /// The number of missed writes when the log retains few entries.
 const MISSED_WITH_SHORT_LOG: u64 = 300;
 /// The number of acknowledged writes required during and after catch-up.
 const PROGRESS: u64 = 100;
-/// The time allowed for making and replicating each thousand missed writes.
+/// The time allowed for writing and replicating every thousand missed writes.
 const TIMEOUT_PER_THOUSAND: Duration = Duration::from_secs(60);
 /// The message that a node logs after it receives a snapshot.
 const RECEIVED: &str = "snapshot received";

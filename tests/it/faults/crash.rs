@@ -24,7 +24,7 @@ const PROGRESS: u64 = 20;
 const LARGE: usize = 150;
 /// The number of large secrets written before each checkpoint.
 const LARGE_PER_CHECKPOINT: usize = 6;
-/// A number of entries that exceeds what the log retains after a checkpoint.
+/// More entries than the log retains after a checkpoint.
 const LAG_ENTRIES: u64 = 40;
 
 /// The operation that a crash interrupts.
@@ -73,7 +73,7 @@ async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
     let mut kinds = Crash::ALL;
     random.shuffle(&mut kinds);
     for (number, crash) in kinds.into_iter().cycle().take(crashes).enumerate() {
-        // Scale by 1.5 to also hit the end of the operation and the time after it.
+        // Scale by 1.5, so that some crashes hit the end of the operation or come just after it.
         let moment = |whole: Duration, random: &mut fastrand::Rng| whole.mul_f64(1.5 * random.f64());
         let hit = match crash {
             Crash::Checkpoint | Crash::CheckpointAllNodes => {
@@ -125,8 +125,8 @@ struct Transfer {
     was_cut_off: bool,
 }
 
-/// Restarts a node that has missed more entries than the log retains. With `crash`, kills and restarts the receiver or
-/// the sender some time after the snapshot transfer starts. Otherwise waits for the transfer to complete.
+/// Restarts a node that has missed more entries than the log retains. If `crash` is set, kills and restarts the
+/// receiver or the sender some time after the snapshot transfer starts. Otherwise, waits for the transfer to complete.
 async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: Duration) -> Result<Transfer> {
     let leader = cluster.leader(None).await?;
     let receiver = cluster.ids()?.into_iter().find(|id| *id != leader).context("there is no other node")?;

@@ -59,14 +59,15 @@ async fn full_log_disk_stops_node_without_loss() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checkpoint_on_full_disk_purges_nothing() {
-    // Use a segment that outlasts the test, so that the checkpoint is what runs out of space.
+    // Use a log segment large enough for the whole test, so that it is the checkpoint that runs out of space.
     let settings = [SHORT_LOG[1], ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "33554432")];
     let cluster = Cluster::start_with(3, &settings).unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
     let disk = move_to_small_disk(&cluster, victim).await.unwrap();
-    // Fill the disk early and late in a checkpoint that outgrows the space already allocated by the storage engine.
+    // Run out of space early in one checkpoint and late in another. Each checkpoint outgrows the space that the storage
+    // engine has already allocated.
     for (spared, secrets) in [(100 << 10, 2 * LARGE), (3 << 20, 4 * LARGE)] {
         bulk::write(&cluster, secrets, None).await.unwrap();
         let node = cluster.node(victim).unwrap();

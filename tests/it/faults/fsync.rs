@@ -55,8 +55,8 @@ async fn write_is_synced_on_quorum_before_ack() {
 
 /// Returns the times at which a node started writing its first `count` responses to clients.
 ///
-/// The client must have made one more request, because it can receive its last response before strace records the end
-/// of the call.
+/// The client must have made at least `count + 1` requests, because it can receive its last response before strace
+/// records the end of the system call.
 pub(crate) fn response_times(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
     let ours = format!("TCP:[{}->", node.client_addr);
     let to_clients = |call: &&Call| call.descriptor().is_some_and(|connection| connection.starts_with(&ours));
@@ -80,7 +80,7 @@ pub(crate) fn assert_synced_before(responses: &[u64], calls: &[Call], log: &Path
     synced.len()
 }
 
-/// Returns the start time of each segment write that was later synced, with the time at which that sync returned.
+/// Returns the start time of each segment write that was later synced, paired with the time at which the sync returned.
 fn synced_writes(calls: &[Call], log: &Path) -> Vec<(u64, u64)> {
     let of_log = |call: &&Call| call.descriptor().is_some_and(|path| Path::new(path).starts_with(log));
     let syncs: Vec<&Call> =
@@ -140,7 +140,8 @@ fn is_sync(call: &Call) -> bool {
 struct Unsynced(BTreeMap<String, u64>);
 
 impl Unsynced {
-    /// Applies a system call under `directory`. Returns 1 if it synced a pending change, and 0 otherwise.
+    /// Updates the set for a system call that affects `directory`. Returns 1 if the call synced a pending change, and 0
+    /// otherwise.
     fn observe(&mut self, call: &Call, directory: &Path) -> usize {
         let under = |path: &str| Path::new(path).starts_with(directory);
         match (call.name.as_str(), call.descriptor().filter(|path| under(path))) {

@@ -17,13 +17,13 @@ use uuid::Uuid;
 
 use crate::support::load::{Load, read, read_all};
 
-/// The number of writers. Each goes round-robin over all nodes, on both sides of a partition.
+/// The number of writers. Each sends to all nodes round-robin, on both sides of a partition.
 const WRITERS: usize = 8;
 /// The number of acknowledged writes required at each step.
 const PROGRESS: u64 = 20;
-/// The number of reads, and likewise writes, sent to a node that must not serve them.
+/// The number of reads sent to a node that must not serve them. The same number of writes is sent.
 const PROBES: usize = 8;
-/// Exceeds the server's deadline, so that the server's own error arrives first.
+/// The response timeout. It exceeds the server's deadline, so that the server's own error arrives first.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest time that a leaderless follower waits before starting an election.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_600);
@@ -60,8 +60,8 @@ async fn partitioned_leader_serves_nothing_and_is_replaced() {
                 links.cut(old, other);
             }
         }
-        // Probe immediately, while it still believes that it is the leader, and again after the others have elected
-        // one.
+        // Probe the old leader immediately, while it still believes that it is the leader, and again after the other
+        // nodes have elected a new one.
         let early = Probes::start(&cluster, old, &mut followed).unwrap();
         followed.assert_majority_serves(&cluster, old).await;
         let late = Probes::start(&cluster, old, &mut followed).unwrap();
@@ -98,7 +98,8 @@ async fn isolated_node_keeps_its_raft_term() {
     .unwrap();
 
     links.isolate(cut_off);
-    // The elapsed time is the fault: one election timeout to miss the leader, then ten more. The others keep serving.
+    // The fault is the isolation itself, so let it last: one election timeout to notice that the leader is gone, then
+    // ten more. The other nodes keep serving.
     let began = Instant::now();
     while began.elapsed() < 11 * ELECTION_TIMEOUT {
         load.progress(1).await.unwrap();
@@ -136,7 +137,8 @@ async fn resumed_leader_serves_nothing_stale() {
         let awake = Probes::connect(&cluster, sleeper).await.unwrap();
         cluster.pause(sleeper).unwrap();
         followed.assert_majority_serves(&cluster, sleeper).await;
-        // The leader sees these requests first on resuming, while it still believes that it is the leader.
+        // These requests are the first that the paused node sees when it resumes, while it still believes that it is
+        // the leader.
         let port = cluster.node(sleeper).unwrap().client_addr.parse::<SocketAddr>().unwrap().port();
         let before = unread_bytes(port).unwrap();
         let probes = Probes::send(&awake, &mut followed);
@@ -198,7 +200,7 @@ impl TrackedSecret {
         Ok(value.parse()?)
     }
 
-    /// Asserts that the other nodes have a leader, acknowledge writes and return them.
+    /// Asserts that the other nodes have a leader, acknowledge writes and serve reads of the written values.
     async fn assert_majority_serves(&mut self, cluster: &Cluster, without: u64) {
         cluster.leader(Some(without)).await.unwrap();
         for id in cluster.ids().unwrap().into_iter().filter(|id| *id != without) {

@@ -1,4 +1,4 @@
-//! A data directory that was rolled back to an older copy is rejected without harming the cluster, and can be replaced
+//! A data directory that was rolled back to a stale copy is rejected without harming the cluster, and can be replaced
 //! with `--rejoin`.
 
 use std::fs;
@@ -25,7 +25,7 @@ async fn only_rolled_back_node_must_rejoin() {
     cluster.kill_9(&[node.id]).unwrap();
     copy(&node.data_dir, saved.path());
 
-    // No kind of ordinary restart is rejected.
+    // Ordinary restarts of any kind are accepted.
     cluster.restart(node.id).unwrap();
     for _ in 0..3 {
         cluster.kill_9(&[node.id]).unwrap();
@@ -39,7 +39,8 @@ async fn only_rolled_back_node_must_rejoin() {
     cluster.settled().await.unwrap();
     cluster.common_digest().await.unwrap();
 
-    // With the old copy in place, the node exits once it detects the rollback, and immediately on the next start.
+    // With the stale copy in place, the node exits once it detects the rollback. On the next start, it exits
+    // immediately.
     cluster.kill_9(&[node.id]).unwrap();
     restore_copy(saved.path(), &node.data_dir);
     let leader = cluster.leader(Some(node.id)).await.unwrap();
@@ -125,7 +126,8 @@ async fn rollback_with_lagging_peer_loses_no_writes() {
     copy(&node.data_dir, saved.path());
     cluster.restart(node.id).unwrap();
     cluster.settled().await.unwrap();
-    // Once the state records its start, the node forgets the earlier boots, which it no longer needs to report.
+    // Once the node's latest boot is recorded in the state, the node forgets its earlier boots, since it no longer
+    // needs to report them.
     until("the boot to be recorded", WAIT_TIMEOUT, || Ok((reported_boots(&node.data_dir) == 1).then_some(()))).unwrap();
     write(&cluster, "before");
     cluster.settled().await.unwrap();

@@ -50,7 +50,7 @@ const UNAUTHENTICATED_REQUESTS: usize = 24;
 const BYTES_PER_UNAUTHENTICATED_REQUEST: usize = 2 * limits::REQUEST_BODY_BYTES;
 /// The interval between reads by the well-behaved client.
 const READ_INTERVAL: Duration = Duration::from_millis(25);
-/// The number of wrong signatures within which throttling must start.
+/// Throttling must start within this many wrong signatures.
 const GUESSES: usize = 1_000;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -100,7 +100,7 @@ async fn idle_and_partial_requests_use_bounded_memory() {
     pulse.stop(&cluster, before, idle + 2 * SILENT_CONNECTIONS + HALF_SENT).await;
 }
 
-/// Each node has one thread, which these requests would occupy for minutes without a budget.
+/// Each node has a single thread. Without a work budget, these requests would occupy it for minutes.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expensive_listings_cause_no_election() {
@@ -311,7 +311,7 @@ async fn over_grpc(cluster: &Cluster) {
         (GET, frame(&[0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]), malformed, serialization),
         (GET, frame(&deep), malformed, serialization),
         (GET, frame(&[0xff; 100]), malformed, serialization),
-        // Truncated in the frame header, in the message, and before both.
+        // Bodies that are truncated in the frame header, truncated in the message, and empty.
         (GET, vec![0, 0, 0], malformed, serialization),
         (GET, frame(&[0x0a, 0x04, b'n', b'a', b'm', b'e'])[..8].to_vec(), malformed, serialization),
         (GET, Vec::new(), malformed, serialization),

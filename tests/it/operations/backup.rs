@@ -1,5 +1,5 @@
-//! A backup contains every write acknowledged before it started, and reveals nothing without the keyfile. A file with
-//! its final name is complete, whichever process is killed during the backup.
+//! A backup contains every write acknowledged before the backup started, and reveals nothing without the keyfile. A
+//! file that has its final name is always complete, whichever process is killed during the backup.
 
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -26,7 +26,7 @@ use uuid::Uuid;
 use crate::docs::follow;
 use crate::support::bulk;
 
-/// The number of times to kill the command, and likewise a node.
+/// The number of times to kill the command. A node is killed the same number of times.
 const KILLS: u32 = 3;
 /// Numbers of large secrets: enough to slow down a backup, and enough to force a multipart upload.
 const LARGE: usize = 100;
@@ -41,7 +41,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The delay after a failed write.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// One client per node that creates secrets and records the acknowledged ones.
+/// Background clients, one per node, that create secrets and record which ones were acknowledged.
 struct Writers {
     acknowledged: Arc<Mutex<Vec<SecretArn>>>,
     /// Aborted on drop.
@@ -177,7 +177,7 @@ async fn backups_are_complete_despite_crashes() {
     assert!(scan.bytes > (LARGE * bulk::VALUE_BYTES) as u64 && scan.findings.is_empty(), "{scan:?}");
 }
 
-/// Waits until a scheduled backup has succeeded or, if `has_failed`, has failed.
+/// Waits for a scheduled backup to succeed, or to fail if `has_failed` is set.
 fn wait_for_scheduled_backup(cluster: &Cluster, has_failed: bool) -> Result<Value> {
     until("a scheduled backup", WAIT_TIMEOUT, || {
         let told = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;

@@ -23,7 +23,7 @@ use crate::support::load::read;
 const SHORT_LIFETIME: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
 /// The number of renewals to wait for.
 const RENEWALS: usize = 12;
-/// The number of leader kills while both CAs rotate.
+/// The number of times that the leader is killed while both CAs rotate.
 const KILLS: usize = 2;
 /// The message that a node logs after it renews a certificate.
 const RENEWED: &str = "certificate renewed";

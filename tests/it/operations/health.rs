@@ -99,7 +99,7 @@ async fn hanging_disk_makes_a_node_unready() {
     assert_eq!(until_readyz_says(&cluster, |reason| reason == "ready\n").await, 200);
 }
 
-/// Waits for a matching response of node 1 and returns its status.
+/// Waits for a matching response from node 1 and returns its status.
 async fn until_readyz_says(cluster: &Cluster, matches: impl Fn(&str) -> bool) -> u16 {
     let look = async || Ok(cluster.get(1, "/readyz").await.ok().filter(|(_, body)| matches(body)));
     until_async("a response of /readyz", WAIT_TIMEOUT, look).await.unwrap().0.as_u16()

@@ -57,7 +57,7 @@ fn add_node_verifies_the_peer_identity() {
     let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
     let alone = cluster.conclave(["cluster", "status"]).envs(endpoint).run().unwrap();
     assert!(alone.code == REFUSED && alone.stderr.contains("node 2 is not in a cluster yet"), "{alone:?}");
-    // Removing an ID that was never added says so.
+    // Removing an ID that was never added reports that it was not a member.
     let removed = cluster.conclave(["cluster", "remove-node", "8"]).run().unwrap().success().unwrap();
     assert!(removed.starts_with("node 8 was not a member; its ID can no longer be used\n"), "{removed}");
 

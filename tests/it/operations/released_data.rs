@@ -1,4 +1,4 @@
-//! This build loads all data stored by released builds, and restores it from backups.
+//! This build loads all data stored by released builds, and can restore that data from backups.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ async fn release_0_2_data_loads_intact() {
     check_release_data(&Release::new("02a9ccf")).await;
 }
 
-/// A directory of `golden/released`: a `conclave dev` cluster as the build of that commit left it.
+/// A directory under `golden/released`. It holds a `conclave dev` cluster as written by the build of one commit.
 struct Release {
     directory: PathBuf,
     has_level_2: bool,
@@ -77,7 +77,8 @@ async fn check_release_data(release: &Release) {
     assert_eq!(new.value.expose_str(), Some("2"));
     cluster.common_digest().await.unwrap();
 
-    // Backups restore everything: those taken before and after finalizing, and those that the release itself wrote.
+    // Every backup restores all data: the ones taken before and after finalizing, and the ones that the release itself
+    // wrote.
     let [before, after, released] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let keyfile = Restored::new(&cluster).keyfile();
     let mut backups = vec![(backup(&cluster, before.path()), keyfile.clone())];

@@ -19,7 +19,7 @@ use crate::support::server::{Running, server};
 
 /// The number of users, each with an access key and a session.
 const USERS: usize = 4;
-/// The number of restores to kill.
+/// The number of times that a restore is killed.
 const KILLS: usize = 3;
 /// The maximum delay before a restore is killed.
 const MAX_KILL_DELAY_MS: u64 = 400;
@@ -167,7 +167,7 @@ fn rejects_unreadable_backups(node: &Restored<'_>, backup: &Path, place: &Path) 
     }
 }
 
-/// Checks that a killed restore leaves either complete files or files that no node starts from.
+/// Checks that a killed restore leaves either a complete set of files or files from which a node refuses to start.
 fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
     for _ in 0..scaled(KILLS) {
         let mut command = node.restore(backup, &node.keyfile()).command();
@@ -177,7 +177,7 @@ fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
         let was_done = restore.wait().unwrap().success();
         let check = node.server(&["--check"]).run().unwrap();
         if check.code == Some(0) {
-            // The restore completed and cannot be repeated over its result, so clean up first.
+            // The restore completed and would refuse to overwrite its own output, so clean up first.
             node.directories().iter().for_each(|directory| fs::remove_dir_all(directory).unwrap());
         }
         assert!(check.code == Some(0) || !was_done, "{check:?}");
@@ -323,7 +323,7 @@ async fn new_provider_triggers_a_decryptable_backup() {
     })
     .unwrap();
 
-    // Retention and the node's listing both name the unreadable file.
+    // Both the retention error and the node's backup listing identify the unreadable file.
     assert!(shown["failure"].to_string().contains("retention failed: emptied.backup"), "{shown}");
     let listed = cluster.conclave(["backup", "list"]).run().unwrap().success().unwrap();
     assert!(listed.contains("emptied.backup") && listed.contains("unreadable: "), "{listed}");

@@ -85,7 +85,8 @@ fn stale_keyring_is_reported_and_replaceable() {
         cluster.assert_readable(2, NAME, VALUE);
     };
 
-    // Data from an older version, which lacks this file, has to be opened first, but is not reported as damaged either.
+    // Data from an older version lacks this file, so the node has to open the data first. It is still not reported as
+    // damaged.
     cluster.kill(2);
     fs::write(&of_second, &old).unwrap();
     fs::remove_file(&count).unwrap();
@@ -122,7 +123,7 @@ fn stale_keyring_is_reported_and_replaceable() {
     cluster.assert_readable(2, NAME, VALUE);
 }
 
-/// Runs a copy of the binary as another user, who cannot access the directory of the original.
+/// Runs the binary as another user. It runs a copy, because that user cannot access the original's directory.
 fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
     let program = cluster.path().join("conclave");
     let command = cluster.server(2, &["--check"]).command();

@@ -1,4 +1,4 @@
-//! Services in four languages pick up the rotated password of their database without failing a query.
+//! Services written in four languages pick up their database's rotated password without any query failing.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Res
     "Action":["secretsmanager:DescribeSecret","secretsmanager:GetSecretValue"]}}"#;
 /// The lifetime of the services' first certificate. They must connect before it expires.
 const FIRST_CERTIFICATE: Duration = Duration::from_secs(30);
-/// The number of further queries that count as progress.
+/// The number of additional queries needed to count as progress.
 const MORE_QUERIES: usize = 10;
 
 /// A running service, killed on drop.

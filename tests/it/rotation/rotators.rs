@@ -1,5 +1,5 @@
-//! Rotates the passwords of real databases under a running application while leaders crash. Also tests Lambda functions
-//! and custom rotator services.
+//! Rotates the passwords of real databases while an application uses them and leaders crash. Also tests Lambda
+//! functions and custom rotator services.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use crate::support::python::{generate, script};
 
-/// The number of rotations per secret. The leader is killed in every second one.
+/// The number of rotations per secret. The leader is killed during every other rotation.
 const ROTATIONS: usize = 2;
 /// The interval between an application's logins.
 const LOGIN_INTERVAL: Duration = Duration::from_millis(20);
@@ -80,7 +80,7 @@ async fn application(
 /// A secret that is rotated while an application uses it.
 struct Rotated {
     secret: String,
-    /// True for the alternating-users strategy, under which no login may fail.
+    /// True for the alternating-users strategy, where no login is allowed to fail.
     takes_turns: bool,
     server: Arc<DatabaseServer>,
     rotator: String,
@@ -194,7 +194,7 @@ async fn databases_rotate_passwords_despite_leader_crashes() {
     let cluster = Cluster::start_with(3, &[RETRIES, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
     let client = cluster.client().unwrap();
     let (mut servers, mut all) = (Vec::new(), Vec::new());
-    // Start with the slowest, so that all have a statement in flight at the same time.
+    // Start with the slowest database, so that all of them have a statement in flight at the same time.
     for (software, builtin) in
         [(DatabaseKind::MongoDb, "mongodb"), (DatabaseKind::MariaDb, "mysql"), (DatabaseKind::Postgres, "postgres")]
     {
@@ -275,7 +275,8 @@ async fn postgres_driver_is_isolated_and_retried() {
 struct ServerProcess(Child);
 
 impl ServerProcess {
-    /// Starts the program and parses its port from the last word of its first line, which is a port or an address.
+    /// Starts the program and parses its port from the first line of output. The last word of that line is a port or an
+    /// address.
     fn start(program: &Program) -> (Self, u16) {
         let mut command: Command = program.command();
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();

@@ -44,7 +44,8 @@ struct CustomRotator {
     mark: String,
     /// The number of executions of each step of each rotation.
     calls: Arc<Mutex<BTreeMap<(String, i32), usize>>>,
-    /// The step that hangs indefinitely for each secret, and whether it does so after rather than before its work.
+    /// For each secret, the step that hangs indefinitely, and whether it hangs after (true) or before (false) doing its
+    /// work.
     halts: BTreeMap<String, (Step, bool)>,
     /// The number of hanging calls.
     halted: watch::Sender<usize>,
@@ -143,8 +144,8 @@ async fn rotate<'a>(
     versions
 }
 
-/// Some secrets rotate through a storm of leader changes, and each of the others sees the leader crash at a different
-/// point. The last leader resumes all of them, after a ten-second delay.
+/// Some secrets rotate during a storm of leader changes. For each of the others, the leader crashes at a different
+/// point in the rotation. The last leader resumes all rotations after a ten-second delay.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotations_complete_once_across_leader_changes() {

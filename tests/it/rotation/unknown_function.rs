@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:unknown";
 
-/// Expects an error. Returns its code, and its message prefixed with the JSON key that held it.
+/// Expects an error. Returns its code and its message, prefixed with the message's JSON key.
 async fn expect_error(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let response = node.call(operation, &body).await.unwrap();
     assert_eq!(response.status, 400, "{operation}: {}", response.body);

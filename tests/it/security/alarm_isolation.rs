@@ -1,4 +1,4 @@
-//! One account can neither delay nor forge the alarms of another.
+//! An account can neither delay nor forge another account's alarms.
 
 use std::fs;
 
@@ -71,7 +71,7 @@ async fn unresponsive_receivers_do_not_delay_other_accounts() {
     fixture.wait_for(UNRESPONSIVE, 32).await;
     publish(&fixture.first, &security, "alarm").await;
     fixture.wait_for("/healthy", 10).await;
-    // In a shared queue, most of the tenant's attempts would have had to time out first.
+    // With a shared queue, most of the tenant's delivery attempts would have had to time out first.
     assert!(fixture.webhook.received(UNRESPONSIVE).len() < 100);
 }
 

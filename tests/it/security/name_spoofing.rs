@@ -1,9 +1,9 @@
-//! A request acts on the same resource that it was authorized for, however it spells the name: in another case or
-//! Unicode form, or with `..`, `//`, `%2e`, NUL or spaces, over either API.
+//! A request acts on the same resource that it was authorized for, on either API and no matter how it spells the name:
+//! in another case or Unicode form, or with `..`, `//`, `%2e`, NUL or spaces.
 //!
-//! A user is allowed everything except on one secret, one key, one user and one policy. Any spelling that resolves to
-//! one of these for root must be denied to that user. If authorization resolved it differently, it would bypass the
-//! Deny.
+//! A user is allowed everything except access to one secret, one key, one user and one policy. If a spelling resolves
+//! to one of these resources when root uses it, the user must be denied when using the same spelling. If authorization
+//! resolved the name differently, the request would bypass the Deny.
 
 use client::identity::{
     AttachUserPolicyRequest, BindCertificateRequest, CreateAccessKeyRequest, CreatePolicyRequest, CreateUserRequest,

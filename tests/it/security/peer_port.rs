@@ -1,5 +1,5 @@
-//! A node certificate only identifies the caller. Every RPC on the peer port rejects a caller that holds no barrier key
-//! term, whether or not the node is sealed.
+//! A node certificate only identifies the caller. Every RPC on the peer port also requires a barrier key term, whether
+//! or not the node is sealed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,7 +26,7 @@ use types::{ClusterId, NodeId};
 use crate::encryption::seal::{conclave, hide_keyfile, restart, seal_statuses, until_sealed};
 
 const GIVE_TERMS: &str = "/conclave.raft.v1.Raft/GiveTerms";
-/// The ID of a node that was issued but never added to the cluster.
+/// The ID of a node that was issued a certificate but never added to the cluster.
 const NEVER_ADDED: u64 = 99;
 
 /// Returns the paths of all peer port RPCs. They come from the protobuf file, so that new RPCs are covered
@@ -135,7 +135,7 @@ async fn peer_rpcs_require_a_barrier_term() {
     }
     cluster.settled().await.unwrap();
 
-    // An ID that was issued but never added can be revoked like a member's.
+    // An ID that was issued but never added can be revoked just like a member's ID.
     let as_never_added = || RaftClient::new(peers.channel_with(&peers.barrier, NEVER_ADDED, 2));
     let refusal = async || as_never_added().local_status(LocalStatusRequest {}).await.unwrap_err();
     assert_eq!(refusal().await.message(), "not a member");

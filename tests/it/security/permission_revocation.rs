@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 /// The number of revocations.
 const REVOCATIONS: usize = 12;
-/// Leadership changes once per this many revocations.
+/// Leadership changes once every N revocations.
 const LEADER_CHANGES: usize = 10;
 /// The number of requests that each client must start after each change is acknowledged.
 const REQUESTS: usize = 3;

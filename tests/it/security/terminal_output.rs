@@ -1,4 +1,4 @@
-//! Commands never pass other users' control characters, or key material, to a terminal or a log.
+//! Commands never write key material, or control characters supplied by other users, to a terminal or a log.
 
 use std::fs;
 

@@ -45,7 +45,8 @@ impl Frontend {
     }
 }
 
-/// Maps protobuf field names to the names in AWS error messages. Each name must come after any name that contains it.
+/// Maps protobuf field names to the names in AWS error messages. If one name contains another, the longer name must
+/// come first.
 const FIELD_NAMES: [(&str, &str); 10] = [
     ("client_request_token", "ClientRequestToken"),
     ("force_delete_without_recovery", "ForceDeleteWithoutRecovery"),
@@ -211,7 +212,7 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
     })
 }
 
-/// Builds the response to a write that only identifies the secret and, optionally, the version.
+/// Builds the response for a write operation. It identifies only the secret and, optionally, the version.
 fn written(arn: String, name: String, version: Option<String>) -> Value {
     object([("ARN", Some(json!(arn))), ("Name", Some(json!(name))), ("VersionId", version.map(Value::from))])
 }

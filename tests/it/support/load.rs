@@ -30,7 +30,7 @@ const READERS: usize = 16;
 /// The number of secrets shared by all writers. Each has capacity for [`SHARED_WRITES`] writes per writer.
 const SHARED: usize = 20;
 const SHARED_WRITES: usize = 3;
-/// One in this many writes goes to a shared secret.
+/// One write in N goes to a shared secret.
 const SHARED_EVERY: usize = 10;
 
 /// Writers that run until stopped.
@@ -43,7 +43,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts `writers` writers, each of which goes round-robin over the nodes. Half of them retry with the same token
+    /// Starts `writers` writers, each of which sends to the nodes round-robin. Half of them retry with the same token
     /// when the outcome of a write is unknown; the rest leave it unknown.
     pub(crate) async fn start(cluster: &Cluster, writers: usize) -> Result<Self> {
         let nodes = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
@@ -226,7 +226,7 @@ pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTree
     Ok(seen)
 }
 
-/// Returns the ID and value of a version, by default the current one, or `None` if it does not exist.
+/// Returns the ID and value of a version, or `None` if it does not exist. Defaults to the current version.
 pub(crate) async fn read(
     node: &mut SecretsClient<Channel>,
     secret: &str,

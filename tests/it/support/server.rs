@@ -48,7 +48,7 @@ pub(crate) fn server(cluster: &Cluster, id: u64, more: &[&str]) -> Program {
         .args(more)
 }
 
-/// Returns the arguments that issue a node with a new ID, reusing the ports and directory of `old`.
+/// Returns the arguments for issuing a node with a new ID, reusing the ports and directory of `old`.
 pub(crate) fn issue_arguments(cluster: &Cluster, old: &Node, id: u64) -> Vec<String> {
     let text = |path: PathBuf| path.to_str().unwrap().to_owned();
     let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();

@@ -17,18 +17,20 @@ use crate::store::run::{Head, time};
 
 /// Size at which a segment is full.
 const SEGMENT_BYTES: usize = 8 << 20;
-/// Size below which new records stay in the manifest. It bounds the number of segments under frequent backups.
+/// New records stay in the manifest until they reach this size. This bounds the number of segments when backups are
+/// frequent.
 const TAIL_BYTES: usize = 256 << 10;
-/// A series is replaced once it exceeds this multiple of the trail's capacity. It then holds evicted records.
+/// A series is replaced once its size exceeds this multiple of the trail's capacity, because by then it contains
+/// evicted records.
 const CAPACITY_FACTOR: u64 = 2;
 
 /// A node's trail at the start of an export.
 #[derive(Debug)]
 pub struct ExportSource {
-    /// Weak, because a store that has failed can be reopened only after it is dropped.
+    /// A weak reference, because a failed store can be reopened only after it is dropped.
     pub(crate) store: Weak<Store>,
     pub(crate) catalog: Arc<Catalog>,
-    /// Later records are left to the next export.
+    /// Records after these chain heads are left for the next export.
     pub(crate) heads: BTreeMap<NodeId, Head>,
     pub(crate) cluster_term: u32,
     pub(crate) days: u32,
@@ -41,7 +43,7 @@ pub struct ExportSource {
 pub struct Export {
     source: ExportSource,
     series: Series,
-    /// The segment most recently returned, until it is stored.
+    /// The most recently returned segment, held until it is stored.
     pending: Option<Listed>,
     /// Number of the last retained file that was searched.
     retained_file: u64,
@@ -64,8 +66,8 @@ impl Export {
         Self { source, series, pending: None, retained_file: 0, faults: Vec::new() }
     }
 
-    /// Reads records and returns the next segment to store, or `None` if the rest belongs in the manifest. Blocks on
-    /// disk I/O.
+    /// Reads records and returns the next segment to store, or `None` if the remaining records belong in the manifest.
+    /// Blocks on disk I/O.
     ///
     /// # Errors
     /// Fails if the trail cannot be read. Damaged records are skipped and reported by [`Self::finish`] instead.
@@ -124,7 +126,7 @@ impl Export {
         }
         match read_after(reader, &self.source.catalog, node, copied) {
             Ok(Some(run)) => self.push(run)?,
-            // Retention has just deleted it.
+            // Retention has just deleted the run.
             Ok(None) => {}
             Err(error) if error.is_damage() => {
                 self.faults.push(format!("records {} to {} of node {node} are damaged", next.first, next.last()));
@@ -139,7 +141,7 @@ impl Export {
         let (node, content) = (facts.node, &mut self.series.content);
         let previous = content.ends.get(&node.0).filter(|end| end.sequence == before.sequence && !end.hash.is_empty());
         if previous.is_some_and(|end| end.hash != before.hash) {
-            // Stop copying this chain: the earlier copy is the evidence.
+            // Stop copying this chain, to preserve the earlier copy as evidence.
             self.faults.push(format!("record {} of node {node} contradicts the records copied earlier", facts.first));
             self.source.heads.remove(&node);
             return Ok(());
@@ -151,11 +153,12 @@ impl Export {
         Ok(())
     }
 
-    /// Copies the records of the next retained file that were evicted from their chain before an export reached them.
+    /// Searches the next retained file for records that were evicted from their chain before an export reached them,
+    /// and copies those records.
     fn add_retained(&mut self, store: &Store) -> io::Result<()> {
         let retained = store.retained();
         let Some(file) = retained.files().find(|file| file.number > self.retained_file) else {
-            // The skipped records may be those of a file that could not be opened.
+            // The skipped records may be in a file that could not be opened.
             let unreadable = store.archive.unreadable().iter().chain(&retained.damaged);
             self.faults.extend(unreadable.map(|name| format!("the file {name} cannot be read")));
             self.series.skipped.clear();

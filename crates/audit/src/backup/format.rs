@@ -1,7 +1,8 @@
 //! The file formats of a series.
 //!
-//! A segment is `magic | sealed chunk`. A manifest is `magic | length | sealed keys | sealed content`, where the length
-//! of the keys takes four little-endian bytes. Every sealed part is bound to the name of its file.
+//! A segment is `magic | sealed chunk`. A manifest is `magic | length | sealed keys | sealed content`, where `length`
+//! is the size of the sealed keys, as a four-byte little-endian integer. Every sealed part is bound to the name of its
+//! file.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,11 +27,11 @@ pub struct Position {
     pub lineage: [u8; 16],
     /// The applied log index.
     pub index: u64,
-    /// The time up to which the records of all reachable nodes are included.
+    /// The records of all reachable nodes are included up to this time.
     pub at: Timestamp,
 }
 
-/// An encrypted file for the destination.
+/// An encrypted file to be stored in the backup destination.
 pub struct BackupFile {
     /// The file name, without a directory.
     pub name: String,
@@ -42,7 +43,7 @@ pub struct BackupFile {
 pub struct Segment {
     pub name: String,
     pub bytes: u64,
-    /// The time after which retention may delete it.
+    /// The time after which retention may delete the segment.
     pub expires: Timestamp,
 }
 
@@ -87,7 +88,7 @@ pub(super) struct Content {
     /// The records after the last segment.
     #[prost(message, required, tag = "2")]
     pub(super) tail: Chunk,
-    /// The last copied record by node ID.
+    /// The last copied record of each node, keyed by node ID.
     #[prost(btree_map = "uint64, message", tag = "3")]
     pub(super) ends: BTreeMap<u64, End>,
     /// The retention period of the node that wrote the manifest.
@@ -109,12 +110,12 @@ pub(super) struct Listed {
 pub(super) struct End {
     #[prost(uint64, tag = "1")]
     pub(super) sequence: u64,
-    /// Empty after records that could not be read.
+    /// Empty if the last records could not be read.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) hash: Vec<u8>,
 }
 
-/// An incremental copy of the audit trail, as one manifest describes it.
+/// An incremental copy of the audit trail, as described by one manifest.
 pub struct Series {
     pub(super) id: u64,
     keys: Barrier,
@@ -151,7 +152,7 @@ impl Series {
         Ok(Self { id: name.series, keys, term: name.term, content, skipped: Vec::new(), at })
     }
 
-    /// Encrypts the manifest under the newest term of `cluster`, which must not gain terms during the call.
+    /// Encrypts the manifest under the newest term of `cluster`. No terms may be added to `cluster` during the call.
     pub fn manifest(&self, cluster: &Barrier, position: &Position) -> (ManifestName, BackupFile) {
         let manifest = ManifestName::new(cluster.cluster(), position, cluster.active_term(), self.id);
         let name = manifest.to_string();

@@ -65,7 +65,7 @@ impl Inventory {
         self.records
     }
 
-    /// Returns the ranges that are lost: holes, anchored records that are absent, and everything that `members` wrote
+    /// Returns the lost ranges: holes in a chain, anchored records that are absent, and everything that `members` wrote
     /// after their last copied record. The anchors must be within the retention period.
     pub fn missing(&self, anchors: &[Anchor], members: impl IntoIterator<Item = NodeId>) -> Vec<MissingRange> {
         let span = |node| self.spans.get(&node).copied().unwrap_or_default();
@@ -108,7 +108,7 @@ impl RestoredTrail {
     pub fn add(&mut self, chunk: &Chunk) -> io::Result<()> {
         let runs = runs(chunk).map_err(io::Error::other)?;
         if runs.iter().any(|run| run.facts.node == self.node) {
-            return Err(io::Error::other(format!("the backup already has audit records of node {}", self.node)));
+            return Err(io::Error::other(format!("the backup already contains audit records from node {}", self.node)));
         }
         self.append(runs.into_iter().map(CopiedRun::Packed))?;
         for records in retained(chunk).map_err(io::Error::other)? {

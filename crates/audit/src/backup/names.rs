@@ -9,7 +9,7 @@ use super::format::{Position, Series};
 
 const MANIFEST: &str = ".manifest";
 const SEGMENT: &str = ".segment";
-/// Manifests kept per barrier term, so that a restore can fall back from a damaged one.
+/// Number of manifests kept per barrier term, so that a restore can fall back to an older manifest if one is damaged.
 const SPARE_MANIFESTS: usize = 3;
 
 /// The name of a manifest. Within a cluster, names sort chronologically.
@@ -33,7 +33,7 @@ impl ManifestName {
         names
     }
 
-    /// Returns whether the manifest was written in this epoch. Two restores of one backup differ in their lineage.
+    /// Returns whether the manifest was written in this epoch. Two restores of the same backup have different lineages.
     pub fn is_of(&self, epoch: u64, lineage: [u8; 16]) -> bool {
         self.epoch == epoch && self.lineage == short(lineage)
     }
@@ -42,7 +42,7 @@ impl ManifestName {
         self.epoch
     }
 
-    /// Returns the barrier term that encrypts the manifest.
+    /// Returns the barrier term under which the manifest is encrypted.
     pub const fn term(&self) -> u32 {
         self.term
     }
@@ -90,11 +90,12 @@ const fn short([a, b, c, d, ..]: [u8; 16]) -> u32 {
     u32::from_be_bytes([a, b, c, d])
 }
 
-/// Returns the files that can be deleted once `current` is stored under the name `newest`: manifests first, oldest
-/// first. Files of other clusters are never included.
+/// Returns the files that can be deleted once `current` is stored under the name `newest`. Manifests come first, from
+/// oldest to newest. Files of other clusters are never included.
 ///
-/// The newest manifests of each barrier term are kept, because an older backup cannot decrypt a manifest of a later
-/// term. They are deleted once they precede `oldest_backup`, the log index of the oldest retained backup.
+/// The newest manifests of each barrier term are kept, because the keys in an older backup cannot decrypt a manifest
+/// from a later term. These manifests are deleted once they precede `oldest_backup`, the log index of the oldest
+/// retained backup.
 pub fn obsolete(
     files: &BTreeMap<String, u64>,
     current: &Series,

@@ -1,7 +1,7 @@
 //! Console sign-in event fields that CIS filters and SIEM rules match on.
 //!
-//! They are derived when a record is read, so records from earlier releases have them too. Source: "AWS Management
-//! Console sign-in events" in the AWS CloudTrail user guide.
+//! These fields are derived when a record is read, so records from earlier releases have them too. Source: "AWS
+//! Management Console sign-in events" in the AWS CloudTrail user guide.
 
 use types::ErrorCode;
 
@@ -23,7 +23,8 @@ impl Record {
         Some(message).filter(|message| !message.is_empty())
     }
 
-    /// Returns whether a sign-in failed because of a wrong password, key, link or MFA code, or too many of them.
+    /// Returns whether a sign-in failed because of a wrong password, key, link or MFA code, or because of too many
+    /// failed attempts.
     pub fn is_failed_sign_in(&self) -> bool {
         let failure = self.failure.as_ref().filter(|_| self.action == "signin:ConsoleLogin");
         let is = |code: ErrorCode| failure.is_some_and(|failure| failure.code == code.aws_name());
@@ -36,7 +37,7 @@ impl Record {
 
     /// Returns the additional `responseElements` of a console event.
     pub(super) fn sign_in_response(&self) -> Vec<(&str, &str)> {
-        // `CheckMfa` is the prompt for a code, which follows a correct password.
+        // `CheckMfa` is the MFA code prompt that follows a correct password.
         let result = if self.failure.is_none() || self.name() == "CheckMfa" { "Success" } else { "Failure" };
         Vec::from_iter(self.is_console_event().then(|| (self.name(), result)))
     }

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-/// Returns the caller of a CloudTrail event in a form that no other kind of caller can imitate: only root and users
-/// have names without a slash.
+/// Returns the name of a CloudTrail event's caller, in a form that no other kind of caller can imitate: only root and
+/// IAM users have names without a slash.
 pub fn caller_name(event: &Value) -> String {
     let identity = &event["userIdentity"];
     let text = |field: &str| identity[field].as_str().unwrap_or("-");

@@ -11,7 +11,7 @@ use crate::record::{
     Actor, ActorKind, Decided, Failure, Federation, Kind, Record, Resource, Session, SessionIssuer, Value,
 };
 
-/// A message that is not a valid record for this release.
+/// A message that this release cannot decode as a valid record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the record has {0}")]
 pub(crate) struct Malformed(&'static str);

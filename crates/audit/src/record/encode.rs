@@ -69,12 +69,12 @@ pub(crate) fn record(bytes: &mut Vec<u8>, record: &Record) {
     }
 }
 
-/// Appends a message that withdraws a request's intent. It is identified by having no kind.
+/// Appends a message that withdraws a request's intent. A withdrawal is a message whose kind is not set.
 pub(crate) fn withdrawal(bytes: &mut Vec<u8>, request_id: &str) {
     Fields(bytes).request_id(request_id);
 }
 
-/// Parses the ID as a UUID if the 16-byte form is lossless.
+/// Parses the ID as a UUID, provided that it can be stored as 16 bytes without loss.
 fn uuid_of(id: &str) -> Option<Uuid> {
     let is_canonical = id.len() == Hyphenated::LENGTH && !id.bytes().any(|byte| byte.is_ascii_uppercase());
     is_canonical.then(|| Uuid::try_parse(id).ok()).flatten()
@@ -201,7 +201,7 @@ impl Fields<'_> {
     }
 
     /// Writes a nested message. One byte is reserved for the length, and the message is shifted if the length needs
-    /// more.
+    /// more bytes.
     fn message(&mut self, field: u64, write: impl FnOnce(&mut Self)) {
         self.varint(field << 3 | LENGTH_DELIMITED);
         let mut at = self.0.len();

@@ -2,8 +2,8 @@
 
 use types::ErrorCode;
 
-/// Names that differ from the recorded code by more than a suffix, with the services that use them. An empty list
-/// matches every service, since an unauthenticated request may not name one.
+/// Error names that differ from the recorded code by more than a suffix, with the services that use them. An empty
+/// service list matches every service, since an unauthenticated request might not specify a service.
 const ALIASES: &[(&str, &[ErrorCode], &[&str])] = {
     use ErrorCode::*;
     &[

@@ -26,8 +26,8 @@ pub struct Record {
     pub read_only: bool,
     /// The region that the request addressed.
     pub region: String,
-    /// The account whose trail contains the record: the caller's, or the resource owner's in the owner's copy. `None`
-    /// if no account is known.
+    /// The account whose trail contains the record. This is the caller's account or, in the resource owner's copy, the
+    /// owner's account. `None` if no account is known.
     pub account: Option<AccountId>,
     pub actor: Actor,
     /// The request ID returned in the response.
@@ -96,7 +96,7 @@ pub enum ActorKind {
     User,
     /// A role session.
     AssumedRole,
-    /// The subject of an identity provider's token, when it requests a session.
+    /// The subject of an identity provider's token, when the token is used to request a session.
     WebIdentity,
     /// A cross-account caller, as shown in the resource owner's copy.
     OtherAccount,
@@ -201,7 +201,7 @@ impl Record {
         }
     }
 
-    /// Returns whether someone without credentials for the record's account could have caused it.
+    /// Returns whether someone without credentials for the record's account could have caused this record.
     pub fn is_unauthenticated(&self) -> bool {
         let (kind, code) = (self.actor.kind, self.failure.as_ref().map(|failure| failure.code.as_str()));
         kind == ActorKind::Unknown || is_unauthenticated(kind == ActorKind::WebIdentity, &self.action, code)
@@ -213,8 +213,8 @@ impl Record {
     }
 }
 
-/// Returns whether a record is unauthenticated even though it names a caller. A failed sign-in names the user whose
-/// password was tried, and anyone can get a valid token from a public identity provider.
+/// Returns whether a record is unauthenticated even though it identifies a caller. A failed sign-in identifies the user
+/// whose password was tried, and anyone can get a valid token from a public identity provider.
 pub(crate) fn is_unauthenticated(is_web_identity: bool, action: &str, error_code: Option<&str>) -> bool {
     // These errors occur only after the password or the key has been accepted.
     let is_after_proof = |code| {

@@ -1,8 +1,8 @@
-//! Packed (compressed) runs, the form in which nodes exchange records and store each other's.
+//! Packed (compressed) runs: the format in which nodes exchange records and store each other's records.
 //!
 //! Every node stores the records of all nodes, so a run is compressed once by the node that wrote it, and peers store
-//! it as received. The header gives its position in the chain without decompression. `audit verify` decompresses every
-//! run.
+//! it as received. The header gives the run's position in the chain without decompression. `audit verify` decompresses
+//! every run.
 //!
 //! A plain run starts with a hash and a frame. A packed run has [`MARK`] in place of the frame length, followed by the
 //! record count, the earliest and latest times, the hash of the last record, and the zstd-compressed frames. Integers
@@ -21,7 +21,7 @@ const MARK: [u8; 4] = u32::MAX.to_le_bytes();
 const HEADER_BYTES: usize = 2 * HASH_BYTES + MARK.len() + 3 * 8;
 /// Maximum decompressed size of a run's frames.
 const FRAMES_BYTES_LIMIT: usize = 1 << 20;
-/// The fastest zstd level. Higher levels gain little on such similar records.
+/// The fastest zstd level. Higher levels gain little, because the records are so similar.
 const ZSTD_LEVEL: i32 = 1;
 
 /// A compressed run.
@@ -34,7 +34,7 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    /// Compresses `frames`, which the other arguments must describe.
+    /// Compresses `frames`. The other arguments must describe those frames.
     pub(crate) fn of(facts: RunSummary, before: Head, after: Head, frames: &[u8]) -> std::io::Result<Self> {
         let frames = zstd::bulk::compress(frames, ZSTD_LEVEL)?;
         let mut bytes = Vec::with_capacity(HEADER_BYTES + frames.len());

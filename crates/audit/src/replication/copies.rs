@@ -1,9 +1,9 @@
-//! Replication of audit records. Every member stores the records of all nodes, so any node can serve a search alone,
-//! and a lost disk loses only the records not yet copied.
+//! Replication of audit records. Every member stores the records of all nodes, so any node can serve a search on its
+//! own, and a disk failure loses only the records that have not been copied yet.
 //!
-//! A node polls each peer for the records that it lacks: the peer's own, and those of unreachable nodes. Records are
-//! sent in *parcels*, which are encrypted with the cluster's barrier key because each node has its own keys for its
-//! files.
+//! A node polls each peer for the records that it lacks: the peer's own records, and the records of unreachable nodes.
+//! Records are sent in *parcels*. Parcels are encrypted with the cluster's barrier key, because each node uses its own
+//! keys for its files.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,8 +19,8 @@ use crate::store::catalog::{Catalog, Index};
 use crate::store::files::{ReadError, Reader, Store};
 use crate::store::run::{Damaged, Head, RUN_BYTES, Run, RunSummary, frames, open};
 
-/// Size at which a response is full. It is small because the requesting node writes the parcels in the same batch as
-/// records that its clients are waiting for.
+/// Size at which a response is full. The limit is small because the requesting node writes the parcels in the same
+/// batch as records that its clients are waiting for.
 const RESPONSE_BYTES: usize = 256 << 10;
 /// Plaintext size at which a parcel is full.
 const PARCEL_BYTES: usize = 512 << 10;
@@ -63,7 +63,7 @@ struct CachedParcel {
 }
 
 /// A cache of recently built parcels, oldest first. Each peer resumes after the last parcel that it received, so a
-/// slower peer finds the next one here. Records are thus re-encrypted only once for all peers.
+/// slower peer finds its next parcel here. Records are thus re-encrypted only once for all peers.
 #[derive(Debug, Default)]
 pub(crate) struct RecentParcels(Mutex<VecDeque<CachedParcel>>);
 
@@ -82,7 +82,7 @@ impl RecentParcels {
         self.lock().iter().find(is_next).cloned()
     }
 
-    /// Returns the run of the cached parcel that contains the record after `sequence`. A packed parcel is a tenth of
+    /// Returns the run from the cached parcel that contains the record after `sequence`. A packed parcel is a tenth of
     /// the size of the same records in the log, so it decrypts faster.
     pub(crate) fn run_after(&self, cluster: &Barrier, node: NodeId, sequence: u64) -> Option<Run> {
         let has_next = |created: &&CachedParcel| {
@@ -142,10 +142,11 @@ pub(crate) struct ParcelSource<'a> {
 
 impl ParcelSource<'_> {
     /// Returns parcels with the records after `known`, which maps each node to the last sequence number that the peer
-    /// has. Nodes missing from `known` start at their oldest record. `packed` selects compression.
+    /// has. For a node that is missing from `known`, the parcels start at its oldest record. `packed` enables
+    /// compression.
     ///
-    /// Runs whose latest record has expired are skipped. Otherwise a peer that has deleted all records of a removed
-    /// node, and so forgets that chain's head on restart, would receive them again.
+    /// Runs whose latest record has expired are skipped. A peer that has deleted all records of a removed node forgets
+    /// that chain's head on restart, and would otherwise receive the records again.
     pub(crate) fn parcels_after(
         &self,
         known: &BTreeMap<NodeId, u64>,
@@ -225,7 +226,7 @@ impl ParcelSource<'_> {
     }
 }
 
-/// Reads the consecutive records of a node after a sequence number, as many as fit into a parcel.
+/// Reads as many of a node's consecutive records after `sequence` as fit into a parcel.
 pub(crate) fn read_after(
     reader: &mut Reader<'_>,
     catalog: &Catalog,
@@ -240,7 +241,7 @@ pub(crate) fn read_after(
             // The next call starts at the damaged records, and reports them.
             Ok(None) | Err(_) => return Ok(collected),
         };
-        // A block of the archive can exceed the size that a packed run may have.
+        // An archive block can exceed the maximum size of a packed run.
         let (before, rest) = rest_of(&stored, sequence);
         for (run, after) in Run::from_frames(node, before, rest) {
             match &mut collected {
@@ -326,7 +327,7 @@ pub(crate) fn open_parcels(
     Ok(runs)
 }
 
-/// Decrypts a parcel. Returns the chain head before it, and its runs.
+/// Decrypts a parcel. Returns the chain head that precedes the parcel, and the parcel's runs.
 fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(Head, Vec<CopiedRun>), Damaged> {
     let bytes = open(cluster, node, first, sealed)?;
     if Packed::is_packed(&bytes) {
@@ -355,8 +356,8 @@ fn fault(reason: &Option<Damaged>) -> &'static str {
 }
 
 impl ParcelError {
-    /// Returns whether the error proves that the node's trail was tampered with. Unreadable records do not: this node
-    /// may not have received their barrier term yet.
+    /// Returns whether the error proves that the node's trail was tampered with. Unreadable records are not proof,
+    /// because this node may not have received their barrier term yet.
     pub const fn is_tampering(&self) -> bool {
         self.why.is_none()
     }

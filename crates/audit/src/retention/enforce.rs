@@ -1,11 +1,11 @@
 //! Retention: deletes expired records, and evicts records fairly when the trail is full.
 //!
-//! A full trail reclaims space from the owners that use the most, oldest records first. The other records of an
-//! affected file move to retained files. Eviction never delays or rejects a request, and it also applies to records
-//! copied from other nodes.
+//! A full trail reclaims space from the owners that use the most space, starting with their oldest records. The other
+//! records in an affected file are moved to retained files. Eviction never delays or rejects a request, and it also
+//! applies to records copied from other nodes.
 //!
-//! An eviction writes the retained files, then the eviction list, and only then deletes its source. A crash in between
-//! leaves duplicate records, which searches report once.
+//! An eviction writes the retained files, then the eviction list, and only then deletes the source file. A crash in
+//! between leaves duplicate records, which searches report only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,13 +22,14 @@ use crate::store::catalog::{Catalog, Slot};
 use crate::store::files::Store;
 use crate::store::run::{Run, RunSummary, message, time};
 
-/// Minimum interval between deletions of expired files, so that a wrong clock deletes little before someone notices.
+/// Minimum interval between deletions of expired files, so that a wrong clock deletes only a little data before someone
+/// notices.
 const DELETION_INTERVAL: Duration = Duration::from_mins(10);
-/// Time budget for measuring, and again for evicting, before the maintenance thread returns to archiving.
+/// Time budget for measuring, and separately for evicting, before the maintenance thread returns to archiving.
 const TIME_BUDGET: Duration = Duration::from_secs(1);
 /// Files are measured once less than 1/N of the capacity is free.
 const HEADROOM_DIVISOR: u64 = 4;
-/// A retained file with a smaller body is merged into the next one that is written.
+/// A retained file whose body is smaller than this is merged into the next retained file that is written.
 const SMALL_FILE_BYTES: u64 = FILE_BYTES as u64 / 4;
 
 /// The state that retention keeps between rounds. It belongs to one open [`Store`].
@@ -48,13 +49,13 @@ pub(crate) struct Round<'a> {
     pub(crate) is_expired: &'a dyn Fn(Timestamp) -> bool,
 }
 
-/// The result of a round. It is valid even if the round failed partway.
+/// The result of a retention round. It is valid even if the round failed partway through.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     /// Number of evicted records by owner.
     pub(crate) evicted: BTreeMap<Owner, u64>,
-    /// True if eviction is blocked until the node writes another record. On startup the node finds its chain head in
-    /// the newest file with its records, and would reuse sequence numbers if that file were deleted.
+    /// True if eviction is blocked until the node writes another record. On startup, the node finds its chain head in
+    /// the newest file that contains its own records, so it would reuse sequence numbers if that file were deleted.
     pub(crate) needs_record: bool,
 }
 
@@ -70,7 +71,7 @@ impl Retention {
         if self.last_expiry.is_none_or(|at| at.elapsed() >= DELETION_INTERVAL) && round.delete_expired()? {
             self.last_expiry = Some(Instant::now());
         }
-        // While an expired file remains, it may be followed by a gap that only the eviction list explains.
+        // As long as an expired file remains, it may be followed by a gap that only the eviction list explains.
         if !store.archive.oldest().is_some_and(|(_, latest)| (round.is_expired)(latest)) {
             store.evictions.expire(&store.terms.barrier, round.is_expired)?;
         }
@@ -97,7 +98,7 @@ impl Retention {
         Ok(())
     }
 
-    /// Measures new archive files until the deadline. Returns true once all are measured.
+    /// Measures new archive files until the deadline. Returns true once all files have been measured.
     fn measure(&mut self, round: &Round<'_>, deadline: Instant) -> io::Result<bool> {
         let sizes = round.store.archive.sizes();
         self.measured.retain(|file, _| sizes.contains_key(file));
@@ -136,7 +137,7 @@ impl Retention {
     }
 }
 
-/// Receives the blocks of an archive file. A damaged block has no run.
+/// A callback that receives the blocks of an archive file. For a damaged block, the run is `None`.
 type EachBlock<'a> = &'a mut dyn FnMut(&RunSummary, Option<&Run>) -> io::Result<()>;
 
 impl Round<'_> {
@@ -180,7 +181,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Deletes the records of `owners` from a file, and retains the others.
+    /// Deletes the records of `owners` from a file, and retains the other records.
     fn evict(&self, source: Source, owners: &BTreeSet<Owner>, report: &mut Report) -> io::Result<()> {
         let mut retained = self.lock_retained();
         let mut eviction = Eviction {
@@ -197,7 +198,7 @@ impl Round<'_> {
         let merged = match prepared {
             Ok(merged) => merged,
             Err(error) => {
-                // Otherwise every retry would add another copy.
+                // Delete the new files. Otherwise every retry would add another copy of the records.
                 written.into_iter().try_for_each(|number| retained.delete(number))?;
                 return Err(error);
             }
@@ -211,7 +212,7 @@ impl Round<'_> {
     }
 }
 
-/// An eviction from one file, up to the point where the file can be deleted.
+/// The part of an eviction that must complete before the source file can be deleted.
 struct Eviction<'a> {
     round: &'a Round<'a>,
     retained: &'a mut Retained,
@@ -224,7 +225,8 @@ struct Eviction<'a> {
 }
 
 impl Eviction<'_> {
-    /// Makes the survivors and the list durable. Returns the small file that was merged with the survivors, if any.
+    /// Makes the surviving records and the eviction list durable. Returns the small retained file that was merged with
+    /// the surviving records, if any.
     fn prepare(&mut self, source: Source) -> io::Result<Option<u64>> {
         let round = self.round;
         match source {
@@ -246,7 +248,7 @@ impl Eviction<'_> {
         Ok(merged)
     }
 
-    /// Reads a retained file. A damaged one is treated as empty, so that it cannot block eviction permanently.
+    /// Reads a retained file. A damaged file is treated as empty, so that it cannot block eviction permanently.
     fn read(&self, number: u64) -> io::Result<Records> {
         match self.retained.read(&self.round.store.terms.barrier, number) {
             Err(error) if is_damage(&error) => {
@@ -257,8 +259,8 @@ impl Eviction<'_> {
         }
     }
 
-    /// Returns the small retained file that is closest in time to the pending survivors. Without merging, a quiet
-    /// account would be charged a whole file for each of its records interleaved with a flood.
+    /// Returns the small retained file that is closest in time to the pending surviving records. Without merging, a
+    /// quiet account whose records are interleaved with a flood would be charged a whole file for each record.
     fn small_neighbour(&self, source: Source) -> Option<u64> {
         let (_, _, first) = self.survivors.iter().next()?;
         let is_other = |number| source != Source::Retained(number) && !self.written.contains(&number);

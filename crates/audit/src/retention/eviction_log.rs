@@ -26,7 +26,7 @@ pub(crate) struct Evicted {
     /// Highest sequence number removed from the chain.
     #[prost(uint64, tag = "2")]
     pub(crate) last: u64,
-    /// Records that were deleted, as opposed to retained.
+    /// Number of records that were deleted rather than retained.
     #[prost(uint64, tag = "3")]
     pub(crate) records: u64,
     #[prost(uint64, tag = "4")]
@@ -35,7 +35,7 @@ pub(crate) struct Evicted {
     pub(crate) latest_ms: u64,
 }
 
-/// Evictions by the ID of the node that wrote the records.
+/// Evictions, keyed by the ID of the node that wrote the records.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct EvictionList {
     #[prost(btree_map = "uint64, message", tag = "1")]
@@ -57,7 +57,7 @@ impl EvictionList {
     }
 }
 
-/// The evictions of a trail whose records would still be within the retention period.
+/// A trail's evictions, limited to those whose records would still be within the retention period.
 #[derive(Debug)]
 pub(crate) struct Evictions {
     dir: PathBuf,
@@ -91,7 +91,7 @@ impl Evictions {
         self.lock().nodes.values().map(|evicted| evicted.records).sum()
     }
 
-    /// Adds evictions durably. The caller deletes their records only afterwards.
+    /// Durably records evictions. The caller deletes the evicted records only afterwards.
     pub(crate) fn add(&self, barrier: &Barrier, new: &EvictionList) -> io::Result<()> {
         self.update(barrier, |list| new.nodes.iter().for_each(|(node, evicted)| list.add(NodeId(*node), *evicted)))
     }

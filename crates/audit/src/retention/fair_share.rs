@@ -11,21 +11,21 @@ use crate::record::schema as pb;
 
 /// Unauthenticated requests may use 1/N of a full trail.
 const UNAUTHENTICATED_DIVISOR: u64 = 16;
-/// Owners within 1/N of the largest are evicted with it. Otherwise a file would be rewritten once for each of many
-/// equally large owners.
+/// Owners whose usage is within 1/N of the largest owner's are evicted along with it. Otherwise, with many equally
+/// large owners, a file would be rewritten once per owner.
 const MARGIN_DIVISOR: u64 = 8;
 /// The zstd level of the archive.
 const ZSTD_LEVEL: i32 = 1;
 
-/// The party whose share a record counts against.
+/// The party that a record is charged to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Owner {
-    /// Anyone can cause these records, so they never count against the account that sees them.
+    /// Anyone can cause these records, so they are never charged to the account in whose trail they appear.
     Unauthenticated,
     /// Records without an account, and records that cannot be decoded.
     Cluster,
-    /// Records in the trail of `account`. Each cross-account `caller` has a separate share, so that it can displace
-    /// neither the account's records nor, by flooding its own trail, the evidence of its access.
+    /// Records in the trail of `account`. Each cross-account `caller` has a separate share, so it cannot displace the
+    /// account's own records, and cannot erase the evidence of its access by flooding its own trail.
     Account { account: u64, caller: u64 },
 }
 
@@ -71,13 +71,13 @@ impl Owner {
     }
 }
 
-/// Bytes by owner.
+/// Number of bytes used by each owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Usage(pub(crate) BTreeMap<Owner, u64>);
 
 impl Usage {
-    /// Adds the compressed size of each owner's records. Uncompressed sizes would charge an account with ordinary
-    /// records for the random bytes of its neighbour.
+    /// Adds the compressed size of each owner's records. Using uncompressed sizes would charge an account with ordinary
+    /// records for another account's incompressible data.
     pub(crate) fn measure<'a>(&mut self, messages: impl Iterator<Item = &'a [u8]>) -> io::Result<()> {
         let mut by_owner = BTreeMap::<Owner, Vec<u8>>::new();
         for message in messages {
@@ -90,7 +90,7 @@ impl Usage {
         Ok(())
     }
 
-    /// Divides the size of a file among the owners, in proportion to what was measured.
+    /// Divides the size of a file among the owners, in proportion to their measured usage.
     pub(crate) fn scaled_to(mut self, file_bytes: u64) -> Self {
         if self.0.is_empty() {
             self.0.insert(Owner::Cluster, 1);
@@ -110,9 +110,9 @@ impl Usage {
         self.0.keys().any(|owner| owners.contains(owner))
     }
 
-    /// Returns the owners that lose records because the total exceeds `capacity`: unauthenticated traffic if it exceeds
-    /// its allowance, and otherwise the largest owners. An owner within an equal share of the remaining capacity is
-    /// never included.
+    /// Returns the owners that lose records because the total exceeds `capacity`. If unauthenticated traffic exceeds
+    /// its allowance, it loses records; otherwise the largest owners do. An owner that uses no more than an equal share
+    /// of the remaining capacity is never included.
     pub(crate) fn over_share(&self, capacity: u64) -> BTreeSet<Owner> {
         let unauthenticated = self.0.get(&Owner::Unauthenticated).copied().unwrap_or(0);
         let others = || self.0.iter().filter(|(owner, _)| **owner != Owner::Unauthenticated);

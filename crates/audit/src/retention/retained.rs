@@ -1,8 +1,9 @@
-//! Retained records: those that shared an archive file with evicted records.
+//! Retained records: records that were in the same archive file as evicted records.
 //!
 //! Individual records cannot be removed from a hash chain. Eviction therefore deletes a whole archive file, after
-//! copying the records of all other owners here. They keep their node and sequence number, and thus their event ID, and
-//! remain searchable. They are encrypted and authenticated like the archive, but are no longer part of a chain.
+//! copying the records of all other owners here. These records keep their node and sequence number, and thus their
+//! event ID, and remain searchable. They are encrypted and authenticated like the archive, but are no longer part of a
+//! chain.
 //!
 //! A file is `magic | header length | header | body` and is immutable. The length is a little-endian `u32`. Header and
 //! body are encrypted and bound to the file number. The body is compressed and holds one frame per record: the node and

@@ -117,7 +117,7 @@ impl Attribute {
         }
     }
 
-    /// Returns a substring that the encoding of every matching record contains.
+    /// Returns a substring that appears in the encoding of every matching record.
     pub(crate) fn required_substring(&self) -> Option<&str> {
         match self {
             Self::EventName(text)

@@ -25,9 +25,9 @@ pub(crate) struct PageScan<'a> {
     limit: usize,
     /// Node and sequence number of the only possible match, when searching by event ID.
     only: Option<(u64, u64)>,
-    /// Substrings that the encoding of every matching record contains.
+    /// Substrings that appear in the encoding of every matching record.
     texts: Vec<&'a str>,
-    /// The newest matches, up to one more than the page size.
+    /// The newest matches. Holds at most one more than the page size.
     found: BTreeMap<RecordPosition, Record>,
     began: Instant,
 }
@@ -72,7 +72,7 @@ impl<'a> PageScan<'a> {
         self.overlaps(facts.earliest, facts.latest) && self.only.is_none_or(has_it)
     }
 
-    /// Returns whether records of a time span can belong to the page.
+    /// Returns whether records in the given time span can belong to the page.
     pub(crate) fn overlaps(&self, earliest: Timestamp, latest: Timestamp) -> bool {
         earliest <= self.newest() && latest >= self.search.from
     }
@@ -82,7 +82,7 @@ impl<'a> PageScan<'a> {
         self.scan_records(run.frames().map(|(sequence, frame)| (run.facts.node, sequence, message(frame))));
     }
 
-    /// Collects the matches among messages, each given with its node and sequence number.
+    /// Collects the matching records from encoded messages, each given with its node and sequence number.
     pub(crate) fn scan_records<'m>(&mut self, records: impl Iterator<Item = (NodeId, u64, &'m [u8])>) {
         for (NodeId(node), sequence, message) in records {
             if self.only.is_some_and(|only| only != (node, sequence)) || !self.passes_prefilter(message) {

@@ -31,14 +31,14 @@ const TEMP_FILE: &str = "new";
 /// Maximum blocks per file. The index has one bit per block.
 const MAX_BLOCKS: usize = 64;
 /// Record count and size at which a block is closed. Larger blocks compress repeated names better, but make a search
-/// read more for each match.
+/// read more data for each match.
 const BLOCK_RECORDS: u64 = 2_048;
 const BLOCK_BYTES: usize = 1 << 20;
 /// Maximum uncompressed block size. A block can exceed `BLOCK_BYTES` because it ends with a complete run.
 const BLOCK_BYTES_LIMIT: usize = 2 << 20;
 /// Maximum table size accepted on read.
 const TABLE_BYTES_LIMIT: u64 = 1 << 20;
-/// The fastest zstd level. Higher levels gain little on such similar records.
+/// The fastest zstd level. Higher levels gain little, because the records are so similar.
 const ZSTD_LEVEL: i32 = 1;
 
 #[derive(Debug)]
@@ -48,7 +48,7 @@ struct ArchiveFile {
     facts: Vec<RunSummary>,
     ends: Vec<(NodeId, Head)>,
     index: Index,
-    /// Index of the first log entry after those archived in this file.
+    /// Index of the first log entry that follows the entries archived in this file.
     end: Entry,
     bytes: u64,
 }
@@ -171,8 +171,8 @@ impl Archive {
         Ok(Some(run))
     }
 
-    /// Writes a new archive file and updates the catalog to point at it. `next` yields each run with the index of the
-    /// following log entry, and is called until the file is full.
+    /// Writes a new archive file and updates the catalog to point at it. `next` is called until the file is full, and
+    /// yields each run together with the index of the log entry that follows it.
     pub(crate) fn add(
         &self,
         barrier: &Barrier,

@@ -41,7 +41,7 @@ impl Builder {
     }
 
     pub(crate) fn add<'a>(&mut self, block: usize, messages: impl Iterator<Item = &'a [u8]>) {
-        // Most attributes repeat those of the previous record, so skip hashing them again.
+        // Most attributes are the same as in the previous record, so avoid hashing them again.
         let mut last = [None; Kind::ResourceName as usize + 1];
         for message in messages {
             each_attribute(message, &mut |kind, value| {

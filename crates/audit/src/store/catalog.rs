@@ -81,8 +81,8 @@ impl Catalog {
         content.heads.insert(facts.node, after);
     }
 
-    /// Replaces the log entries before `end` with the blocks of the archive file that now holds them. `ends` are the
-    /// chain heads in that file; newer known heads are kept.
+    /// Replaces the log entries before `end` with the blocks of the archive file that now holds them. `ends` lists the
+    /// chain heads in that file. If a newer head is already known, it is kept.
     pub(crate) fn archive(&self, file: u32, blocks: &[RunSummary], ends: &[(NodeId, Head)], end: Index) {
         let mut content = self.lock();
         content.remove(Slot::Entry(0), Slot::Entry(end));
@@ -149,7 +149,7 @@ impl Catalog {
             + later.filter_map(facts).map(|facts| facts.count).sum::<u64>()
     }
 
-    /// Returns a node's first run that has a record after `sequence`.
+    /// Returns a node's first run that contains a record after `sequence`.
     pub(crate) fn after(&self, node: NodeId, sequence: u64) -> Option<(Slot, RunSummary)> {
         let content = self.lock();
         let with_facts = |slot: &Slot| Some((*slot, *content.runs.get(slot)?));

@@ -52,7 +52,7 @@ pub(crate) struct Store {
     pub(crate) retained: RwLock<Retained>,
     pub(crate) evictions: Evictions,
     pub(crate) retention: Mutex<Retention>,
-    /// True if the log ended before the archive does, which means that any records newer than the archive were lost.
+    /// True if the log ended before the archive, which means that any records newer than the archive were lost.
     pub(crate) has_lost_log: bool,
     /// This node's intents that had no final record when the store was opened.
     pub(crate) unfinished: PendingIntents,
@@ -74,7 +74,7 @@ pub(crate) enum Archived {
     Damaged(u64),
 }
 
-/// An error in opening the trail's files.
+/// An error opening the trail's files.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
     #[error("cannot open the audit log")]
@@ -177,7 +177,8 @@ impl Store {
             aside,
         };
         if has_lost_log || store.first() < archived {
-            // Either a lost log must resume after the archive, or a crash prevented archived entries from being purged.
+            // Either the log was lost and must resume after the archive, or a crash prevented archived entries from
+            // being purged.
             store.purge(node, archived).map_err(OpenError::Read)?;
         }
         store.unfinished = store.catalog_log(node, catalog)?;
@@ -252,8 +253,8 @@ impl Store {
         Run::open(&self.terms.barrier, entry.id.leader, entry.id.term, entry.payload.bytes())
     }
 
-    /// Moves the oldest entries before `end` into one new archive file. The file ends at a damaged entry, which the
-    /// next call finds at the start of the log and quarantines.
+    /// Moves the oldest entries before `end` into one new archive file. Archiving stops at a damaged entry; the next
+    /// call finds that entry at the start of the log and quarantines it.
     pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index) -> io::Result<Archived> {
         let _alone = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut reader, mut index) = (Reader::new(self), self.first());
@@ -291,7 +292,7 @@ impl Store {
                     index,
                     records,
                     aside = %aside.display(),
-                    "quarantined the segment of a damaged audit log entry"
+                    "quarantined the segment that contains a damaged audit log entry"
                 );
                 self.purge(node, index + 1)?;
                 Ok(Archived::Damaged(records))
@@ -360,7 +361,7 @@ pub(crate) fn create_quarantine_dir(dir: &Path) -> Result<PathBuf, OpenError> {
     }
 }
 
-/// An error in reading a run.
+/// An error reading a run.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     #[error("cannot read the audit log")]
@@ -412,7 +413,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a node's first run that has a record after `sequence`, if there is one.
+    /// Reads a node's first run that contains a record after `sequence`, if there is one.
     pub(crate) fn after(&mut self, catalog: &Catalog, node: NodeId, sequence: u64) -> Result<Option<Run>, ReadError> {
         for _ in 0..READ_ATTEMPTS {
             let Some((slot, facts)) = catalog.after(node, sequence) else { return Ok(None) };
@@ -459,7 +460,7 @@ impl<'a> Reader<'a> {
             self.entries = together.unwrap_or_default();
         }
         if at(&self.entries).is_none() {
-            // The batch hit the size limit before this entry, or contains an unreadable one.
+            // The batch read hit the size limit before reaching this entry, or included an unreadable entry.
             self.entries = self.store.log.read(index..index + 1, limits::LOG_READ_BYTES)?;
         }
         let found = at(&self.entries).and_then(|at| self.entries.get(at));

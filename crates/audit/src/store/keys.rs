@@ -14,10 +14,10 @@ use key_service::{Barrier, OpenError, record_term};
 use types::NodeId;
 
 const TEMP_FILE: &str = "terms.new";
-/// Maximum file size accepted on read: a few thousand terms.
+/// Maximum file size accepted on read, enough for a few thousand terms.
 const MAX_KEY_FILE_BYTES: u64 = 256 << 10;
 
-/// An error in loading or storing the trail's keys.
+/// An error loading or storing the trail's keys.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TrailKeysError {
     #[error("cannot access {}", .0.display())]

@@ -24,7 +24,7 @@ const LENGTH_BYTES: usize = 4;
 pub(crate) const HASH_BYTES: usize = 32;
 /// Protobuf tag of a record's first field, the timestamp.
 const TIME_TAG: u8 = 0x08;
-/// A new chain starts at the Unix time in seconds multiplied by this factor.
+/// A new chain's sequence numbers start at the Unix time in seconds multiplied by this factor.
 const SEQUENCES_PER_SECOND: u64 = 1 << 20;
 
 /// The head of a node's hash chain.
@@ -48,8 +48,8 @@ impl Head {
         Self { sequence, hash: [0; HASH_BYTES] }
     }
 
-    /// Returns the head of a new chain. Its sequence numbers exceed any that were used before `now` or that followed
-    /// `known`.
+    /// Returns the head of a new chain. Its sequence numbers are higher than any used before `now`, and higher than any
+    /// that may have followed `known`.
     pub(crate) fn new_chain(now: Timestamp, known: Option<Self>) -> Self {
         let known = known.map_or(0, |head| head.sequence + SEQUENCES_PER_SECOND);
         Self::before_first((now.as_millis() / 1_000).saturating_mul(SEQUENCES_PER_SECOND).max(known))
@@ -73,7 +73,7 @@ pub(crate) fn push_record(frames: &mut Vec<u8>, record: &Record) {
     if push_frame(frames, |bytes| encode::record(bytes, record)) <= MAX_RECORD_BYTES {
         return;
     }
-    // The parameters say what was changed, so they are dropped last.
+    // The parameters describe what was changed, so they are dropped last.
     let mut short = truncate_record(record);
     frames.truncate(start);
     if push_frame(frames, |bytes| encode::record(bytes, &short)) > MAX_RECORD_BYTES {
@@ -112,7 +112,7 @@ pub(crate) fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Splits frames into chunks. Each chunk ends with the frame that brings it to [`RUN_BYTES`].
+/// Splits frames into chunks. A chunk ends with the first frame that makes it reach [`RUN_BYTES`].
 pub(crate) fn chunk_frames(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let mut end = 0;

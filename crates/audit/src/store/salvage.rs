@@ -1,8 +1,8 @@
 //! Recovery of a damaged audit log by copying every readable entry into a new log.
 //!
-//! Entries keep their indexes, because the archive refers to the index at which it ends. Lost entries are replaced with
-//! blanks. The newest records may be among those lost, and peers may have copies of them, so the new log ends by
-//! starting a new chain whose first record reports the gap.
+//! Entries keep their indexes, because the archive records the log index at which it ends. Lost entries are replaced
+//! with blanks. The newest records may be among those lost, and peers may have copies of them, so a new chain is
+//! started at the end of the new log. The first record of that chain reports the gap.
 //!
 //! The new log is built next to the damaged one and replaces it once complete.
 
@@ -23,13 +23,14 @@ use crate::store::keys::TrailKeys;
 use crate::store::run::{Head, Run, push_record};
 use crate::write::intents::{self, PendingIntents};
 
-/// Directory of the new log until it is complete.
+/// Directory that holds the new log until it is complete.
 const RESCUED: &str = "rescued";
 /// Maximum gap between two entry indexes. A larger gap indicates a corrupt index.
 const MAX_INDEX_GAP: Index = 1 << 20;
 
-/// Replaces the log in `dir`, which must not be open, with its readable entries. `end` maps the number of missing
-/// records to the head of the new chain and its gap record. Returns the directory where the damaged log is quarantined.
+/// Replaces the log in `dir` with a new log that contains its readable entries. The log must not be open. `end` is
+/// called with the number of missing records, and returns the head of the new chain and its gap record. Returns the
+/// directory where the damaged log is quarantined.
 pub(crate) fn rescue(
     dir: &Path,
     node: NodeId,
@@ -66,8 +67,8 @@ pub(crate) fn rescue(
     Ok(aside)
 }
 
-/// Renames a recovered log into place, also after a crash. The log is known to be complete once the damaged one is
-/// gone.
+/// Renames a recovered log into place, including after a crash. The recovered log is known to be complete once the
+/// damaged log is gone.
 pub(crate) fn install_rescued_log(dir: &Path) -> io::Result<()> {
     let (log, rescued) = (dir.join(LOG), dir.join(RESCUED));
     if log.exists() || !rescued.exists() {

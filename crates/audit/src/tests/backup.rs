@@ -26,7 +26,7 @@ pub(super) async fn back_up(home: &TrailFixture, trail: &NodeTrail) -> Vec<Chunk
     segments.chain([series.tail().clone()]).collect()
 }
 
-/// Restores a cluster whose only member was the node of `lost`.
+/// Restores a cluster whose only member was the node in the `lost` fixture.
 pub(super) fn restore(lost: &TrailFixture, chunks: &[Chunk], anchors: &[Anchor]) -> TrailFixture {
     let home = TrailFixture { node: RESTORED, ..lost.of_peer() };
     let mut inventory = Inventory::default();
@@ -40,7 +40,7 @@ pub(super) fn restore(lost: &TrailFixture, chunks: &[Chunk], anchors: &[Anchor])
     home
 }
 
-/// Returns the node and the first record of each fault, and whether it is a known gap.
+/// Returns, for each fault, the node, the first affected record, and whether the fault is a known gap.
 fn faults(trail: &NodeTrail, anchors: &[Anchor]) -> Vec<(NodeId, u64, bool)> {
     trail.begin_copy_round(BTreeSet::from([trail.node()]));
     let chains = trail.verify(anchors).unwrap().into_iter();
@@ -57,7 +57,7 @@ fn reads() -> Search {
 async fn restore_reports_exactly_the_gap_on_every_node() {
     let home = TrailFixture::new();
     let trail = home.open();
-    // The archive block is larger than a parcel may be.
+    // The archive block exceeds the maximum parcel size.
     let large = |time| Record { user_agent: Some("x".repeat(2_000)), ..read(time) };
     add(&trail, (0..700).map(large)).await;
     trail.settle().await;

@@ -374,7 +374,7 @@ async fn archived_records_are_compressed_and_searchable() {
     assert!(archived >= 1_000 && each <= 40, "{each} bytes for each of {archived} records");
 }
 
-/// Returns a large record, so that a few fill a log.
+/// Returns a large record, so that only a few are needed to fill a log.
 fn long(time: u64) -> Record {
     Record { user_agent: Some("x".repeat(4_000)), ..read(time) }
 }
@@ -400,7 +400,7 @@ fn damage_log(home: &TrailFixture) {
 async fn archiving_quarantines_damaged_entry() {
     let home = TrailFixture { log_bytes: 7 << 20, ..TrailFixture::new() };
     let trail = home.open();
-    // Enough to overflow the cache, but not to trigger archiving.
+    // Enough records to overflow the cache, but not enough to trigger archiving.
     add_long(&trail, 0..1_500).await;
     damage_log(&home);
     add_long(&trail, 1_500..2_000).await;
@@ -498,7 +498,7 @@ async fn oversized_intent_batch_is_written() {
     let home = TrailFixture::new();
     let trail = home.open();
     trail.enable_intents(|| true);
-    // These share one batch, which exceeds the size of a log entry and of a segment.
+    // These intents share one batch, which is larger than both a log entry and a segment.
     begin(&trail, (0..200).map(long)).await;
     for time in 0..199 {
         drop(end(&trail, &long(time)));
@@ -629,7 +629,7 @@ async fn records_replicate_to_every_node() {
     let ids = async |trail: &NodeTrail| trail.find(&all()).await.unwrap().records[9].event_id.clone();
     assert_eq!(ids(&one).await, ids(&other).await);
 
-    // A joining node receives the records of a departed one.
+    // A joining node receives the records of a node that has left.
     drop(one);
     let third = TrailFixture { node: NodeId(5), ..home.of_peer() };
     let third = third.open();

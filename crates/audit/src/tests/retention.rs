@@ -8,7 +8,7 @@ use crate::{Actor, ActorKind, Failure};
 
 const CAPACITY: u64 = 256 << 10;
 const ROUNDS: u64 = 8;
-/// Flood records per round. All rounds together take three times the capacity.
+/// Number of flood records per round. All rounds together add up to three times the capacity.
 const FLOOD: u64 = 100;
 
 fn home() -> TrailFixture {
@@ -36,7 +36,7 @@ fn failed(record: Record, code: &str) -> Record {
     Record { failure: Some(Failure { code: code.to_owned(), message: String::new() }), ..record }
 }
 
-/// Writes one record of the victim in each round of a flood, and returns those records, newest first.
+/// Writes one victim record in each round of a flood, and returns the victim's records, newest first.
 async fn flood(trail: &NodeTrail, victim: fn(u64) -> Record, flooding: fn(u64) -> Record) -> Vec<Record> {
     let mut kept = Vec::new();
     for round in 0..ROUNDS {
@@ -59,7 +59,7 @@ async fn floods_evict_only_their_own_records() {
     let floods: [fn(u64) -> Record; 6] = [
         by_tenant,
         |time| failed(by_tenant(time), "AccessDenied"),
-        // The remaining ones are in the victim's own trail.
+        // The remaining floods are recorded in the victim's own trail.
         |time| failed(Record { actor: Actor::new(ActorKind::Unknown), ..noisy(time) }, "InvalidSignatureException"),
         |time| {
             failed(Record { action: "signin:ConsoleLogin".to_owned(), ..noisy(time) }, "UnrecognizedClientException")
@@ -125,7 +125,7 @@ async fn retained_records_of_largest_owner_are_evicted() {
 async fn eviction_is_reported_until_expiry() {
     let mut home = home();
     let trail = home.open();
-    // An intact file before the flood, so that the eviction leaves a gap in the chain.
+    // Write an intact file before the flood, so that the eviction leaves a gap in the chain.
     add(&trail, [read(0)]).await;
     trail.settle().await;
     assert_eq!((trail.metrics().evicted, only_chain(&trail, &[]).fault), (0, None));

@@ -13,7 +13,7 @@ use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 
-/// A trail that is no longer written to. It serves records as a peer does.
+/// A trail that is no longer written to. It serves records in the same way as a peer.
 #[derive(Debug)]
 pub struct FormerTrail {
     node: NodeId,
@@ -36,8 +36,8 @@ impl FormerTrail {
         self.node
     }
 
-    /// Returns the next unexpired records after the `known` ones, or an empty list if there are no more. Blocks on disk
-    /// I/O.
+    /// Returns the next unexpired records after the sequence numbers in `known`, or an empty list if there are no more.
+    /// Blocks on disk I/O.
     ///
     /// # Errors
     /// Fails if later records exist but cannot be read.

@@ -39,8 +39,8 @@ pub type TrailFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Unavailable>
 
 /// The audit trail of a node.
 pub trait Trail: Send + Sync {
-    /// Checks that records are currently accepted, so that a change that could not be recorded is rejected before it is
-    /// made.
+    /// Checks that the trail is currently accepting records, so that a change that could not be recorded is rejected
+    /// before it is made.
     fn ready(&self) -> Result<(), Unavailable> {
         Ok(())
     }
@@ -70,7 +70,7 @@ pub trait Trail: Send + Sync {
     /// Writes pending intents without waiting for more.
     fn flush_soon(&self) {}
 
-    /// Takes the intents whose final records were never written, because a process or disk failed first.
+    /// Removes and returns the intents whose final records were never written because a process or disk failed first.
     fn take_unfinished(&self) -> Vec<Record> {
         Vec::new()
     }
@@ -78,7 +78,7 @@ pub trait Trail: Send + Sync {
     /// Returns the last sequence number stored locally for each node.
     fn last_sequences(&self) -> BTreeMap<NodeId, u64>;
 
-    /// Calls `to` with each record of `node` after sequence number `after`, in order, until it returns false. Returns
+    /// Calls `to` with each record of `node` after sequence number `after`, in order, until `to` returns false. Returns
     /// the last sequence number visited. Event IDs are left empty. Blocks on disk I/O.
     fn each_after(
         &self,
@@ -90,7 +90,8 @@ pub trait Trail: Send + Sync {
     /// Searches the records of all nodes, newest first.
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page>;
 
-    /// Returns the trail for a backup, once it has the records that all reachable members have written so far.
+    /// Returns the trail as a backup source, once it contains all records that the reachable members have written so
+    /// far.
     ///
     /// # Errors
     /// Fails if the trail cannot be read or is not stored in files.
@@ -99,7 +100,7 @@ pub trait Trail: Send + Sync {
     }
 }
 
-/// A handle for waiting until a record is durable. Callers that need not wait drop it.
+/// A handle for waiting until a record is durable. Callers that do not need to wait can drop it.
 #[derive(Debug)]
 pub struct Ticket(State);
 

@@ -1,8 +1,8 @@
 //! A node's on-disk audit trail and its maintenance thread.
 //!
 //! While the trail is unavailable, the node rejects requests whose records must be durable. It tries to reopen the
-//! trail every second, and recovers automatically once the disk has space, works again, or the cluster has supplied a
-//! missing barrier term.
+//! trail every second, and recovers automatically once the disk has space or works again, or once the cluster has
+//! supplied a missing barrier term.
 //!
 //! Damaged files are quarantined, not deleted, and a log loses only its damaged entries. The node then starts a new
 //! chain with higher sequence numbers than any used before, so that no number identifies two records.
@@ -55,7 +55,8 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_KEEP_DIVISOR: u64 = 4;
 /// Polling interval while waiting for in-flight requests to complete.
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Concurrent searches, shared by account. Each keeps a CPU busy until it ends.
+/// Limits on concurrent searches, which are shared fairly among accounts. Each search keeps a CPU busy until it
+/// finishes.
 const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
 /// How long a search waits for earlier records to become durable.
 const SEARCH_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -86,7 +87,8 @@ pub struct TrailMetrics {
     pub waiting: u64,
     /// Total size of all files, including copies of other nodes' records.
     pub disk_bytes: u64,
-    /// Records that were evicted for lack of space and would otherwise still be kept. Survives restarts.
+    /// Number of records that were evicted for lack of space and would otherwise still be kept. The count persists
+    /// across restarts.
     pub evicted: u64,
 }
 
@@ -114,7 +116,7 @@ struct TrailCore {
     /// Cache of the parcels recently built for peers.
     parcels: RecentParcels,
     witness: Witness,
-    /// The cluster's members, sent at the start of each round of copying. `None` before the first round.
+    /// The cluster's members, published at the start of each replication round. `None` before the first round.
     members: watch::Sender<Option<BTreeSet<NodeId>>>,
     /// The next log index as of the previous maintenance pass.
     seen: AtomicU64,
@@ -142,13 +144,13 @@ impl NodeTrail {
     }
 
     /// Lets responses wait for their intent instead of their final record, whenever `may_begin` returns true. Binaries
-    /// at cluster version (level) 1 cannot open a log that contains intents.
+    /// at cluster version 1 cannot open a log that contains intents.
     pub fn enable_intents(&self, may_begin: impl Fn() -> bool + Send + Sync + 'static) {
         self.inner.committer.enable_intents(Box::new(may_begin));
     }
 
-    /// Returns a witness note with this node's recent intents. Once the receipt is confirmed, their requests need not
-    /// wait for the disk.
+    /// Returns a witness note with this node's recent intents. Once the receipt is confirmed, the corresponding
+    /// requests do not need to wait for the disk.
     pub fn note(&self) -> Option<(Bytes, Receipt)> {
         self.inner.committer.note(&self.inner.cluster)
     }
@@ -158,19 +160,20 @@ impl NodeTrail {
         self.inner.committer.mark().note(&self.inner.cluster, self.inner.node, &[])
     }
 
-    /// Accepts a note from another member. Returns true if this node will record the note's requests in case that
-    /// member fails to.
+    /// Accepts a note from another member. Returns true if this node will record the note's requests should that member
+    /// fail to record them.
     pub fn witness(&self, node: NodeId, note: &[u8]) -> bool {
         self.inner.witness.hold(node, note, &self.inner.cluster, &self.inner.committer)
     }
 
-    /// Stops accepting notes, for shutdown. Returns whether any are still held.
+    /// Stops accepting notes before shutdown. Returns whether any notes are still held.
     pub fn stop_witnessing(&self) -> bool {
         self.inner.witness.close();
         self.inner.witness.has_notes()
     }
 
-    /// Writes the intents of all held notes to the log, so that the next start records them. Blocks on disk I/O.
+    /// Writes the intents from all held notes to the log, so that they are recorded on the next start. Blocks on disk
+    /// I/O.
     pub fn persist_notes(&self) {
         if let Some(store) = self.inner.store() {
             self.inner.process_notes(&store, Instant::now() + NOTE_STALE_AFTER);
@@ -199,7 +202,7 @@ impl NodeTrail {
     }
 
     /// Archives the whole log, which drops its intents. If intents were disabled before the call, binaries at cluster
-    /// version (level) 1 can open the trail afterwards.
+    /// version 1 can open the trail afterwards.
     ///
     /// # Errors
     /// Fails if the trail is not open or cannot be written.
@@ -244,8 +247,8 @@ impl NodeTrail {
         self.inner.catalog.head(self.inner.node)
     }
 
-    /// Returns the next records of all nodes after the `known` ones, up to a size limit, for replication to a peer.
-    /// `packed` compresses them; see [`Self::accepts_packed`]. Blocks on disk I/O.
+    /// Returns each node's next records after the sequence numbers in `known`, up to a size limit, for replication to a
+    /// peer. If `packed` is set, they are compressed; see [`Self::accepts_packed`]. Blocks on disk I/O.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> Result<Vec<Parcel>, Unavailable> {
         let (inner, store) = (&self.inner, self.inner.require_store()?);
         let own = (inner.node, inner.committer.recent());
@@ -255,7 +258,7 @@ impl NodeTrail {
     }
 
     /// Returns whether copies of other nodes' records may be stored compressed. As with intents, binaries at cluster
-    /// version (level) 1 cannot read them.
+    /// version 1 cannot read compressed copies.
     pub fn accepts_packed(&self) -> bool {
         self.inner.committer.intents_enabled()
     }
@@ -271,8 +274,7 @@ impl NodeTrail {
         FormerTrail::open(dir, Arc::clone(&self.inner.cluster), cutoff(now(), days))
     }
 
-    /// Stores records of other nodes that were received from a peer. Records that fail to be written are requested
-    /// again.
+    /// Stores other nodes' records that were received from a peer. Records that cannot be written are requested again.
     ///
     /// # Errors
     /// Fails if the records contradict earlier copies or cannot be decrypted yet.
@@ -419,7 +421,8 @@ impl Trail for NodeTrail {
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
         let (inner, search) = (Arc::clone(&self.inner), search.clone());
         Box::pin(async move {
-            // Flush so that a client finds its own requests. If that fails, search without the newest records.
+            // Flush first, so that a client can find its own requests. If the flush fails, search without the newest
+            // records.
             let _newest = tokio::time::timeout(SEARCH_FLUSH_TIMEOUT, inner.committer.flush().durable()).await;
             let turn = inner.searches.acquire(search.account).await;
             let turn = turn.map_err(|_| Unavailable("too many searches are waiting".to_owned()))?;
@@ -438,7 +441,7 @@ impl Trail for NodeTrail {
         Box::pin(async move {
             let mut rounds = inner.members.subscribe();
             let has_peers = rounds.borrow().as_ref().is_some_and(|members| members.len() > 1);
-            // The round in progress may already have polled a member, so wait for a complete one.
+            // The round in progress may already have polled a member, so wait for a complete round.
             let whole_round = async { rounds.changed().await.is_ok() && rounds.changed().await.is_ok() };
             if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, whole_round).await != Ok(true) {
                 tracing::warn!("a member is responding slowly; its newest audit records will be in the next backup");
@@ -548,8 +551,8 @@ impl TrailCore {
         }
     }
 
-    /// Archives the older part of the log if it is too large. Entries added since the previous maintenance pass stay,
-    /// because they may contain the intents of in-flight requests.
+    /// Archives the older part of the log if the log is too large. Entries added since the previous maintenance pass
+    /// are not archived, because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.seen.swap(store.next(), Ordering::Relaxed);
         while store.log.state().bytes > self.options.log_bytes && !self.needs_intents() {
@@ -663,7 +666,7 @@ impl TrailCore {
                     )),
                     None => unavailable_reason(&error.into()),
                 };
-                // Files that only lack a barrier term are intact and need no extra space.
+                // If only a barrier term is missing, the files are intact and need no extra space.
                 self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
                 if self.committer.unavailable().as_ref() != Some(&reason) {
                     tracing::error!(error = line, "cannot open the audit trail");
@@ -717,8 +720,8 @@ impl TrailCore {
         Head::new_chain((self.options.now)(), self.catalog.head(self.node))
     }
 
-    /// Builds an `AuditGap` record for `missing` records that were rejected while the trail was unavailable, or are
-    /// damaged.
+    /// Builds an `AuditGap` record for `missing` records that are damaged or were rejected while the trail was
+    /// unavailable.
     fn gap(&self, missing: u64) -> Record {
         Record { count: missing.max(1), ..self.event(GAP_ACTION) }
     }
@@ -776,7 +779,8 @@ impl TrailCore {
         }
     }
 
-    /// Logs a damaged run only once. Every sink encounters it, and does so repeatedly until later records exist.
+    /// Logs a damaged run only once. Every sink encounters the run, and keeps encountering it until later records
+    /// exist.
     fn log_damaged_run(&self, facts: &RunSummary, error: &ReadError) {
         let (first, last) = (facts.first, facts.last());
         if self.logged_damage.insert(facts) {
@@ -854,7 +858,7 @@ impl TrailCore {
 struct LoggedDamage(Mutex<BTreeSet<(NodeId, u64)>>);
 
 impl LoggedDamage {
-    /// Returns whether the run is new.
+    /// Returns whether the run has not been logged before.
     fn insert(&self, run: &RunSummary) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).insert((run.node, run.first))
     }

@@ -1,7 +1,7 @@
 //! Audit trail verification: recomputes each hash chain record by record and compares it with the anchors.
 //!
-//! Records that an anchor within the retention period refers to must be present. If a restore has recorded their loss,
-//! they are reported as a known gap and verification continues after it.
+//! If an anchor is within the retention period, the record that it refers to must be present. If a restore has recorded
+//! the loss of such records, they are reported as a known gap and verification continues after the gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,7 +15,7 @@ use crate::store::files::{ARCHIVE, RETAINED, Reader, Store};
 use crate::store::run::{Head, Run, frames};
 use crate::verify::gaps::{KNOWN_GAP, KnownGap, KnownGaps};
 
-/// How much newer an anchor may be than its record, which therefore expires earlier.
+/// Maximum delay between a record and its anchor. The record therefore expires up to this much earlier than the anchor.
 const ANCHOR_DELAY: Duration = Duration::from_hours(1);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -35,7 +35,7 @@ pub(crate) struct Expected<'a> {
     pub(crate) anchors: &'a [Anchor],
     /// Records before this time have expired.
     pub(crate) cutoff: Timestamp,
-    /// Returns whether an anchored record of another node may not have been copied yet.
+    /// Returns whether it is acceptable that another node's anchored record has not been copied yet.
     pub(crate) may_lag: &'a dyn Fn(&Anchor) -> bool,
 }
 
@@ -47,8 +47,8 @@ pub(crate) fn cutoff(now: Timestamp, days: u32) -> Timestamp {
     Timestamp::from_millis(now.as_millis().saturating_sub(u64::from(days) * DAY_MS))
 }
 
-/// Verifies all chains and returns the results, sorted by node. A chain with gaps is returned in parts, each with the
-/// gap that follows it.
+/// Verifies all chains and returns the results, sorted by node. A chain with gaps is returned in parts, and each part
+/// includes the gap that follows it.
 ///
 /// # Errors
 /// Propagates errors from `extract`.
@@ -62,7 +62,7 @@ pub(crate) fn verify(
     let mut nodes: BTreeSet<NodeId> =
         catalog.heads().into_keys().chain(store.evictions.nodes()).chain(anchored).collect();
     let (mut chains, mut gaps) = (Vec::new(), KnownGaps::default());
-    // Highest ID first, because a restored node records the gaps of the nodes before it.
+    // Start with the highest node ID, because a restored node records the gaps in the chains of earlier nodes.
     while let Some(node) = nodes.pop_last() {
         let mut chain = Chain::new(node, expected, gaps.of(node), store.evictions.of(node));
         let result = chain.verify_chain(store, catalog, &mut |run| {
@@ -100,7 +100,7 @@ struct Chain<'a> {
     parts: Vec<TrailChain>,
     head: Option<Head>,
     first: u64,
-    /// Number of matched anchors in the current part, and the sequence number of the last one.
+    /// Number of matched anchors in the current part, and the sequence number of the last matched anchor.
     anchored: (u64, u64),
     /// Time of the last record.
     latest: Timestamp,
@@ -179,7 +179,7 @@ impl<'a> Chain<'a> {
         Ok(())
     }
 
-    /// Reports records that should precede the first one.
+    /// Reports missing records before the first stored record.
     fn check_start(&mut self, first: u64) {
         let anchored = self.required().find(|anchor| anchor.head.sequence < first).map(|anchor| anchor.head.sequence);
         let fault = match (self.gap_over(anchored.unwrap_or(1), Some(first - 1)), anchored) {
@@ -193,7 +193,7 @@ impl<'a> Chain<'a> {
         self.first = first;
     }
 
-    /// Reports records that should follow the last one.
+    /// Reports missing records after the last stored record.
     fn check_end(&self) -> Result<(), TrailFault> {
         let last = self.last();
         if let Some(gap) = self.gap_over(last + 1, None) {
@@ -203,7 +203,7 @@ impl<'a> Chain<'a> {
         let is_missing = if self.node == self.expected.this {
             self.anchors.keys().next_back().is_some_and(|anchored| *anchored > last)
         } else {
-            // A final gap states where the restored records end, as an anchor would.
+            // A gap at the end of a chain marks where the restored records end, as an anchor would.
             let is_cut_short = last > 0 && self.gaps.iter().any(|gap| gap.range.last.is_none());
             is_cut_short
                 || self.required().any(|anchor| anchor.head.sequence > last && !(self.expected.may_lag)(anchor))
@@ -215,7 +215,7 @@ impl<'a> Chain<'a> {
         }
     }
 
-    /// Returns the anchors whose records can have neither expired nor been evicted.
+    /// Returns the anchors whose records cannot have expired or been evicted.
     fn required(&self) -> impl Iterator<Item = &Anchor> {
         let cutoff = self.expected.cutoff;
         let has_expired = move |anchor: &Anchor| cutoff > Timestamp::ZERO && anchor.time < cutoff.plus(ANCHOR_DELAY);
@@ -227,7 +227,8 @@ impl<'a> Chain<'a> {
         self.evicted.is_some_and(|span| span.first <= first && first <= last && last <= span.last)
     }
 
-    /// Returns the earliest known gap that includes the whole range. `None` stands for all later records.
+    /// Returns the earliest known gap that covers the whole range. If `last` is `None`, the range includes all later
+    /// records.
     fn gap_over(&self, first: u64, last: Option<u64>) -> Option<KnownGap> {
         let end = |last: Option<u64>| last.unwrap_or(u64::MAX);
         let covering = self.gaps.iter().filter(|gap| gap.range.first <= first && end(last) <= end(gap.range.last));
@@ -253,7 +254,7 @@ impl<'a> Chain<'a> {
         Ok(())
     }
 
-    /// Closes the current part. One with neither records nor a fault is dropped.
+    /// Closes the current part. A part with no records and no fault is dropped.
     fn end_part(&mut self, fault: Option<TrailFault>) {
         if self.head.is_some() || fault.is_some() {
             self.push_part(fault);
@@ -266,7 +267,7 @@ impl<'a> Chain<'a> {
     }
 
     fn finish(mut self, fault: Option<TrailFault>) -> Vec<TrailChain> {
-        // Report tampering in preference to an eviction, and an eviction in preference to a known gap.
+        // Tampering takes precedence over an eviction in the report, and an eviction takes precedence over a known gap.
         let is_tampering = fault.as_ref().is_some_and(|fault| !fault.what.starts_with(KNOWN_GAP));
         let fault = if is_tampering { fault } else { self.evicted.map(eviction).or(fault) };
         self.end_part(fault);

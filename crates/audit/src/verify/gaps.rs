@@ -23,7 +23,7 @@ const RANGES_PER_RECORD: usize = 256;
 /// Consecutive records of one node that are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MissingRange {
-    /// The node that wrote them.
+    /// The node that wrote the records.
     pub node: NodeId,
     /// The first sequence number; 1 if the range includes the start of the chain.
     pub first: u64,
@@ -32,7 +32,7 @@ pub struct MissingRange {
 }
 
 impl MissingRange {
-    /// Returns the `AuditGap` records that list `ranges`. All other fields are those of `template`.
+    /// Returns the `AuditGap` records that list `ranges`. All other fields are copied from `template`.
     pub fn records(ranges: &[Self], template: &Record) -> Vec<Record> {
         let record = |ranges: &[Self]| {
             let mut record = Record { action: GAP_ACTION.to_owned(), ..template.clone() };

@@ -1,4 +1,4 @@
-//! Verification of the hash chains, and the known gaps that it must tell apart from missing records.
+//! Verification of the hash chains, and the known gaps that verification must distinguish from missing records.
 
 pub(crate) mod chain;
 pub(crate) mod gaps;

@@ -12,7 +12,7 @@ use crate::trail::Unavailable;
 pub(crate) struct Completion {
     result: OnceLock<Result<(), Unavailable>>,
     known: Notify,
-    /// Length in bytes of the prefix of the batch's intents that a witness holds.
+    /// Number of bytes at the start of the batch's intents that a witness holds.
     witnessed: AtomicUsize,
 }
 

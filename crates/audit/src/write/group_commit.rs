@@ -2,10 +2,10 @@
 //!
 //! A request passes through these steps:
 //!
-//! 1. Its thread adds an intent to the open batch.
-//! 2. The read barrier or the request asks for a flush, because the batch has a waiter or soon will. The read barrier
-//!    skips this if reads rely on a witness.
-//! 3. Its thread adds the final record to the open batch, without waiting for it.
+//! 1. The request's thread adds an intent to the open batch.
+//! 2. The read barrier or the request asks for a flush, because the batch has a waiter or will have one soon. The read
+//!    barrier skips this if reads rely on a witness.
+//! 3. The request's thread adds the final record to the open batch, without waiting for it to be written.
 //! 4. Once a batch is durable, the log thread wakes its waiters and submits the next batch.
 //!
 //! At most one batch is in flight. Its completion callback submits the next one, which saves a thread wakeup. Copies of
@@ -41,10 +41,10 @@ use crate::write::witness::{BatchMark, MAX_NOTE_BYTES, Receipt};
 
 /// Maximum interval between the starts of two batches while a request is waiting.
 const MAX_BATCH_INTERVAL: Duration = Duration::from_millis(3);
-/// Maximum interval between batches without waiters. A crash can lose this window of records, but the intent of every
-/// request that received a response is on disk or held by a witness.
+/// Maximum interval between batches without waiters. A crash can lose the records from this interval, but the intent of
+/// every request that received a response is on disk or held by a witness.
 const LINGER: Duration = Duration::from_millis(40);
-/// Number of in-flight requests at which a batch starts to wait for more of them.
+/// Number of in-flight requests at which a batch starts waiting for more requests to join it.
 const HIGH_LOAD_REQUESTS: usize = 8;
 /// Maximum duration of a request, plus a margin for writing its final record.
 pub(crate) const MAX_REQUEST_TIME: Duration = limits::REQUEST_DEADLINE.saturating_add(Duration::from_secs(2));
@@ -70,7 +70,8 @@ struct Batch {
 }
 
 impl Batch {
-    /// Returns an empty batch with capacity for twice this one's frames, so that requests rarely reallocate.
+    /// Returns an empty batch with twice the capacity that this batch's frames need, so that requests rarely
+    /// reallocate.
     fn next(&self) -> Self {
         let room = |frames: &[u8]| Vec::with_capacity((2 * frames.len()).min(RUN_BYTES));
         Self { frames: room(&self.frames), beginnings: room(&self.beginnings), ..Self::default() }
@@ -110,7 +111,7 @@ struct State {
     begun: usize,
     /// Number of rejected records not yet reported in a gap record.
     refused: u64,
-    /// Intents found when the log was opened, or witnessed for a peer, that have no audit record yet.
+    /// Intents that have no audit record yet. They were either found when the log was opened or witnessed for a peer.
     unfinished: PendingIntents,
     /// Time of the last log failure.
     failed: Option<Instant>,
@@ -141,7 +142,7 @@ pub(crate) struct Committer {
     may_begin: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     /// Number of this node's records made durable since startup.
     written: AtomicU64,
-    /// The most recent of those records.
+    /// This node's most recent durable records.
     recent: RecentRuns,
 }
 
@@ -219,18 +220,19 @@ impl Committer {
         std::mem::take(&mut state.refused)
     }
 
-    /// Checks that records are currently accepted.
+    /// Checks that the log is currently accepting records.
     pub(crate) fn ready(&self) -> Result<(), Unavailable> {
         self.lock().rejection().map_or(Ok(()), Err)
     }
 
-    /// Takes the count of records rejected because of a slow disk. Returns 0 until a gap record can be written.
+    /// Returns and resets the count of records rejected because of a slow disk. Returns 0 until a gap record can be
+    /// written.
     pub(crate) fn take_rejected(&self) -> u64 {
         let mut state = self.lock();
         if state.rejection().is_some() { 0 } else { std::mem::take(&mut state.refused) }
     }
 
-    /// Takes the intents that never got a final record, once none of their requests can still complete.
+    /// Removes and returns the intents that never got a final record, once none of their requests can still complete.
     pub(crate) fn take_unfinished(&self) -> Vec<Record> {
         let mut state = self.lock();
         // A reopened log may contain the intents of requests that are still in flight on this node.
@@ -291,7 +293,7 @@ impl Committer {
     /// Adds an intent to the open batch without triggering a flush. Returns `None` if intents are disabled.
     pub(crate) fn begin(self: &Arc<Self>, beginning: &Record) -> Option<Ticket> {
         let mut state = self.lock();
-        // Check under the lock, so that a flush after intents are disabled covers the last of them.
+        // Check under the lock, so that a flush issued after intents are disabled covers the last intent.
         if !self.intents_enabled() {
             return None;
         }
@@ -464,7 +466,7 @@ impl Committer {
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
         let mut runs = Vec::with_capacity(entries.capacity());
-        // Intents go first, because on replay a final record resolves the intent before it.
+        // Write the intents first, because on replay a final record resolves only an intent that precedes it.
         for piece in chunk_frames(&intents::without_resolved(beginnings, ended)).chain(chunk_frames(&witnessed)) {
             entries.push(intents::entry(&terms.barrier, self.node, next, piece));
             next += 1;

@@ -21,7 +21,8 @@ use crate::record::schema as pb;
 use crate::store::catalog::Index;
 use crate::store::run::{Damaged, Run, associated_data, frames, message, push_frame, time};
 
-/// Marks an intent entry. A run stores its first sequence number in this field, and that is never zero.
+/// Marks an intent entry. A run stores its first sequence number in the same field, and a sequence number is never
+/// zero.
 const INTENT_TERM: u64 = 0;
 
 /// Returns whether a log entry contains intents.
@@ -56,7 +57,7 @@ pub(crate) fn without_resolved(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec
     left
 }
 
-/// Intents without a final record, by request ID. Built by replaying the log from its oldest entry.
+/// Intents without a final record, keyed by request ID. Built by replaying the log from its oldest entry.
 #[derive(Default)]
 pub(crate) struct PendingIntents(HashMap<String, Vec<u8>>);
 

@@ -6,9 +6,9 @@
 //! milliseconds, without decrypting it.
 //!
 //! A note becomes stale if its sender has stopped or is partitioned, or if the leader has changed. After one second,
-//! the witness decrypts it and looks for the final records of its requests among the records replicated from the
-//! sender. It writes the remaining intents to its own log. If no final record arrives within the maximum request time,
-//! the witness treats them as its own unfinished requests.
+//! the witness decrypts the note and searches the records replicated from the sender for the final records of the
+//! note's requests. It writes the remaining intents to its own log. If no final record arrives within the maximum
+//! request time, the witness treats those intents as its own unfinished requests.
 //!
 //! A note consists of three little-endian `u64` fields (see [`BatchMark`]), followed by frames encrypted with the
 //! cluster's barrier key.
@@ -30,7 +30,7 @@ use crate::write::completion::Completion;
 use crate::write::group_commit::{Committer, MAX_REQUEST_TIME};
 use crate::write::intents::PendingIntents;
 
-/// Maximum size of a note's frames. If the pending intents are larger, their reads wait for the disk.
+/// Maximum size of a note's frames. If the pending intents exceed this size, the corresponding reads wait for the disk.
 pub(crate) const MAX_NOTE_BYTES: usize = 256 << 10;
 /// Maximum total size of the notes that a witness holds.
 const MAX_HELD_BYTES: usize = 16 << 20;
@@ -55,7 +55,7 @@ impl BatchMark {
         Self { series: u64::from_le_bytes(key_service::random()), open: 0, durable_before: 0 }
     }
 
-    /// Builds a note with these frames of the open batch.
+    /// Builds a note that contains the given frames from the open batch.
     pub(crate) fn note(self, cluster: &Barrier, node: NodeId, frames: &[u8]) -> Bytes {
         let mark = [self.series, self.open, self.durable_before].map(u64::to_le_bytes);
         match frames {

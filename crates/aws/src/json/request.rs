@@ -27,7 +27,7 @@ pub(crate) fn read(body: &[u8], message: &Message, input: &mut dyn Input) -> Res
     result.map_err(|error| {
         let what = match error.classify() {
             Category::Eof if body.trim_ascii().is_empty() => return empty(),
-            Category::Eof => "The request body ends in the middle of its JSON",
+            Category::Eof => "The JSON in the request body is truncated",
             Category::Data => "The request body has a duplicate field or a field of the wrong type",
             Category::Syntax | Category::Io => "The request body is not valid JSON",
         };
@@ -40,8 +40,8 @@ fn empty() -> ApiError {
     ApiError::new(ErrorCode::Serialization, "The request body is empty. It must be a JSON object.")
 }
 
-/// Rejects a body that is nested too deeply or has too many entries, since a few bytes per entry can decode to a
-/// hundred. Unknown fields count too.
+/// Rejects a body that is nested too deeply or has too many entries, since an entry of a few bytes can take a hundred
+/// bytes once decoded. Unknown fields count too.
 fn check_limits(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
     let (mut depth, mut commas, mut in_string, mut escaped) = (0_usize, 0_usize, false, false);
     for byte in body {

@@ -139,7 +139,7 @@ impl Json {
         let ms = moment.as_millis();
         match ms.is_multiple_of(1000) {
             true => self.scalar(&(ms / 1000)),
-            // The float nearest to a three-decimal value prints as exactly those decimals.
+            // The float nearest to a value with three decimal places prints with exactly those digits.
             false => self.scalar(&(ms as f64 / 1000.0)),
         }
     }

@@ -77,7 +77,8 @@ mod tests {
         fn rejects_what_serde_json_rejects(inner in "([a\u{e9}\"]|\\\\[\"\\\\/bfnrtux]|\\\\u[dD][89a-f][0-9a-f]{2}|\\\\u[0-9a-g+]{0,4}){0,6}") {
             let raw = format!("\"{inner}\"");
             let expected = serde_json::from_str::<String>(&raw).ok();
-            // The parser that delimits the raw text already rules out an unescaped inner quote.
+            // An unescaped inner quote cannot occur, because the parser that extracts the raw text has already rejected
+            // it.
             if serde_json::from_str::<serde::de::IgnoredAny>(&raw).is_ok() {
                 prop_assert_eq!(read(&raw), expected);
             }

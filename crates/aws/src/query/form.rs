@@ -15,7 +15,8 @@ pub(crate) struct FormOperation {
     pub(crate) version: String,
 }
 
-/// Extracts the operation and ignores the rest, so that only authenticated callers learn of other errors.
+/// Extracts the operation and ignores the other parameters, so that errors in them are reported only to authenticated
+/// callers.
 ///
 /// # Errors
 /// Serialization if `Action` or `Version` is missing or repeated.
@@ -66,7 +67,7 @@ fn pairs(form: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 /// Decodes form encoding strictly, rejecting a `%` without two hex digits and invalid UTF-8. The result may be a
 /// secret: it is zeroized here on failure, and must be zeroized by the caller otherwise.
 fn percent_decode(text: &[u8]) -> Result<Cow<'_, str>, ApiError> {
-    let broken = || malformed("The request has a parameter that is not valid form encoding or not UTF-8.");
+    let broken = || malformed("The request has a parameter that is not correctly form-encoded or is not valid UTF-8.");
     if !text.iter().any(|byte| matches!(byte, b'%' | b'+')) {
         return str::from_utf8(text).map(Cow::Borrowed).map_err(|_| broken());
     }

@@ -33,7 +33,7 @@ pub(super) struct Tree<'a> {
     from: usize,
 }
 
-/// An error decoding parameters. The messages never echo the request.
+/// A failure to decode parameters. The messages never echo the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ParameterError {
     #[error("The request has a parameter with an invalid name.")]

@@ -67,7 +67,7 @@ pub(super) fn string_to_sign(date: &[u8; 16], day: &[u8; 8], region: &str, servi
     out
 }
 
-/// Removes `.`, `..` (RFC 3986, 5.2.4) and empty segments, then percent-encodes the already encoded path a second time.
+/// Removes `.`, `..` (RFC 3986, 5.2.4) and empty segments, then percent-encodes the path a second time.
 fn write_path(out: &mut Vec<u8>, path: &str) {
     if path.is_empty() || path == "/" {
         return out.push(b'/');

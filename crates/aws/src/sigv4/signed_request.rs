@@ -49,7 +49,7 @@ pub(crate) struct ExpectedScope<'a> {
     pub(crate) now: Timestamp,
 }
 
-/// A parsed signature that needs only the secret access key to be verified.
+/// A parsed signature, ready to be verified once the secret access key is known.
 pub(crate) struct SignedRequest {
     access_key: AccessKeyId,
     day: [u8; 8],
@@ -179,8 +179,8 @@ fn is_presigned(query: &str) -> bool {
 
 /// Returns the first header that must be signed but is not.
 ///
-/// `host` and every header that is meaningful to AWS or Conclave must be signed, so that a proxy cannot request weaker
-/// read consistency than the sender did. The user agent is exempt because proxies and SDKs rewrite it. `content-type`
+/// `host` and every header that is meaningful to AWS or Conclave must be signed, so that a proxy cannot weaken the read
+/// consistency that the sender requested. The user agent is exempt because proxies and SDKs rewrite it. `content-type`
 /// is exempt because the PHP and JavaScript v2 SDKs do not sign it, and it is used only to reject other protocols.
 fn unsigned_header<'a>(received: &ReceivedRequest<'a>, authorization: &Authorization<'_>) -> Option<&'a str> {
     if !authorization.signs("host") {

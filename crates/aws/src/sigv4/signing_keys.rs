@@ -40,7 +40,7 @@ impl SigningKeys {
     }
 
     /// Returns the signing key for `name`, deriving it on a cache miss. The service calls this only for access keys
-    /// that exist, so the cache is bounded by their number as well as by [`limits::SIGNING_KEYS`].
+    /// that exist, so the cache size is bounded by the number of access keys as well as by [`limits::SIGNING_KEYS`].
     pub(super) fn key(&self, name: SigningKeyId, secret: &[u8]) -> Arc<SecretBytes> {
         if let Some(key) = self.cached.read().unwrap_or_else(PoisonError::into_inner).keys.get(&name) {
             return key.clone();
@@ -50,7 +50,7 @@ impl SigningKeys {
         key
     }
 
-    /// Returns a dummy key, so that verification takes the same work for an access key that does not exist.
+    /// Returns a dummy key, so that verification does the same amount of work whether or not the access key exists.
     pub(super) fn decoy(&self) -> Arc<SecretBytes> {
         self.decoy.clone()
     }

@@ -1,7 +1,7 @@
-//! Caches the headers of the bucket that was listed last.
+//! Caches the backup headers of the most recently listed bucket.
 //!
 //! A schedule lists its destination at every backup. Without the cache, that would take one request per retained
-//! backup. A node has a single schedule, so one cache per process is enough, and one listing bounds its size.
+//! backup. A node has a single schedule, so one cache per process is enough, and it never holds more than one listing.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,6 +1,6 @@
 //! Lists the backups in a destination by their headers.
 //!
-//! People rename and copy backups, so a file name proves nothing. A file whose header cannot be read is reported: it
+//! People rename and copy backups, so file names cannot be trusted. A file whose header cannot be read is reported: it
 //! may be the newest backup, and the only one that records a revocation.
 
 mod cache;
@@ -20,7 +20,7 @@ use crate::file_name::{BackupName, has_backup_extension};
 use crate::reader::read_header;
 use crate::s3::Bucket;
 
-/// Headers that are fetched from a bucket concurrently.
+/// Maximum number of headers fetched from a bucket concurrently.
 const CONCURRENT_HEADERS: usize = 16;
 /// Maximum number of problems named in a summary.
 const SUMMARIZED_PROBLEMS: usize = 10;
@@ -28,9 +28,9 @@ const SUMMARIZED_PROBLEMS: usize = 10;
 /// The contents of a destination. Subdirectories and files that are not backups are omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// Sorted by cluster, then from oldest to newest. Among backups of the same state, the best one is last.
+    /// Sorted by cluster, then from oldest to newest. Among backups of the same state, the preferred one is last.
     pub backups: Vec<BackupInfo>,
-    /// Files that may be backups but cannot be read or, after retention, could not be deleted.
+    /// Possible backups that cannot be read. After pruning, also the files that could not be deleted.
     pub problems: Vec<Problem>,
 }
 
@@ -90,7 +90,7 @@ impl BackupDestination {
         Ok(listing)
     }
 
-    /// Like [`Self::list`], without the backups of other clusters.
+    /// Like [`Self::list`], but omits the backups of other clusters.
     pub async fn list_of(&self, cluster: ClusterId) -> Result<Listing, DestinationError> {
         let mut listing = self.list().await?;
         listing.backups.retain(|found| found.cluster == cluster);
@@ -112,7 +112,7 @@ impl Listing {
     pub(crate) fn add(&mut self, file: PathBuf, inspected: Result<Option<BackupInfo>, DestinationError>) {
         match inspected {
             Ok(found) => self.backups.extend(found),
-            // Any other file may share the destination. An emptied or overwritten backup is still worth reporting.
+            // The destination may hold unrelated files, but an emptied or overwritten backup must still be reported.
             Err(DestinationError::Backup(BackupError::NotABackup)) if !has_backup_extension(&file) => {}
             Err(error) => self.problems.push(Problem { file, error: error.with_causes() }),
         }

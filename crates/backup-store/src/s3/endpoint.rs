@@ -13,7 +13,7 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// Maximum length of a DNS label, and therefore of a bucket name in a host name.
 const LABEL_BYTES: usize = 63;
 
-/// The position of the bucket name in a URL, as `addressing_style` in `~/.aws/config` selects it.
+/// Where the bucket name appears in a URL. Corresponds to `addressing_style` in `~/.aws/config`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AddressingStyle {
     /// Virtual-hosted for AWS, and path-style for a custom endpoint.
@@ -21,8 +21,8 @@ pub enum AddressingStyle {
     Auto,
     /// `https://endpoint/bucket/key`.
     Path,
-    /// `https://bucket.endpoint/key`. As in the AWS SDKs, an IP address or a bucket name that cannot be part of a host
-    /// name falls back to the path.
+    /// `https://bucket.endpoint/key`. As in the AWS SDKs, path-style is used instead if the endpoint is an IP address
+    /// or the bucket name is not valid in a host name.
     Virtual,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Address {
     authority: Option<String>,
     pub(super) bucket: String,
     is_virtual: bool,
-    /// A redirect changes it for all clones.
+    /// Shared by all clones, and updated by a region redirect.
     region: Arc<Mutex<String>>,
 }
 
@@ -97,8 +97,8 @@ impl Address {
 
     /// Switches to the region named by the store. Returns whether that name is valid.
     ///
-    /// This is the only part of a redirect that is followed, so the store cannot divert requests, and the session token
-    /// in them, to a host of its choice.
+    /// The rest of a redirect is ignored, so the store cannot divert requests and their session token to a host of its
+    /// choice.
     pub(super) fn redirect(&self, region: &str) -> bool {
         let is_valid = is_label(region);
         if is_valid {
@@ -132,7 +132,9 @@ fn parse_endpoint(endpoint: &str) -> Result<Uri, DestinationError> {
         return Err(invalid("has an invalid host or port"));
     }
     if !matches!(uri.path(), "" | "/") || endpoint.contains(['?', '#']) {
-        return Err(invalid("must end after the host and port: the bucket belongs in s3://BUCKET/PREFIX"));
+        return Err(invalid(
+            "must end after the host and port: specify the bucket in the destination, as s3://BUCKET/PREFIX",
+        ));
     }
     Ok(uri)
 }

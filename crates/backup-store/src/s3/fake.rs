@@ -207,7 +207,7 @@ fn entry(element: &str, Version { key, id, data }: &Version) -> String {
     format!("<{element}><Key>{key}</Key><VersionId>{id}</VersionId>{time}{size}</{element}>")
 }
 
-/// A running store with the bucket `backup`. It also acts as the HTTP proxy in front of itself.
+/// A running fake store with one bucket, named `backup`. It also acts as its own HTTP proxy.
 pub(super) struct Fake {
     pub(super) url: String,
     state: Arc<Mutex<State>>,
@@ -233,7 +233,7 @@ impl Fake {
                 let Response { status, headers, body, cut_after } = response;
                 let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
                 let head = format!("HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\n\r\n", body.len());
-                // The client may hang up once it has the head.
+                // The client may disconnect once it has received the headers.
                 let _sent = stream.write_all(&[head.as_bytes(), &body[..cut_after.min(body.len())]].concat()).await;
             }
         });

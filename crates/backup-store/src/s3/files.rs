@@ -11,7 +11,7 @@ use super::request::S3Request;
 use crate::error::DestinationError;
 
 impl Bucket {
-    /// Returns the sizes of the objects in `directory`, which ends with a slash, by their names within it.
+    /// Returns the size of each object in `directory`, keyed by its relative name. `directory` must end with a slash.
     pub(crate) async fn list_files(&self, directory: &str) -> Result<BTreeMap<String, u64>, DestinationError> {
         let prefix = format!("{}{directory}", self.prefix);
         let objects = Box::pin(self.objects(&prefix)).await?.into_iter();

@@ -57,7 +57,7 @@ impl Bucket {
             let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", prefix)];
             query.extend(next.as_deref().map(|next| ("continuation-token", next)));
             let page = self.document(S3Request::new(Method::GET, None, &query)).await?.text;
-            // A web page in place of the listing must not look like an empty bucket.
+            // An HTML page returned instead of a listing must not be mistaken for an empty bucket.
             if !matches!(root(&page), Some("ListBucketResult" | "ListBucketV2Result" | "ListObjectsV2Result")) {
                 return Err(DestinationError::InvalidResponse);
             }

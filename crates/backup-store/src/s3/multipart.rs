@@ -1,7 +1,8 @@
 //! Splits a backup into upload parts, and keeps its source alive while the store is busy.
 //!
 //! A node aborts a backup whose reader stalls for a minute, and uploading a part can take much longer on a slow link.
-//! Reading ahead at full speed would only fill the buffer and then stall too, so the source is read at a trickle.
+//! Reading ahead at full speed would only fill the buffer and then stall too, so the source is read in small periodic
+//! steps ("trickle reads").
 
 use std::pin::pin;
 use std::time::Duration;
@@ -20,7 +21,7 @@ pub(super) const PART_BYTES: usize = if cfg!(test) { 128 } else { 16 << 20 };
 const TRICKLE_PAUSE: Duration = Duration::from_secs(limits::BACKUP_READ_TIMEOUT.as_secs() / 6);
 /// Size of each trickle read.
 const TRICKLE_BYTES: usize = limits::SNAPSHOT_CHUNK_BYTES;
-/// Maximum bytes by which the upload may fall behind the trickle.
+/// Maximum number of bytes that trickle reads may buffer ahead of the upload.
 const MAX_BUFFERED_BYTES: usize = 64 << 20;
 
 pub(super) struct Parts {
@@ -44,7 +45,7 @@ impl Parts {
         Ok((part, self.buffer.is_empty()))
     }
 
-    /// Runs requests to the store, and reads the source at a trickle meanwhile.
+    /// Runs `work` against the store while continuing trickle reads from the source.
     pub(super) async fn during<T>(
         &mut self,
         work: impl Future<Output = Result<T, DestinationError>>,
@@ -94,7 +95,7 @@ mod tests {
 
     use super::*;
 
-    /// An endless backup that fails, as a node's does, when it is not read for too long.
+    /// Returns an endless backup stream. Like a real node's, it fails if it goes unread for too long.
     fn parts() -> Parts {
         let mut last_read = Instant::now();
         let pieces = stream::repeat_with(move || {

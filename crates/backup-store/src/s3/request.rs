@@ -22,7 +22,7 @@ use super::sigv4::{Signed, percent_encode};
 use crate::destination::blocking;
 use crate::error::DestinationError;
 
-/// Time without progress after which a request without a body, or a download, fails.
+/// Stall timeout for downloads and for requests without a body.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Stall timeout for a request with a body. Network buffers hide the progress of the last megabytes, and a store may
 /// take minutes to assemble a large object.
@@ -116,7 +116,7 @@ impl Bucket {
             timeout(DOCUMENT_TIMEOUT, response.read_to_end(DOCUMENT_BYTES)).await.unwrap_or(Err(FetchError::Timeout));
         let body = body.map_err(|error| self.transport_error(error))?;
         let text = String::from_utf8(body).map_err(|_| DestinationError::InvalidResponse)?;
-        // A store may send its status before it knows the outcome.
+        // A store may send a success status before it knows the outcome, and then report an error in the body.
         if root(&text) == Some("Error") {
             return blocking(move || Err(parse_error_response(status, text.as_bytes()))).await;
         }
@@ -189,7 +189,7 @@ impl Bucket {
             insert(name, value)?;
         }
         if !call.body.is_empty() {
-            // Buckets with Object Lock require it.
+            // Buckets with Object Lock require this header.
             insert("content-md5", &sums.md5)?;
         }
         if let Some(credentials) = &self.credentials {

@@ -5,7 +5,7 @@ use xmlparser::{ElementEnd, Token, Tokenizer};
 
 use crate::error::DestinationError;
 
-/// Maximum characters of a store's error message that are reported.
+/// Maximum number of characters reported from a store's error message.
 const MAX_MESSAGE_CHARS: usize = 300;
 /// Maximum nesting depth. S3's own responses have at most five levels.
 const MAX_DEPTH: usize = 32;

@@ -1,4 +1,4 @@
-//! Retries of transient failures, with the classification and the jittered backoff of the AWS SDKs.
+//! Retries transient failures, using the same error classification and jittered backoff as the AWS SDKs.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -59,11 +59,12 @@ impl Retry {
     }
 }
 
-/// Returns whether a later attempt may succeed. Such a request may also have taken effect.
+/// Returns whether a retry may succeed. A request that failed this way may still have taken effect.
 pub(super) fn is_transient(error: &DestinationError) -> bool {
     match error {
         DestinationError::Stalled(_) | DestinationError::Unreachable { source: FetchError::Http(_), .. } => true,
-        // These kinds indicate a rejected certificate, an invalid proxy setting and a denial by the proxy.
+        // These error kinds indicate a rejected certificate, an invalid proxy setting and a denial by the proxy,
+        // respectively.
         DestinationError::Unreachable { source: FetchError::Connection(error), .. } => {
             !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied)
         }

@@ -23,14 +23,14 @@ const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 
 /// The outcome of the request that creates the object.
 enum Commit {
-    /// The store confirmed it, with a version ID in a versioned bucket.
+    /// The store confirmed the write. Holds the version ID if the bucket is versioned.
     Confirmed(Option<String>),
     /// The request failed, but one of its attempts may have taken effect.
     Unknown(DestinationError),
 }
 
 impl Bucket {
-    /// Uploads a backup and reads it back. `stale_prefix` selects the abandoned uploads to abort first.
+    /// Uploads a backup and reads it back. Abandoned uploads under `stale_prefix` are aborted first.
     pub(super) async fn upload(
         &self,
         key: &str,
@@ -64,23 +64,23 @@ impl Bucket {
         })
     }
 
-    /// Aborts abandoned uploads, and returns whether `key` is known to be unused. Backups of an idle cluster have the
-    /// same name.
+    /// Aborts abandoned uploads, and returns whether `key` is known to be unused. It may be in use because successive
+    /// backups of an idle cluster have the same name.
     async fn prepare(&self, key: &str, stale_prefix: &str) -> Result<bool, DestinationError> {
         match self.abort_abandoned(stale_prefix).await {
             Ok(()) => {}
-            // The upload would fail the same way, after as many attempts.
+            // The upload would fail the same way, after the same number of retries.
             Err(error @ (DestinationError::Unreachable { .. } | DestinationError::Stalled(_))) => return Err(error),
             Err(error) if is_unsupported(&error) || error.status() == Some(StatusCode::FORBIDDEN) => {
                 tracing::debug!(error = error.with_causes(), "the store does not list multipart uploads");
             }
             Err(error) => tracing::warn!(error = error.with_causes(), "cannot list abandoned multipart uploads"),
         }
-        // An error only makes the cleanup after a failure more cautious.
+        // Ignoring an error is safe: it only makes the cleanup after a failed upload more conservative.
         Ok(self.objects(key).await.is_ok_and(|objects| objects.iter().all(|object| object.key != key)))
     }
 
-    /// Aborts the uploads of writers that were killed. Their parts are invisible, but cost money.
+    /// Aborts the uploads of writers that were killed. Their parts are not listed as objects, but are still billed.
     async fn abort_abandoned(&self, prefix: &str) -> Result<(), DestinationError> {
         let listing = self.document(S3Request::new(Method::GET, None, &[("prefix", prefix), ("uploads", "")])).await?;
         for upload in parse(listing.text).await? {
@@ -96,7 +96,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// Compares the stored object with what was sent. This also decides a commit whose outcome is unknown.
+    /// Compares the stored object with what was sent. This also resolves a commit whose outcome is unknown.
     async fn read_back(
         &self,
         key: &str,
@@ -115,8 +115,9 @@ impl Bucket {
         }
     }
 
-    /// Removes an object that could not be verified, and returns the error to report. Without a version ID it is
-    /// removed only if `is_expendable`, because it may be an earlier backup of the same name, or the only copy of one.
+    /// Removes an object that could not be verified, and returns the error to report. Without a version ID, the object
+    /// is removed only if `is_expendable` is set, because it may be an earlier backup with the same name, or the only
+    /// copy of a backup.
     async fn discard(
         &self,
         key: &str,
@@ -190,7 +191,7 @@ impl Upload<'_> {
     async fn commit(&self, method: Method, query: &[(&str, &str)], body: Bytes) -> Result<Commit, DestinationError> {
         match self.bucket.document(S3Request { method, object: Some(self.key), query, body }).await {
             Ok(response) => Ok(Commit::Confirmed(response.version)),
-            // A retry gets NoSuchUpload if the attempt whose response was lost completed the upload.
+            // A retry fails with NoSuchUpload if an earlier attempt completed the upload but its response was lost.
             Err(error) if is_transient(&error) || error.has_code("NoSuchUpload") => Ok(Commit::Unknown(error)),
             Err(error) => Err(error),
         }

@@ -22,7 +22,7 @@ pub(super) enum Versions {
     Listed(Vec<Version>),
     /// The store has no versioning.
     Unsupported,
-    /// There may be versions, but they cannot be listed for this reason.
+    /// There may be versions, but they cannot be listed. Holds the reason.
     Unknown(&'static str),
 }
 
@@ -45,7 +45,7 @@ impl Version {
 }
 
 impl Bucket {
-    /// Returns the reason why listings may miss backups that survive as old versions, if there is one.
+    /// If listings may miss backups that survive only as old object versions, returns the reason.
     pub async fn unlisted_versions(&self) -> Result<Option<&'static str>, DestinationError> {
         Ok(match self.versions(&self.prefix).await? {
             Versions::Unknown(reason) => Some(reason),
@@ -73,8 +73,8 @@ impl Bucket {
             let page = parse(page).await?;
             let mut entries = page.iter().filter(|entry| matches!(&*entry.name, "Version" | "DeleteMarker"));
             if !is_standard {
-                // A store that does not know the parameter returns an ordinary listing.
-                let foreign = Versions::Unknown("the store lists versions in a format other than S3's");
+                // A store that does not support the `versions` parameter returns an ordinary listing.
+                let foreign = Versions::Unknown("the store lists versions in a nonstandard format");
                 return Ok(if entries.next().is_some() { foreign } else { Versions::Unsupported });
             }
             for entry in entries {
@@ -116,23 +116,23 @@ impl Bucket {
 
     pub(super) async fn delete_version(&self, key: &str, id: &str) -> Result<(), DestinationError> {
         match self.request(S3Request::new(Method::DELETE, Some(key), &[("versionId", id)]), &[]).await {
-            // An attempt whose response was lost has deleted it.
+            // An earlier attempt deleted the version, but its response was lost.
             Err(error) if error.has_code("NoSuchVersion") || error.has_code("NoSuchKey") => Ok(()),
             outcome => outcome.map(drop),
         }
     }
 
-    /// Returns the versions of one object; none if the store does not list them.
+    /// Returns the versions of one object, or an empty list if the store cannot list versions.
     async fn versions_of(&self, key: &str) -> Result<Vec<Version>, DestinationError> {
         let Versions::Listed(mut versions) = self.versions(key).await? else { return Ok(Vec::new()) };
         versions.retain(|version| version.key == key);
         Ok(versions)
     }
 
-    /// Deletes an object whose version IDs no listing has revealed. Deleting the current version exposes the next.
+    /// Deletes an object without a listing of its version IDs. Deleting the current version exposes the next one.
     async fn remove_unlisted(&self, key: &str) -> Result<(), DestinationError> {
         for _ in 0..MAX_UNLISTED_VERSIONS {
-            // Unlike HEAD, GET has an error code in its response. The body is not read.
+            // Use GET because a HEAD response has no error code. The object's content is not read.
             let version = match self.request(S3Request::new(Method::GET, Some(key), &[]), &[]).await {
                 // Some stores report the null ID in unversioned buckets, where the access key may lack permission to
                 // delete versions.
@@ -162,7 +162,7 @@ impl Bucket {
     }
 }
 
-/// Returns whether the store has rejected an operation as one that it does not implement.
+/// Returns whether the store rejected an operation as unsupported.
 pub(super) fn is_unsupported(error: &DestinationError) -> bool {
     match error.status() {
         Some(StatusCode::NOT_IMPLEMENTED | StatusCode::METHOD_NOT_ALLOWED) => true,

@@ -1,7 +1,7 @@
 //! Benchmarks lookup latency and record size in a long audit trail: `cargo xtask bench audit`.
 //!
-//! The trail runs standalone, without a node. Its log has the production size, because the log is searched without an
-//! index.
+//! The trail runs standalone, without a node. Its log is the same size as in production, because the log is searched
+//! without an index.
 
 use std::io::Write;
 use std::path::Path;
@@ -62,7 +62,7 @@ async fn main() -> Result<()> {
     ensure!(archived > 0, "no records were archived");
     let each = trail.archive_bytes() as f64 / archived as f64;
     let verdict = verdict(each <= RECORD_TARGET);
-    print_line(format_args!("{archived} archived, at {each:.1} bytes each (target {RECORD_TARGET}){verdict}"))?;
+    print_line(format_args!("{archived} records archived, at {each:.1} bytes each (target {RECORD_TARGET}){verdict}"))?;
 
     let once = |lookup: u64| one_time_user(lookup * (args.records / args.lookups));
     measure(&trail, &args, "by principal", |lookup| Attribute::Username(user(lookup % USERS))).await?;
@@ -215,7 +215,8 @@ async fn measure(trail: &NodeTrail, args: &Args, what: &str, attribute: impl Fn(
     ))
 }
 
-/// Finds a page of the newest events with `attribute` and returns their number. Continues a search that stops early.
+/// Fetches one page of the newest events with `attribute` and returns the event count. If the search stops early, it is
+/// resumed.
 async fn first_page(trail: &NodeTrail, attribute: Attribute) -> Result<usize> {
     let mut search = Search {
         account: None,

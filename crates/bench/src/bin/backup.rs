@@ -1,7 +1,7 @@
 //! Benchmarks backups of many secrets: `cargo xtask bench backup`.
 //!
-//! Clients create secrets continuously, first as a baseline and then during each backup. Memory overhead is the largest
-//! growth of any node since the backup command started.
+//! Clients create secrets continuously, first to establish a baseline and then during each backup. Memory overhead is
+//! the largest increase in any node's memory use since the backup command started.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -26,7 +26,7 @@ const SECRETS_PER_REGION: u64 = 10_000_000;
 const BATCH_SIZE: usize = 10_000;
 /// Number of concurrent background writers.
 const WRITERS: usize = 8;
-/// Duration of the baseline, without a backup.
+/// Duration of the baseline measurement, which runs without a backup.
 const BASELINE_DURATION: Duration = Duration::from_secs(10);
 /// Interval between samples of the nodes' memory.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(20);
@@ -145,7 +145,7 @@ impl Writers {
         Self { written, _clients: clients }
     }
 
-    /// Awaits `done` and returns its result with the write throughput per second during that time.
+    /// Awaits `done` and returns its result, along with the writes per second during that time.
     async fn during<T>(&self, done: impl Future<Output = Result<T>>) -> Result<(T, f64)> {
         let (before, began) = (self.written.load(Ordering::Relaxed), Instant::now());
         let done = done.await?;
@@ -179,7 +179,9 @@ async fn backup(cluster: &Cluster, place: &Path) -> Result<BackupStats> {
     }
     let seconds = began.elapsed().as_secs_f64();
     let created = created.await??;
-    let number = |name: &str| created[name].as_f64().with_context(|| format!("{created} has no {name}"));
+    let number = |name: &str| {
+        created[name].as_f64().with_context(|| format!("the output {created} is missing the {name} field"))
+    };
     Ok(BackupStats { secrets: number("secrets")?, bytes: number("bytes")?, seconds, grown: grown as f64 })
 }
 

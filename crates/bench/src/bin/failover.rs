@@ -46,7 +46,8 @@ struct Failover {
     times: [Duration; METRICS.len()],
 }
 
-/// The names of the times in a [`Failover`]. The first two count from the kill, the last two from the restart.
+/// The names of the durations in a [`Failover`]. The first two are measured from the kill, the last two from the
+/// restart.
 const METRICS: [&str; 4] = ["put_ms", "get_ms", "listens_ms", "serves_ms"];
 
 #[tokio::main]
@@ -84,7 +85,10 @@ async fn run(args: &Args) -> Result<()> {
         Output::Text => {
             show(line("median", "", summary(&failovers, median)))?;
             show(line("most", "", summary(&failovers, maximum)))?;
-            show("times in ms; put and get count from killing the leader, listens and serves from restarting it")
+            show(
+                "times in ms; `put` and `get` are measured from when the leader is killed, `listens` and `serves` \
+                 from its restart",
+            )
         }
         Output::Json => show(format_args!("{:#}", report(&failovers))),
     }

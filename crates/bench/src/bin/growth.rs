@@ -1,8 +1,8 @@
 //! Benchmarks how a node's CPU time per call grows with ten times as much data: `cargo xtask bench growth`.
 //!
 //! Each operation runs alternately against two single-node clusters. The benchmark measures the CPU time of the node's
-//! threads, not wall-clock time, so other load on the machine has little effect. Each ratio is shown next to the ratio
-//! that the operation inherently requires.
+//! threads, not wall-clock time, so other load on the machine has little effect. Each measured ratio is shown next to
+//! the ratio expected from the operation's inherent complexity.
 
 use std::fs;
 use std::io::Write;
@@ -18,11 +18,11 @@ use uuid::Uuid;
 
 /// The data set sizes to compare, as multiples of `--size`.
 const SCALES: [usize; 2] = [1, 10];
-/// Secrets per user. Secret listings are longer than user listings.
+/// Number of secrets per user. Secret listings are longer than user listings.
 const SECRETS_PER_USER: usize = 10;
 /// Number of secrets with long attributes, for word searches.
 const WORDY_SECRETS: usize = 10;
-/// A ratio is flagged if it exceeds the required ratio by more than this factor.
+/// A ratio is flagged if it exceeds the expected ratio by more than this factor.
 const TOLERANCE: f64 = 1.5;
 const ALLOW_ALL: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 
@@ -72,7 +72,7 @@ fn print_line(line: std::fmt::Arguments<'_>) -> Result<()> {
 
 struct Operation {
     what: &'static str,
-    /// The growth ratio that the operation inherently requires.
+    /// The growth ratio expected from the operation's inherent complexity.
     needed: f64,
     caller: usize,
     /// Usually a single call.
@@ -90,7 +90,7 @@ struct Subject {
 
 /// Indexes into a subject's `callers`.
 const ROOT: usize = 0;
-/// A user with many grants whose policy allows everything.
+/// A user who has many grants and a policy that allows everything.
 const READER: usize = 1;
 /// A user with many grants and no policies.
 const GRANTED: usize = 2;

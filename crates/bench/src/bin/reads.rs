@@ -93,7 +93,7 @@ async fn run(args: &Args) -> Result<()> {
         Subject::Policies => policies(&cluster, args).await?,
     };
     for way in [&pair.usual, &pair.other] {
-        // Warm up, because the first read of a day writes the last-accessed date.
+        // Warm up, because the first read of each day writes the last-accessed date.
         read_throughput(way, args).await?;
     }
     let (mut usual, mut other, mut ratios) = (Vec::new(), Vec::new(), Vec::new());

@@ -1,8 +1,8 @@
 //! Benchmarks the memory and disk overhead of stored data: `cargo xtask bench stored`.
 //!
 //! `memory` stores an account's maximum number of managed policies, plus long resource policies, and compares the
-//! node's memory growth with the size of the policy text. `disk` creates and deletes secrets, waits for the state files
-//! to shrink or for a timeout, and compares their size with that of an empty cluster.
+//! node's memory growth with the size of the policy text. `disk` creates and deletes secrets, waits until the state
+//! files shrink or a timeout expires, and compares their size with the state files of an empty cluster.
 
 use std::fs;
 use std::io::{self, Write};
@@ -129,8 +129,8 @@ async fn memory(args: &Args) -> Result<()> {
     let grown = resident(pid)?.saturating_sub(before);
     let allowed = text as f64 * MAX_OVERHEAD;
     print_line(format_args!(
-        "{} managed policies with {} versions each and {} secrets with policies: {} MB of text, and the node grew \
-         by {} MB: {:.2} times the text{}",
+        "{} managed policies with {} versions each and {} secrets with policies: {} MB of policy text; node memory \
+         grew by {} MB, {:.2} times the text size{}",
         args.policies,
         limits::POLICY_VERSIONS,
         args.secrets,

@@ -1,4 +1,4 @@
-//! The arguments of `conclave dev`, which the binary implements.
+//! The arguments of `conclave dev`. The command itself is implemented in the binary crate.
 
 use std::path::PathBuf;
 
@@ -28,7 +28,7 @@ pub struct DevArgs {
     /// Region to serve (repeatable); the first is the default region [default: six AWS regions].
     #[arg(long = "region", value_name = "R")]
     pub regions: Vec<String>,
-    /// First port; each node uses two [default: any free ports].
+    /// First port to use; each node takes two ports [default: any free ports].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1..))]
     pub base_port: Option<u16>,
     #[command(subcommand)]

@@ -1,4 +1,4 @@
-//! The commands, each with its arguments and its implementation, and the client setup that they share.
+//! The CLI commands, including their arguments, implementations and shared client setup.
 
 pub(crate) mod account;
 pub(crate) mod audit;
@@ -111,8 +111,8 @@ fn warn_ignored_env(connection: &Connection) {
     }
 }
 
-/// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject it with a TLS alert,
-/// which is often lost, so the client would only see a closed connection.
+/// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject such a certificate
+/// with a TLS alert, but the alert is often lost and the client only sees a closed connection.
 fn warn_certificate_validity(connection: &Connection) {
     static WARNED: Once = Once::new();
     let Some(path) = &connection.cert else { return };
@@ -122,7 +122,8 @@ fn warn_certificate_validity(connection: &Connection) {
         // Continue anyway: validity is decided by the node's clock.
         WARNED.call_once(|| {
             warn(&format!(
-                "{reason}: issue a new one with `conclave operator issue-client`, or `issue-root` for a root user"
+                "{reason}: issue a new certificate with `conclave operator issue-client`, or `issue-root` for a \
+                 root user"
             ));
         });
     }

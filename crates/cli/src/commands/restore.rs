@@ -40,8 +40,8 @@ pub struct RestoreArgs {
     /// cluster and unusable directories are reported but do not fail the check.
     #[arg(long)]
     pub check: bool,
-    /// Continue without files that cannot be read or decrypted. If one of them is a newer backup, its changes are lost
-    /// and the credentials that it revokes work again.
+    /// Skip files that cannot be read or decrypted. If a skipped file is a newer backup, its changes are lost and the
+    /// credentials revoked in it will work again.
     #[arg(long)]
     pub skip_unreadable: bool,
     /// Host name or IP address that clients use to reach the node (repeatable); the first is advertised.
@@ -62,11 +62,11 @@ pub struct RestoreArgs {
     /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub bind: IpAddr,
-    /// Region to serve (repeatable); the first is the default region [default: the regions that have secrets, largest
-    /// first].
+    /// Region to serve (repeatable); the first is the default region [default: the regions that have secrets, in
+    /// descending order of size].
     #[arg(long = "region", value_name = "R")]
     pub regions: Vec<String>,
-    /// CA that signs client certificates [default: the CAs that the nodes trusted, or the one next to the keyfile].
+    /// CA that signs client certificates [default: the CAs that the nodes trusted, or the CA file next to the keyfile].
     #[arg(long, value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
     /// Revoke all credentials, because some may have been revoked after the last backup. Deactivates access keys and
@@ -74,7 +74,7 @@ pub struct RestoreArgs {
     /// keeps one root certificate.
     #[arg(long, visible_alias = "deactivate-access-keys")]
     pub revoke_credentials: bool,
-    /// Root certificate that its account keeps; repeat for other accounts [default: the oldest binding].
+    /// Root certificate to keep for an account; repeat for other accounts [default: the oldest binding].
     #[arg(long = "keep-root-certificate", value_name = "URI", requires = "revoke_credentials")]
     pub kept_root_certificates: Vec<String>,
     /// Restore the backup exactly, including credentials, policies and keys that were revoked or deleted since.
@@ -105,7 +105,8 @@ impl std::fmt::Debug for EnteredCredential {
 }
 
 impl RestoreArgs {
-    /// Returns whether the options describe the node to create. Only `--check` and `--rehearse` may omit that.
+    /// Returns whether the options describe the node to create. This is required except with `--check` and
+    /// `--rehearse`.
     pub fn specifies_node(&self) -> bool {
         !self.hosts.is_empty() || self.dir.as_os_str() != SYSTEM_DIR || self.data_dir.as_os_str() != SYSTEM_DATA_DIR
     }

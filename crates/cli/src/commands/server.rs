@@ -14,7 +14,7 @@ pub struct ServerArgs {
     #[arg(long)]
     pub check: bool,
     /// Start as an empty node with a new ID, moving the previous node's log and state aside within the data directory.
-    /// Use for one start only.
+    /// Pass this flag only once.
     #[arg(long, conflicts_with = "check")]
     pub rejoin: bool,
     /// Emulate an older release that supports cluster versions up to this level (for tests).

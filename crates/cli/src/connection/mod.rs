@@ -120,7 +120,7 @@ pub(crate) struct Details {
     pub(crate) access_key: Option<AccessKey>,
     /// Warning about an ignored setting that may point to a different cluster.
     pub(crate) ignored_setting: Option<String>,
-    /// Why settings are missing, if there is a more specific reason than that they were not provided.
+    /// Why settings are missing, if the reason is more specific than "not provided".
     pub(crate) problem: Option<String>,
 }
 
@@ -152,7 +152,8 @@ impl Connection {
         match (&given.endpoints, named) {
             (Some(_), Some(name)) if !is_by_option && environment.text(ENDPOINTS).is_some() => {
                 let ignored_setting = format!(
-                    "{CLUSTER}={name} is ignored because {ENDPOINTS} is set: unset it, or pass --cluster {name}"
+                    "{CLUSTER}={name} is ignored because {ENDPOINTS} is set: unset the latter, or pass --cluster \
+                     {name}"
                 );
                 given.with(|details| details.ignored_setting = Some(ignored_setting))
             }
@@ -204,7 +205,8 @@ impl Connection {
         given.with_aws_settings(environment)
     }
 
-    /// Fills in missing settings from the AWS configuration, which is not read at all if the caller has a certificate.
+    /// Fills in missing settings from the AWS configuration. The configuration is not read if the caller has a
+    /// certificate.
     fn with_aws_settings(self, environment: Environment<'_>) -> Self {
         if self.cert.is_some() || self.key.is_some() {
             return self;
@@ -220,7 +222,8 @@ impl Connection {
             }
         };
         let endpoints = self.endpoints.or(settings.endpoint);
-        // A profile without an endpoint is meant for AWS itself, so its problems do not explain the missing cluster.
+        // A profile without an endpoint is intended for AWS itself, so its errors are not the reason that no cluster
+        // was found.
         let (access_key, problem) = (settings.access_key, settings.problem.filter(|_| endpoints.is_some()));
         Self {
             endpoints,

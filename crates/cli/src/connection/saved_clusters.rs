@@ -1,6 +1,6 @@
-//! Clusters saved by `conclave login`, one file each, in the configuration directory.
+//! Clusters saved by `conclave login`, stored as one file per cluster in the configuration directory.
 //!
-//! A file refers to a certificate and key, or to an AWS profile, and contains no secrets. A renewed certificate
+//! Each file refers to a certificate and key, or to an AWS profile, and contains no secrets. A renewed certificate
 //! therefore takes effect immediately.
 
 use std::fmt;
@@ -101,7 +101,7 @@ pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
 /// Loads a saved cluster.
 ///
 /// # Errors
-/// Fails on an unknown name, and suggests the known ones.
+/// Fails if the name is unknown. The error suggests the names of the saved clusters.
 pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<SavedCluster, String> {
     look_up(name, environment)?.ok_or_else(|| {
         let names = names(environment);

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::json::diagnose_json;
 use crate::output::warn;
 
-/// Reads a JWKS. A bare array of keys, or a single key, is wrapped into one.
+/// Reads a JWKS. A bare array of keys or a single key is wrapped in a JWKS.
 ///
 /// # Errors
 /// Fails if the file contains no usable key.
@@ -44,11 +44,14 @@ fn parse_jwks(text: String) -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// Checks a key for mistakes that are easiest to explain with the file in view. The server validates the rest.
+/// Checks a key for mistakes that are easier to explain on the client, where the file is available. The server performs
+/// the remaining validation.
 fn diagnose_key(number: usize, key: &Value) -> Option<String> {
-    let Some(kind) = key.get("kty").and_then(Value::as_str) else { return Some(format!("key {number} has no kty")) };
+    let Some(kind) = key.get("kty").and_then(Value::as_str) else {
+        return Some(format!("key {number} is missing the \"kty\" field"));
+    };
     if !["RSA", "EC", "OKP"].contains(&kind) {
-        return Some(format!("key {number} has the kty {kind:?}; expected RSA, EC or OKP"));
+        return Some(format!("key {number} has unsupported key type {kind:?}; expected RSA, EC or OKP"));
     }
     let is_base64url = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     let broken = ["n", "e", "x", "y"].into_iter().find(|name| {
@@ -56,7 +59,7 @@ fn diagnose_key(number: usize, key: &Value) -> Option<String> {
         member.is_some_and(|text| !is_base64url(text))
     });
     broken
-        .map(|name| format!("key {number} has an {name:?} that is not base64url; line breaks and `=` are not allowed"))
+        .map(|name| format!("the {name:?} field of key {number} is not base64url; line breaks and `=` are not allowed"))
 }
 
 #[cfg(test)]

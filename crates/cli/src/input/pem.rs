@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::output::warn;
 
-/// Reads certificates with [`files::read_certificates`], and prints its warning.
+/// Reads certificates with [`files::read_certificates`], and prints any warning.
 pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
     files::read_certificates(path, warn)
 }

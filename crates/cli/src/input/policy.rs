@@ -18,7 +18,7 @@ use crate::prompt;
 
 /// Path that means stdin.
 const STDIN: &str = "-";
-/// Prefix that the AWS CLI uses to pass a file instead of a literal value.
+/// Prefix that the AWS CLI uses to read a value from a file.
 const FILE: &str = "file://";
 /// Maximum number of characters of an argument to quote in an error.
 const ECHOED_CHARS: usize = 64;
@@ -63,7 +63,8 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     text.with_context(|| format!("cannot read the policy from {}", path.display()))
 }
 
-/// Extracts the policy, and checks its characters here because server errors have no line numbers.
+/// Extracts the policy and validates its characters. This is done on the client because server errors have no line
+/// numbers.
 fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
     let policy = extract_policy(text)?;
     let locate = |c: char| {
@@ -76,7 +77,7 @@ fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
     if let Some(c) = policy.chars().find(|c| charset == Charset::Latin1 && *c > '\u{ff}') {
         anyhow::bail!("{}. An IAM policy allows only characters up to U+00FF", locate(c));
     }
-    // Inside a string, such a character is valid JSON but silently prevents a statement from matching.
+    // Inside a string, a lookalike character is valid JSON but silently prevents a statement from matching.
     if let Some(c) = policy.chars().find(|c| !c.is_ascii() && lookalike(*c).is_some()) {
         warn(&format!("check the policy: {}", locate(c)));
     }

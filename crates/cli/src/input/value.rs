@@ -1,7 +1,7 @@
 //! Reads a secret value from stdin, a file or a prompt.
 //!
-//! Values are stored byte for byte. Anything that an editor or shell may have added causes a warning, and the user
-//! decides what to do about it.
+//! Values are stored byte for byte. Bytes that an editor or shell may have added trigger a warning but are not removed
+//! automatically.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -19,8 +19,8 @@ const VALUE_IN_ARGUMENTS_MESSAGE: &str = "a value on the command line is refused
      history: pass it on stdin, with --from-file FILE, or at the prompt";
 const UTF16: &str = "the value is UTF-16 text, which few programs expect in a password: save it as UTF-8, or pass --binary to store \
      the bytes as they are";
-/// The read limit. It exceeds the maximum value size plus trailing line breaks, so that the server rejects oversized
-/// input.
+/// Maximum number of bytes to read. This is more than the maximum value size plus trailing line breaks, so that
+/// oversized input is still rejected by the server.
 const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 
 /// Reads the value from the source that `args` selects.
@@ -70,7 +70,7 @@ fn read_bounded(source: impl Read) -> io::Result<Plaintext> {
 
 /// Removes the final line break and any blank lines after it. Keeps trailing spaces on the last line.
 fn without_line_end(value: &[u8]) -> &[u8] {
-    // The input was truncated, so it must remain too long to be stored.
+    // The input was truncated. Leave it untrimmed so that it stays too long to be stored.
     if value.len() >= READ_BYTES {
         return value;
     }

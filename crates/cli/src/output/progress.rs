@@ -39,7 +39,7 @@ impl Progress {
         Self { meter, display }
     }
 
-    /// Returns the counter that the line shows.
+    /// Returns the byte counter shown in the progress line.
     pub const fn meter(&self) -> &Meter {
         &self.meter
     }

@@ -1,8 +1,8 @@
-//! Standard output and standard error. Clippy rejects every other way to reach them (`clippy.toml`).
+//! Access to stdout and stderr. Clippy rejects any other access to them (see `clippy.toml`).
 //!
-//! Descriptions, tags, labels and error messages are written by other users, and a terminal executes the control
-//! sequences in them. So all text passes through [`Escaped`], which writes such characters as JSON escapes (`\n`,
-//! `\u001b`). JSON documents therefore keep their meaning. Only [`raw_stdout`] is exempt.
+//! Descriptions, tags, labels and error messages are written by other users, and a terminal would execute any control
+//! sequences in them. All text therefore passes through [`Escaped`], which writes control characters as JSON escapes
+//! (`\n`, `\u001b`), so JSON documents keep their meaning. Only [`raw_stdout`] is exempt.
 #![expect(clippy::disallowed_methods, reason = "this module is the only access point for the standard streams")]
 
 use std::fmt::{self, Write as _};
@@ -12,9 +12,9 @@ use zeroize::Zeroizing;
 
 /// A writer that escapes control characters.
 ///
-/// * Each `write!` or `writeln!` produces at most one line. Line feeds and tabs inside it are escaped, so interpolated
+/// * Each `write!` or `writeln!` produces at most one line. Embedded line feeds and tabs are escaped, so interpolated
 ///   text cannot forge a line or a column.
-/// * [`Write::write_all`] takes a document, whose line breaks and tabs are kept. See [`write_document`].
+/// * [`Write::write_all`] treats its input as a document and preserves line breaks and tabs. See [`write_document`].
 #[derive(Debug)]
 pub(crate) struct Escaped<W>(pub(crate) W);
 

@@ -1,4 +1,4 @@
-//! Parses the command line, allowing for the conventions of other tools.
+//! Parses the command line, accepting some conventions of other tools.
 //!
 //! AWS-style options such as `--secret-id prod/db` are accepted in place of positional arguments. `conclave get` fails
 //! with a suggestion for the full command.

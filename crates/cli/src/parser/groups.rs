@@ -38,7 +38,8 @@ pub(super) fn template(root: &Command, examples: &str) -> String {
     )
 }
 
-/// clap has no headings for subcommands, so this renders one list, which clap aligns and wraps, and inserts them.
+/// Renders the grouped command list. clap does not support subcommand headings, so this lets clap align and wrap a
+/// single list, then inserts the headings.
 fn command_list(root: &Command) -> String {
     let groups = grouped(root);
     let commands = groups.iter().flat_map(|(_, commands)| commands).enumerate();

@@ -8,7 +8,7 @@ use super::{Cli, groups};
 use crate::commands::completions::names;
 use crate::connection::HEADING;
 
-/// Colours of help and usage errors. clap drops them if the output is not a terminal or if `NO_COLOR` is set.
+/// Colors for help and usage errors. clap omits them if the output is not a terminal or if `NO_COLOR` is set.
 pub(super) const STYLES: Styles = Styles::styled()
     .header(AnsiColor::Green.on_default().bold())
     .usage(AnsiColor::Green.on_default().bold())
@@ -260,7 +260,7 @@ pub(super) fn examples(words: &str) -> &'static [&'static str] {
 
 fn decorate(command: Command, words: &str) -> Command {
     let template = TEMPLATE.replace("{examples}", &examples_section(words));
-    // The connection options are the main subject of `login`.
+    // `login` is mainly about the connection options, so its short help keeps them.
     let command = command.help_template(template).mut_args(|argument| {
         let argument = with_completer(argument);
         if words != "login" && is_connection_detail(&argument) { argument.hide_short_help(true) } else { argument }
@@ -271,7 +271,8 @@ fn decorate(command: Command, words: &str) -> Command {
     })
 }
 
-/// Formats examples for a help template. clap would wrap them as `after_help`, and they could no longer be pasted.
+/// Formats examples for a help template. `after_help` is not used because clap would wrap the lines, which breaks copy
+/// and paste.
 fn examples_section(words: &str) -> String {
     let header = *STYLES.get_header();
     match examples(words) {

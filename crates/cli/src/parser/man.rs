@@ -13,7 +13,7 @@ use super::{Cli, help};
 /// Writes one page per visible command, such as `conclave-secret-get.1`, into `dir`.
 pub(crate) fn write(dir: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    // Not `help::command()`: clap_mangen omits the descriptions of options that `-h` hides.
+    // Avoid `help::command()`, because clap_mangen omits the descriptions of options that `-h` hides.
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();
     write_tree(&root, "", dir)

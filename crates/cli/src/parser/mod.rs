@@ -80,7 +80,7 @@ pub(crate) enum Command {
     /// Report usage and cost.
     #[command(subcommand)]
     Usage(UsageCommand),
-    /// Manage rotators and the hosts and users they may access.
+    /// Manage rotators and their allowed hosts and users.
     #[command(subcommand)]
     Rotator(RotatorCommand),
     /// Manage users, groups, roles and policies.
@@ -94,9 +94,9 @@ pub(crate) enum Command {
     Sts(Box<StsCommand>),
     /// Save a cluster's connection settings or start a session.
     ///
-    /// Subsequent commands use the session, which can be authenticated with an MFA code, assume a role, or both.
+    /// Subsequent commands use the session. A session can be authenticated with an MFA code, assume a role, or both.
     Login(Box<LoginArgs>),
-    /// Discard the session and the saved cluster named by `--cluster`.
+    /// End the local session and remove the saved cluster given by `--cluster`.
     Logout {
         #[command(flatten)]
         connection: ConnectionOptions,
@@ -108,7 +108,7 @@ pub(crate) enum Command {
         /// Print the link instead of opening a browser.
         #[arg(long)]
         print: bool,
-        /// Print the SHA-256 fingerprint of the console's certificate, to compare with the browser's.
+        /// Print the SHA-256 fingerprint of the console's certificate, to compare with the one shown by the browser.
         #[arg(long, conflicts_with = "print")]
         fingerprint: bool,
         #[command(flatten)]

@@ -77,7 +77,7 @@ fn describe(command: &Command, heading_level: &str, blocks: &mut Vec<String>) {
     }
 }
 
-/// Returns whether the page describes an argument once, at its top.
+/// Returns whether an argument is shared between commands, and therefore described only once at the top of the page.
 fn is_shared(argument: &Arg) -> bool {
     argument.get_help_heading() == Some(HEADING)
 }

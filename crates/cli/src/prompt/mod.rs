@@ -64,8 +64,8 @@ fn read_utf8_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Strin
     Ok(Some(line))
 }
 
-/// Returns whether stdin, stdout and stderr are all terminals. Scripts are never prompted, including those that run
-/// from a terminal and capture the output.
+/// Returns whether stdin, stdout and stderr are all terminals. Checking all three ensures that scripts are never
+/// prompted, even if they run from a terminal and capture the output.
 pub(crate) fn is_interactive() -> bool {
     io::stdin().is_terminal() && stdio::stdout_is_terminal() && stdio::stderr_is_terminal()
 }
@@ -101,17 +101,17 @@ pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
 }
 
 /// Returns a warning about invisible characters that an editor may have added. They are never stripped, because that
-/// would change the key.
+/// would change the derived key.
 fn invisible_character_warning(passphrase: &str) -> Option<&'static str> {
     if passphrase.starts_with(BYTE_ORDER_MARK) {
         Some(
-            "the passphrase on stdin begins with a byte-order mark, which is treated as part of it: save the file \
-             without one",
+            "the passphrase on stdin begins with a byte-order mark, which is treated as part of the passphrase: \
+             save the file without one",
         )
     } else if passphrase.contains('\0') {
         Some("the passphrase on stdin contains NUL characters and may be UTF-16: save the file as UTF-8")
     } else if passphrase.trim().len() < passphrase.len() {
-        Some("the passphrase begins or ends with a space, which is treated as part of it")
+        Some("the passphrase begins or ends with a space, which is treated as part of the passphrase")
     } else {
         None
     }
@@ -124,7 +124,7 @@ pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     // Such a passphrase could never be typed in later. NUL bytes indicate UTF-16.
     anyhow::ensure!(
         !typed.starts_with(BYTE_ORDER_MARK) && !typed.contains('\0'),
-        "stdin is UTF-16 or has a byte-order mark: save the file as UTF-8 without one"
+        "stdin is UTF-16 or has a byte-order mark: save the file as UTF-8 without a byte-order mark"
     );
     anyhow::ensure!(
         typed.len() >= MIN_PASSPHRASE_BYTES,

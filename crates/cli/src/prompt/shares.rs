@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use super::{BYTE_ORDER_MARK, line, raw_line, terminal};
 
-/// Consecutive empty lines after which piped input is rejected.
+/// Number of consecutive empty lines after which piped input is rejected.
 const MAX_EMPTY_LINES: usize = 100;
 
 /// Tracks the shares entered so far.
@@ -20,7 +20,8 @@ pub(crate) struct ShareReader {
     typed: Vec<EnteredShare>,
     /// The set that each piped share belongs to.
     piped: Vec<ShareSet>,
-    /// Whether the piped input has included a complete set or a malformed share. An empty line then ends the input.
+    /// Whether an empty line now ends the piped input. Set once the input has included a complete set or a malformed
+    /// share.
     may_end: bool,
 }
 
@@ -58,7 +59,8 @@ impl ShareReader {
     fn next_piped(&mut self, mut source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
         for _ in 0..MAX_EMPTY_LINES {
             let Some(bytes) = raw_line(&mut source)? else { return Ok(None) };
-            // A share is ASCII and has a checksum, so it is safe to drop the bytes of byte-order marks and UTF-16.
+            // A share is ASCII and has a checksum, so it is safe to drop the extra bytes added by byte-order marks and
+            // UTF-16.
             let mut text = Zeroizing::new(String::with_capacity(bytes.len()));
             text.extend(bytes.iter().filter(|byte| byte.is_ascii() && **byte != 0).map(|byte| char::from(*byte)));
             let share = Zeroizing::new(text.trim().to_owned());
@@ -81,8 +83,8 @@ impl ShareReader {
         anyhow::bail!("stdin has {MAX_EMPTY_LINES} empty lines where a share is expected")
     }
 
-    /// Returns whether at least `sets` sets are complete. Piped shares are not counted, because piped input ends on its
-    /// own.
+    /// Returns whether at least `sets` share sets are complete. Piped shares are not counted, because piped input marks
+    /// its own end.
     pub(crate) fn has_complete_sets(&self, sets: usize) -> bool {
         let first_of =
             |(place, typed): &(usize, &EnteredShare)| !self.typed[..*place].iter().any(|one| one.set == typed.set);
@@ -90,7 +92,7 @@ impl ShareReader {
         firsts.filter(|(_, typed)| self.count(typed.set) >= usize::from(typed.threshold)).count() >= sets
     }
 
-    /// Discards the last share after no node accepted it.
+    /// Discards the last share. Called when no node accepted it.
     pub(crate) fn discard_last(&mut self) {
         self.typed.pop();
     }

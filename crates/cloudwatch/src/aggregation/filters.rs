@@ -39,8 +39,8 @@ const DIMENSION_BYTES: usize = 255;
 /// values, so a filter with dimensions could otherwise exhaust the quota for all other filters.
 const SERIES_WITHOUT_DIMENSIONS: usize = 100;
 
-/// The remaining step budget of each account's filters. Reuse it across consecutive reports. Otherwise a filter that
-/// fills reports gets a fresh reserve with each one.
+/// The remaining step budget of each account's filters. Reuse this across consecutive reports; otherwise a filter that
+/// fills up reports would get a fresh reserve with each one.
 #[derive(Debug, Default)]
 pub struct FilterBudgets(HashMap<AccountId, Reserve>);
 
@@ -65,7 +65,7 @@ pub(super) struct Filters<'a> {
     state: &'a State,
     budgets: &'a mut FilterBudgets,
     parsed: BTreeMap<Namespace, Arc<[Filter]>>,
-    /// Series that each account may still create; `None` if it has no capacity for points at all.
+    /// The number of series that each account may still create, or `None` if it cannot store any more points.
     spare_series: HashMap<AccountId, Option<usize>>,
     new_series: BTreeSet<(Namespace, Metric, Arc<str>)>,
 }
@@ -214,7 +214,7 @@ impl Filter {
         })
     }
 
-    /// Returns the metric and the value that a record adds, if any.
+    /// Returns the metric and value that a record contributes, if any.
     fn point_of(&self, text: &Text<'_>, steps: &Steps) -> Result<Option<(Metric, Decimal)>, OverBudget> {
         let value = match (self.pattern.matches(text, steps)?, &self.value) {
             (false, _) => self.default_value,

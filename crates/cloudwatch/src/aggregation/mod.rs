@@ -98,8 +98,8 @@ impl<'a> Tally<'a> {
 
     /// Adds an audit record.
     ///
-    /// A rejected request can name any region, so only served regions become keys. A request for any other region
-    /// counts only towards the default region's security events.
+    /// A rejected request can specify any region, so only regions that the cluster serves are used as keys. A request
+    /// for any other region counts only towards the default region's security events.
     pub fn add(&mut self, located: &LocatedRecord) {
         let (record, state) = (&located.record, self.state);
         let served = self.regions.iter().find(|region| region.as_str() == record.region);
@@ -184,7 +184,7 @@ impl Minute {
         let role = record.actor.session.as_ref().and_then(|session| session.issuer.as_ref()).map(|role| &role.arn);
         let principal = role.or(record.actor.arn.as_ref());
         let mut bytes = principal.map_or(0, |arn| count(&mut self.by_principal, arn, record.count));
-        // The caller is billed, and must not learn another account's tags.
+        // The usage is billed to the caller, who must not learn another account's tags.
         let own = record.resources.first().filter(|object| object.account == record.account);
         let secret = own.and_then(|object| state.secret_by_arn(&SecretArn::from_stored(&object.arn)));
         for tag in secret.into_iter().flat_map(|secret| secret.tags.iter().flatten()) {

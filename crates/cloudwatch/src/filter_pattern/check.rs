@@ -1,6 +1,7 @@
 //! Detects patterns that are well-formed but cannot match.
 //!
-//! The checks are conservative: they compare conditions in pairs, and accept whatever they cannot refute.
+//! The checks are conservative: they compare conditions in pairs, and accept any pattern that they cannot prove
+//! unsatisfiable.
 
 use std::cmp::Ordering;
 
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 use super::{Condition, Form, Pattern, Selector, Test};
 
-/// Audit record fields, with the possible values of those that have a fixed set.
+/// Audit record fields, each with its possible values if they form a fixed set.
 const RECORD_FIELDS: [(&str, &[&str]); 33] = [
     ("additionalEventData", &[]),
     ("additionalEventData.MFAUsed", &["Yes", "No"]),

@@ -27,7 +27,8 @@ const UNESCAPE: &str = "Remove the backslashes before the quotes.";
 const REMOVE_INVISIBLE: &str = "Remove the invisible character.";
 
 impl Pattern {
-    /// Parses a new pattern, rejecting one that cannot match what it appears to. The empty pattern matches everything.
+    /// Parses a new pattern, rejecting it if it cannot match what it appears to be intended for. The empty pattern
+    /// matches everything.
     ///
     /// # Errors
     /// Returns a user-facing message with the cause.
@@ -43,7 +44,7 @@ impl Pattern {
         }
     }
 
-    /// Parses a stored pattern, which an earlier release may have accepted despite a mistake.
+    /// Parses a stored pattern. It may contain a mistake that an earlier release accepted.
     pub fn parse_stored(text: &str) -> Option<Self> {
         Parser::new(text).pattern()
     }
@@ -152,7 +153,7 @@ impl<'a> Parser<'a> {
             self.note(at, mistake_in_term(&term, is_quoted));
             words.push(term);
         }
-        // As on AWS, optional terms are ignored next to other terms, and `" "` matches everything.
+        // As on AWS, optional terms are ignored when combined with other terms, and `" "` matches everything.
         if !all.is_empty() || !none.is_empty() {
             any.clear();
         }
@@ -197,7 +198,7 @@ impl<'a> Parser<'a> {
                 let is_name = inside.starts_with(|letter: char| letter == '\'' || letter.is_alphabetic());
                 self.note(
                     at,
-                    (!is_index && !is_name).then_some("Brackets hold an index, * or a name in single quotes."),
+                    (!is_index && !is_name).then_some("Brackets must contain an index, * or a name in single quotes."),
                 );
                 inside.trim_matches('\'')
             } else if let Some(rest) = self.rest.strip_prefix('.') {
@@ -207,7 +208,7 @@ impl<'a> Parser<'a> {
                 return (!steps.is_empty()).then_some(Selector(steps));
             };
             let is_partial = step != "*" && step.contains('*');
-            self.note(at, is_partial.then_some("In a selector, * stands for a whole field name."));
+            self.note(at, is_partial.then_some("In a selector, * can only replace a whole field name."));
             steps.push(Some(step).filter(|step| !step.is_empty())?.to_owned());
         }
     }

@@ -44,8 +44,8 @@ fn expires_soon(certificate: &Path, now: SystemTime) -> anyhow::Result<bool> {
     Ok(validities.first().is_none_or(|valid| *valid.end() < now + RENEWAL_WINDOW))
 }
 
-/// Issues certificates in the directory `created` and moves them from `from` to `to`. Keys move first, so that after a
-/// crash the old certificate is still in place and triggers renewal on the next start.
+/// Issues certificates in the directory `created` and moves them from `from` to `to`. Keys are moved first, so that
+/// after a crash the old certificate is still in place and triggers renewal on the next start.
 fn replace(
     issue: impl FnOnce() -> anyhow::Result<()>,
     created: &PathBuf,

@@ -19,7 +19,7 @@ use super::{certificates, env, node};
 
 /// The node that bootstraps the cluster.
 const FIRST_NODE: NodeId = NodeId(1);
-/// The timeout for each startup phase, the last of which ends when every node serves a linearizable request.
+/// The timeout for each startup phase. The last phase ends when every node has served a linearizable request.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The retry interval while waiting for the cluster to become ready.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -38,7 +38,7 @@ pub(crate) struct DevCluster {
 }
 
 impl DevCluster {
-    /// Creates the cluster's files, or loads those of an earlier run.
+    /// Creates the cluster's files, or loads them from an earlier run.
     pub(crate) async fn open(layout: Layout, options: DevOptions) -> anyhow::Result<Self> {
         let mut remembered = SavedOptions::read(&layout)?;
         if remembered.as_ref().is_some_and(|remembered| remembered.unfinished) {
@@ -239,7 +239,7 @@ fn report_exit(layout: &Layout, id: u64, how: &str) {
 }
 
 /// Removes a cluster that never became ready, so that the next attempt can choose new ports. Also kills its processes,
-/// which may have outlived the `dev` that started them.
+/// which may have outlived the `dev` process that started them.
 async fn discard(layout: &Layout) -> anyhow::Result<()> {
     let _lock = layout.lock_nodes()?;
     for entry in layout.read_nodes()? {

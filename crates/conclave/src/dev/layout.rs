@@ -44,8 +44,7 @@ impl Layout {
         Ok(Self { dir })
     }
 
-    /// Rejects a directory in which an unrelated file has one of the dev cluster's names, such as `env` in a Python
-    /// project.
+    /// Fails if an unrelated file has a name that the dev cluster uses, such as `env` in a Python project.
     pub(crate) fn ensure_no_conflicts(&self) -> anyhow::Result<()> {
         if self.options_file().exists() {
             return Ok(());
@@ -116,8 +115,8 @@ impl Layout {
         self.dir.join("env")
     }
 
-    /// Returns the path of a bundle of the system roots and the cluster's CA, for programs in which a custom CA file
-    /// replaces the system roots.
+    /// Returns the path of a bundle containing the system roots and the cluster's CA. It is for programs that ignore
+    /// the system roots when given a custom CA file.
     pub(crate) fn roots_file(&self) -> PathBuf {
         self.dir.join("roots.pem")
     }

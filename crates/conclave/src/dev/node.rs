@@ -30,7 +30,8 @@ const LOG_TAIL_LINES: usize = 5;
 pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child> {
     let log = OpenOptions::new().create(true).append(true).open(&entry.log);
     let log = log.with_context(|| format!("cannot open {}", entry.log.display()))?;
-    // The console is configured through the environment, so that an earlier release can still read the file.
+    // The console is configured through the environment, so that an earlier release can still read the configuration
+    // file.
     let console = entry.console_addr.into_iter().flat_map(|address| {
         [("CONCLAVE_CONSOLE_LISTEN", address.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())]
     });
@@ -50,8 +51,8 @@ pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child>
         .with_context(|| format!("cannot start node {}", entry.id))
 }
 
-/// Returns whether the PID in `nodes.json` is this node's running server. Checking the command line rules out both
-/// zombies, which have none, and reused PIDs.
+/// Returns whether the PID in `nodes.json` is this node's running server. Checking the command line rules out reused
+/// PIDs as well as zombies, whose command line is empty.
 pub(crate) fn is_alive(layout: &Layout, entry: &NodeEntry) -> bool {
     let Ok(command_line) = fs::read(format!("/proc/{}/cmdline", entry.pid)) else { return false };
     let config = layout.node_config(NodeId(entry.id));
@@ -74,7 +75,7 @@ pub(crate) fn signal(layout: &Layout, entry: &NodeEntry, signal: Signal) {
 pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result<(NodeEntry, bool)> {
     let lock = layout.lock_nodes()?;
     let mut nodes = layout.read_nodes()?;
-    // The new process inherits the reservations, in case it outlives `dev`.
+    // The new process inherits the port reservations, in case it outlives `dev`.
     let mut reserved = PortReservations::default();
     reserved.hold_nodes(&nodes);
     let Some(entry) = nodes.iter_mut().find(|entry| entry.id == id.0) else {

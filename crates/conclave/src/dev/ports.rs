@@ -1,12 +1,12 @@
 //! Allocation and reservation of a dev cluster's ports.
 //!
-//! The TCP ports of a node are free while the node is down, so another dev cluster could pick them and prevent the
-//! restart. A cluster therefore binds a UDP socket to each of its port numbers, and allocation skips the numbers that
-//! are bound in this way. The sockets are never read.
+//! A node's TCP ports are free while the node is down, so another dev cluster could take them and prevent the restart.
+//! Each cluster therefore binds a UDP socket to each of its port numbers, and allocation skips ports that are reserved
+//! in this way. The sockets are never read.
 //!
 //! Nodes inherit the sockets, so a reservation lasts until `dev` and all of its nodes have exited. With `SO_REUSEADDR`,
-//! `restart-node` or a later `dev` can share a reservation that surviving nodes hold. Allocation binds without that
-//! option, so it fails while any holder exists.
+//! `restart-node` or a later `dev` can share a reservation held by surviving nodes. Allocation binds without that
+//! option, so it fails as long as any process holds the reservation.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,7 +29,8 @@ pub(crate) struct PortReservations(BTreeMap<u16, Socket>);
 impl PortReservations {
     /// Reserves a random port that is free and that no dev cluster has reserved.
     ///
-    /// The port is outside the ephemeral range, because an outgoing connection could take it while its node is down.
+    /// The port is chosen outside the ephemeral range. Otherwise, an outgoing connection could take it while its node
+    /// is down.
     pub(crate) fn allocate(&mut self) -> anyhow::Result<u16> {
         let port = random_ports().find(|port| self.try_allocate(*port));
         port.ok_or_else(|| {
@@ -47,9 +48,10 @@ impl PortReservations {
         Ok((Ipv4Addr::LOCALHOST, port).into())
     }
 
-    /// Reserves a port that already belongs to the cluster, whether or not another of its processes holds it.
+    /// Reserves a port that already belongs to the cluster, even if another process of the cluster already holds it.
     pub(crate) fn hold(&mut self, port: u16) {
-        // If an unrelated program has the UDP port, its socket keeps other clusters away just as well.
+        // If an unrelated program has bound the UDP port, its socket also prevents other clusters from allocating the
+        // port.
         if !self.0.contains_key(&port)
             && let Ok(socket) = bind(port, Sharing::Shared)
         {
@@ -84,7 +86,7 @@ fn bind(port: u16, sharing: Sharing) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
     socket.set_reuse_address(sharing == Sharing::Shared)?;
     socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into())?;
-    // A later bind succeeds only if both sockets have the option.
+    // A later bind succeeds only if both sockets have `SO_REUSEADDR` set.
     socket.set_reuse_address(true)?;
     socket.set_cloexec(false)?;
     Ok(socket)

@@ -1,8 +1,8 @@
 //! Restores the audit trail from the `audit/` files next to the backups, and records what is missing.
 //!
-//! The newest manifest is used even with `--at`, because restoring older secrets must not erase who has read them
-//! since. Every restore, including `--check`, first reads all files. A real restore then reads them again to write the
-//! trail.
+//! The newest manifest is used even with `--at`, because restoring older secrets must not erase the record of who has
+//! read them since. Every restore, including `--check`, first reads all files. A real restore then reads them again to
+//! write the trail.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -49,7 +49,7 @@ struct Source {
 }
 
 impl AuditRestore {
-    /// Describes a copy under a new cluster ID, whose trail starts empty.
+    /// Returns the audit state for a copy with a new cluster ID. The copy's trail starts empty.
     pub(super) fn for_new_cluster(states: &RestoreInputs, now: Timestamp) -> Self {
         Self { details: details(states), is_new_cluster: true, now, ..Self::default() }
     }
@@ -96,7 +96,7 @@ impl AuditRestore {
             Some(until) => writeln!(out, "audit trail   {} records up to {until}; later ones are lost", self.records)?,
             None => {
                 writeln!(out, "audit trail   not restored: no usable audit data found next to this backup")?;
-                writeln!(out, "              only scheduled backups copy it, to audit/ in their destination")?;
+                writeln!(out, "              only scheduled backups copy the trail, to audit/ in their destination")?;
             }
         }
         let holes = self.missing.iter().filter(|range| range.last.is_some()).count();
@@ -109,7 +109,10 @@ impl AuditRestore {
         if self.skipped.len() > MAX_SHOWN_FILES {
             writeln!(out, "              and {} more files", self.skipped.len() - MAX_SHOWN_FILES)?;
         }
-        writeln!(out, "              the loss is recorded as an AuditGap. Keep old data directories: they may fill it")
+        writeln!(
+            out,
+            "              recorded as an AuditGap. Keep old data directories: they may hold the lost records"
+        )
     }
 
     /// Writes the first node's audit trail. Blocks, and must be called from within a Tokio runtime.
@@ -220,7 +223,7 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    /// Returns `None` for a failure that the operator has chosen to skip.
+    /// Passes `result` through, or returns `None` if it failed and the operator has chosen to skip unreadable files.
     fn accept<T>(&mut self, file: &str, result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
         match result {
             Ok(value) => Ok(Some(value)),
@@ -229,7 +232,8 @@ impl Reader<'_> {
                 Ok(None)
             }
             Err(error) => anyhow::bail!(
-                "audit/{file}: {error:#}. Fix that, or pass --skip-unreadable to restore without these audit records"
+                "audit/{file}: {error:#}. Fix the problem, or pass --skip-unreadable to restore without these audit \
+                 records"
             ),
         }
     }

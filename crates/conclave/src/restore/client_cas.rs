@@ -1,8 +1,8 @@
 //! Determines the client CAs that a restored node trusts.
 //!
-//! Nodes normally report their client CAs to the replicated state. A recently upgraded cluster may have recorded
-//! neither those nor its own CAs. In that case, the files next to the keyfile are used, from either an operator
-//! directory or a node directory.
+//! Nodes normally report their client CAs to the replicated state. A recently upgraded cluster may not have recorded
+//! its client CAs or its own CAs yet. In that case, the restore uses the files next to the keyfile, in either an
+//! operator directory or a node directory.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ pub(super) struct ClientCas {
     pub(super) trusted: String,
     /// The client CA with its private key, if the restore runs on the operator's machine.
     pub(super) authority: Option<CertificateAuthority>,
-    /// The node CA from the same directory, which the operator uses to issue further nodes.
+    /// The node CA from the same directory, which the operator uses to issue certificates for additional nodes.
     pub(super) of_nodes: Option<CertificateAuthority>,
 }
 
@@ -56,13 +56,14 @@ impl ClientCas {
     /// Returns the CA that should sign the client port certificate if clients may not trust the server CA in the state.
     pub(super) fn signer(&self, state: &State) -> Option<&CertificateAuthority> {
         let own = state.authority(AuthorityRole::Server).map(|own| certificates(&own.certificate));
-        // A server CA that the client CA has cross-signed stores the cross-certificate after its own.
+        // A server CA cross-signed by the client CA stores the cross-certificate after its own certificate.
         let is_known = own.is_some_and(|own| own.is_ok_and(|own| own.len() > 1));
         self.authority.as_ref().filter(|_| !is_known && !has_rotated_server_ca(state))
     }
 }
 
-/// Returns whether the server CA was rotated. Clients may then trust only that CA for servers, and not the client CA.
+/// Returns whether the server CA was rotated. If so, clients may no longer trust the client CA to sign server
+/// certificates.
 pub(super) fn has_rotated_server_ca(state: &State) -> bool {
     state.authority(AuthorityRole::Server).is_some_and(|own| own.number > 1)
 }

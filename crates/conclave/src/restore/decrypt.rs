@@ -21,8 +21,8 @@ use types::report::Usage;
 use super::audit_trail::AuditRestore;
 use super::selection::{Position, SKIP_ADVICE, Source, Sources};
 
-const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this one does \
-                                not record whether it descends from it";
+const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this backup does not record whether it \
+     descends from the chosen one";
 
 /// The operator's key material: a keyfile, a PKCS#11 token, and any passphrases or shares entered.
 pub(super) struct UnsealKeys {
@@ -115,11 +115,11 @@ fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
     (lineage != header.cluster.0).then_some(Lineage(lineage))
 }
 
-/// Decrypts the chosen backup and the newest one that descends from it.
+/// Decrypts the chosen backup and its newest descendant.
 ///
 /// # Errors
-/// Fails if no backup is usable. Without `--skip-unreadable`, also fails if an older backup would have to replace an
-/// unusable one.
+/// Fails if no backup is usable. Without `--skip-unreadable`, also fails instead of falling back from an unusable
+/// backup to an older one.
 pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<RestoreInputs> {
     let mut failures = Failures { may_skip: args.skip_unreadable, all: Vec::new() };
     let mut entered = None;
@@ -187,7 +187,8 @@ impl Failures {
     }
 }
 
-/// Reads the newest backup that descends from `chosen`. Adds a line to `unrelated` for each epoch that does not.
+/// Reads the newest backup that descends from `chosen`. Adds a line to `unrelated` for each epoch that is not a
+/// descendant.
 async fn newest_descendant(
     sources: &Sources,
     chosen: &BackupHeader,
@@ -196,7 +197,7 @@ async fn newest_descendant(
     failures: &mut Failures,
     unrelated: &mut Vec<String>,
 ) -> anyhow::Result<Option<(DecryptedBackup, Unsealed)>> {
-    // All backups of an epoch have the same ancestors, so one of them is enough to rule it out.
+    // All backups of an epoch have the same ancestors, so checking one backup is enough to rule out the epoch.
     let mut ruled_out = Vec::new();
     for found in sources.newer_than(chosen) {
         if ruled_out.contains(&found.founding) || failures.all.iter().any(|failure| failure.file == found.file) {
@@ -215,7 +216,7 @@ async fn newest_descendant(
         match opened.state.descends_from(lineage_of(chosen), chosen.index) {
             Some(true) => return Ok(Some((opened, unsealed))),
             Some(false) => unrelated.push(format!(
-                "{} and the rest of epoch {}: the cluster was restored in between, from a state before the chosen one",
+                "{} and the rest of epoch {}: they descend from a restore of a backup older than the chosen one",
                 found.file.display(),
                 found.founding.epoch
             )),
@@ -227,8 +228,8 @@ async fn newest_descendant(
     Ok(None)
 }
 
-/// Reads the chosen backup. Returns it together with the newest backup and the unsealed keyring of the newer of the
-/// two.
+/// Reads the chosen backup. Also returns the newest backup, if different, and the unsealed keyring of whichever is
+/// newer.
 async fn read_chosen(
     backup: OpenBackup,
     keys: &UnsealKeys,
@@ -248,8 +249,8 @@ async fn read_with_own_keyring(reader: OpenBackup, keys: &UnsealKeys) -> anyhow:
     Ok((read(reader, shared_barrier(&unsealed)?).await?, unsealed))
 }
 
-/// Reads a backup with the barrier key terms of a newer one, or with its own keyring if some of its terms have since
-/// been retired.
+/// Reads a backup using the barrier key terms of a newer backup. Falls back to the backup's own keyring if some of its
+/// terms have since been retired.
 async fn read_older(reader: OpenBackup, keys: &UnsealKeys, newer: &Unsealed) -> anyhow::Result<DecryptedBackup> {
     if reader.ensure_sealed_by(&newer.barrier).is_ok() {
         return read(reader, shared_barrier(newer)?).await;

@@ -60,7 +60,7 @@ impl RestoredCluster {
     /// Prepares the next epoch of the cluster that the backup came from.
     ///
     /// # Errors
-    /// Fails if the keyring cannot take another barrier key term or a CA cannot be created.
+    /// Fails if a barrier key term cannot be added to the keyring or a CA cannot be created.
     pub(super) fn next_epoch(
         states: &RestoreInputs,
         mut state: State,
@@ -134,8 +134,8 @@ impl RestoredCluster {
         self.certificates(self.remains.next_id(), hosts).map(drop)
     }
 
-    /// Writes the node into empty directories. If interrupted, it leaves them marked as incomplete so that no node
-    /// starts there.
+    /// Writes the node into empty directories. If it is interrupted, the directories stay marked as incomplete so that
+    /// no node starts from them.
     ///
     /// # Errors
     /// Fails if a directory is not empty or a file cannot be written. The directories are then rolled back.
@@ -240,8 +240,9 @@ fn is_example(path: &Path) -> bool {
     fs::read(path).is_ok_and(|content| content == EXAMPLE)
 }
 
-/// Builds the key chain for nodes with an older keyring, in which each barrier key term is encrypted under the previous
-/// one. The chain in the saved state is not enough: it lacks the terms of a keyring that was added to the backup later.
+/// Builds the key chain used by nodes that have an older keyring. In the chain, each barrier key term is encrypted
+/// under the previous one. The chain in the saved state is not enough, because it lacks the terms of a keyring that was
+/// added to the backup later.
 fn key_chain(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
     let terms = keyring.terms().map(|term| barrier.up_to(term)).collect::<Result<Vec<_>, _>>()?;
     let links = terms.iter().zip(terms.iter().skip(1));

@@ -1,4 +1,4 @@
-//! Probes the members recorded in the backup. One that is still serving would diverge from the restored cluster.
+//! Probes the members recorded in the backup. A member that is still serving would diverge from the restored cluster.
 
 use std::time::Duration;
 

@@ -62,7 +62,7 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
     }
     if args.rehearse {
-        // The rehearsal uses its own CA, but must not pass if a real restore would fail.
+        // The rehearsal uses its own CA, but must still fail if a real restore would.
         ClientCas::find(args, &state)?;
         drop(progress);
         states.passed_over.iter().for_each(|reason| warn(&format!("skipped {reason}")));
@@ -96,12 +96,12 @@ struct Prepared {
     beginning: RestoredCluster,
     /// Addresses of the old members that did not respond.
     silent: Vec<String>,
-    /// Why a restore would currently fail on this machine. Non-empty only for a `--check` that names no node, which
-    /// verifies backups and may run alongside a live cluster.
+    /// Reasons why a restore would currently fail on this machine. Non-empty only when `--check` is run without
+    /// specifying a node. That mode only verifies backups and may run alongside a live cluster.
     blockers: Vec<String>,
 }
 
-/// Runs every step of a restore that writes nothing. `--check` stops after this.
+/// Runs all read-only steps of a restore. `--check` stops after this.
 async fn prepare(
     args: &RestoreArgs,
     sources: &Sources,

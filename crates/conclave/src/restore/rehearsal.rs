@@ -84,8 +84,8 @@ async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, out
         let read = if name.is_some() { "one was read" } else { "none could be read" };
         writeln!(
             out,
-            "rehearsed: {secrets} secrets were restored, and {read}. It took {seconds:.0} s; all temporary files \
-             were removed"
+            "rehearsal complete: {secrets} secrets were restored, and {read}. It took {seconds:.0} s; all temporary \
+             files were removed"
         )
     })
 }
@@ -119,7 +119,7 @@ async fn read_one(
 ) -> anyhow::Result<Option<String>> {
     let address = format!("{}:{}", Ipv4Addr::LOCALHOST, own.client_port);
     let trusted = authority.to_pem().0.to_owned() + &trusted_authorities(state, AuthorityRole::Server);
-    // The node must start even if there is nothing to read.
+    // Check that the node starts even if there is no secret to read.
     wait_until_ready(&address, &trusted, node).await?;
     let Some(secret) = readable(state) else { return Ok(None) };
     let mut root = state.root_bindings(secret.namespace.account).filter(|binding| binding.pinned_ca.is_none());

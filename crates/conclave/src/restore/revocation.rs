@@ -16,17 +16,18 @@ pub(super) struct Revoked {
 }
 
 impl Revoked {
-    /// Revokes everything except one root certificate per account, preferably one of `preferred`.
+    /// Revokes all credentials except one root certificate per account, chosen from `preferred` where possible.
     ///
     /// # Errors
-    /// [`Usage`] if a preferred certificate cannot be kept.
+    /// Returns [`Usage`] if a preferred certificate cannot be kept.
     pub(super) fn apply(state: &mut State, preferred: &[String]) -> Result<Self, Usage> {
         let mut bindings = state.recovery_bindings(preferred);
         bindings.sort_by_key(|binding| !matches!(binding.holder, Holder::Root(id) if state.is_first_account(id)));
         let kept: Vec<String> = bindings.iter().map(|binding| binding.name.text().to_string()).collect();
         if let Some(uri) = preferred.iter().find(|uri| !kept.contains(uri)) {
             return Err(Usage(format!(
-                "cannot keep {uri}: it must be bound to root in the backup, and an account keeps only one certificate"
+                "cannot keep {uri}: it must be bound to a root user in the backup, and only one certificate can be \
+                 kept per account"
             )));
         }
         Ok(Self { credentials: state.revoke_credentials(&bindings), kept })

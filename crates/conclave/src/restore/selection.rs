@@ -11,9 +11,9 @@ use cli::store::{locate, resolve_location};
 use storage::backup::{BackupError, BackupHeader};
 use types::report::Usage;
 
-/// The remedy for any file that cannot be used.
-pub(super) const SKIP_ADVICE: &str = "Fix that, or pass --skip-unreadable to restore without it: its changes will be lost, and credentials that it \
-     revoked will work again";
+/// Advice appended to the error for any unusable file.
+pub(super) const SKIP_ADVICE: &str = "Fix the problem, or pass --skip-unreadable to restore without this file: its changes will be lost, and \
+     credentials revoked in it will work again";
 
 /// The epoch and the log index of a backup.
 pub(super) type Position = (u64, u64);
@@ -60,7 +60,7 @@ impl Sources {
     /// Opens a backup and reads its header.
     ///
     /// # Errors
-    /// The file cannot be read, is not a backup, or is known to be truncated.
+    /// Fails if the file cannot be read, is not a backup, or is known to be truncated.
     pub(super) async fn open(&self, source: &Source, meter: &Meter) -> anyhow::Result<OpenBackup> {
         if let Some(truncated) = source.listed.as_ref().filter(|found| !found.is_whole) {
             return Err(BackupError::Truncated(truncated.bytes).into());
@@ -69,10 +69,10 @@ impl Sources {
     }
 }
 
-/// Finds the backups that the command line names.
+/// Finds the backups specified on the command line.
 ///
 /// # Errors
-/// The destination has no backups, backups of several clusters, or unreadable files.
+/// Fails if the destination contains no backups, backups of several clusters, or unreadable files.
 pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
     if BackupDestination::is_bucket(&args.from) {
         return from_bucket(args).await;
@@ -166,7 +166,8 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
     Ok(Sources { place, candidates, skipped, backups: listing.backups })
 }
 
-/// Returns the unreadable files if the operator has agreed to skip them. Any of them may be the newest backup.
+/// Returns the unreadable files, or fails unless the operator has agreed to skip them. Any of them may be the newest
+/// backup.
 fn skipped(listing: &Listing, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
     if let Some(problems) = listing.problem_summary().filter(|_| !args.skip_unreadable) {
         anyhow::bail!("a file that may be a newer backup is unreadable: {problems}. {SKIP_ADVICE}");

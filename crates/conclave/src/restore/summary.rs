@@ -26,7 +26,7 @@ pub(super) struct Summary {
     access_keys: usize,
     /// The time of the backup that supplies the secrets.
     at: Timestamp,
-    /// The time of the newest backup, and what was revoked or deleted between the two.
+    /// The time of the newest backup, and what was revoked or deleted between the chosen backup and that one.
     ended: Option<(Timestamp, RevocationCounts)>,
     rotations: usize,
     deletions: usize,
@@ -37,7 +37,7 @@ pub(super) struct Summary {
     passed_over: Vec<String>,
     /// The regions in the new configuration. The first is the default.
     regions: Vec<String>,
-    /// Why a restore would currently fail on this machine.
+    /// Reasons why a restore would currently fail on this machine.
     pub(super) blockers: Vec<String>,
     now: Timestamp,
 }

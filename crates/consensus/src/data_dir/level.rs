@@ -1,8 +1,8 @@
-//! Tracks the level (cluster version) on this node: the levels that the binary supports, and the highest level in its
-//! files. See [`state::Level`].
+//! Tracks the level (cluster version) on this node: the levels that the binary supports, and the highest level of any
+//! data in the node's files. See [`state::Level`].
 //!
-//! A level is written to the `node` file before its first entry counts as applied, so any other binary finds it there
-//! before opening the data.
+//! A level is written to the `node` file before the first entry at that level counts as applied, so any other binary
+//! sees the level before it opens the data.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -101,7 +101,7 @@ pub struct LevelReport {
     pub known: Levels,
     /// The level of the node's state.
     pub state: Level,
-    /// The highest level of any data in the node's files. A binary must support it to start there.
+    /// The highest level of any data in the node's files. A binary must support this level to start on the node.
     pub in_files: Level,
     /// Time since the process started or the level was last lowered.
     pub steady: Duration,
@@ -139,9 +139,9 @@ impl ReplicaCore {
         self.level.report(self.publisher.current().state.level())
     }
 
-    /// Returns the rejection for a command that requires a higher level than the cluster has, or `None` if it may be
-    /// proposed. Also returns `None` without a quorum: the level is then unknown, but the command cannot be appended
-    /// either.
+    /// Returns a rejection if the command requires a higher level than the cluster's, or `None` if the command may be
+    /// proposed. Also returns `None` if there is no quorum: the level is then unknown, but the command cannot be
+    /// appended either.
     pub(crate) async fn level_rejection(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
         // The level may have been raised by an entry that this node has not applied yet.
         let current = self.read_barrier(deadline).await.ok()?;

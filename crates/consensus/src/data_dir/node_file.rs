@@ -2,14 +2,14 @@
 //!
 //! A node that has voted must not vote again under the same ID without its log, and must still have everything it
 //! acknowledged. The first start therefore writes the marker after creating the log and state and before starting Raft,
-//! and every later start requires both to be present.
+//! and every later start requires both the log and the state to be present.
 //!
-//! The marker also holds a random directory ID, which is recorded in the membership too. Every peer request names the
-//! directory it is addressed to, and a node with a different directory rejects it. An empty disk under an old node ID
-//! therefore neither votes nor responds.
+//! The marker also holds a random directory ID, which is recorded in the membership too. Every peer request specifies
+//! the ID of the target directory, and a node with a different directory rejects the request. A node that reuses an old
+//! node ID with an empty disk therefore neither votes nor responds.
 //!
-//! A directory restored from an older copy has the right ID, a log and a state, but lacks whatever the node
-//! acknowledged after the copy was taken. To detect this, the marker also counts boots.
+//! A directory restored from a stale copy has the right ID, a log and a state, but lacks whatever the node acknowledged
+//! after the copy was taken. To detect this, the marker also counts boots.
 //!
 //! Finally, the marker records the highest [`Level`] of any data in the directory, so that a binary that does not
 //! support that level can report it before opening anything else.
@@ -39,9 +39,9 @@ const LOG_EXTENSION: &str = "log";
 const ASIDE_PREFIX: &str = "aside-";
 /// The marker's first line: file type and format version.
 const FORMAT: &str = "conclave node 2";
-/// The original format, without boots.
+/// The original format, which does not record boots.
 const FIRST_FORMAT: &str = "conclave node 1";
-/// The format for data above the first level. Releases that predate levels reject it but can read the other formats.
+/// The format for data above the first level. Releases that predate levels reject this format but can read the others.
 const LEVEL_FORMAT: &str = "conclave node 3";
 /// Prefix of the second line. All future formats must keep this line, so that any release can report the level.
 const LEVEL_LINE: &str = "level ";
@@ -71,9 +71,9 @@ pub enum DataDirError {
         dir.display()
     )]
     Lost { dir: PathBuf, node: NodeId, part: &'static str },
-    /// The directory was rolled back to an older copy.
+    /// The directory was rolled back to a stale copy.
     #[error(
-        "the data directory {} is an older copy of node {node}'s data: the cluster has seen a later state, so \
+        "the data directory {} is a stale copy of node {node}'s data: the cluster has seen a later state, so \
          acknowledged writes or votes may be missing. {REPLACE_NODE_STEPS}",
         dir.display()
     )]
@@ -86,8 +86,9 @@ pub enum DataDirError {
     Incomplete(PathBuf),
     /// The node's own data is intact, so there is nothing to set aside.
     #[error(
-        "node {node} already has its data in {}. If you ran `--rejoin` before, it has completed: start the node \
-         without it. Rejoining is only for a node that has lost its data, and requires a new ID. {REPLACE_NODE_STEPS}",
+        "node {node} already has its data in {}. If you already ran `--rejoin`, the rejoin has completed: start the \
+         node without the flag. Rejoining is only for a node that has lost its data, and requires a new ID. \
+         {REPLACE_NODE_STEPS}",
         dir.display()
     )]
     HasData { dir: PathBuf, node: NodeId },
@@ -125,7 +126,7 @@ struct Marker {
     data: DataId,
     /// Absent in the first format, which did not count boots.
     boots: Option<Boots>,
-    /// Set if the directory must never be started again.
+    /// Set if the directory must never be used again.
     condemned: Option<Tombstone>,
     /// The highest level of any data in the directory.
     level: Level,
@@ -201,7 +202,8 @@ fn read_text(dir: &Path) -> Result<Option<String>, DataDirError> {
     Ok(Some(String::from_utf8(bytes).unwrap_or_default()))
 }
 
-/// Returns the highest level of any data in `dir`, whichever release wrote it, or `None` if the directory has no data.
+/// Returns the highest level of any data in `dir`, regardless of which release wrote it, or `None` if the directory has
+/// no data.
 pub fn level_of_data(dir: &Path) -> Result<Option<Level>, DataDirError> {
     let Some(text) = read_text(dir)? else { return Ok(None) };
     let level = text.lines().nth(1).and_then(|line| line.strip_prefix(LEVEL_LINE)?.parse().ok());
@@ -250,8 +252,8 @@ impl Claim {
         Ok(Self { dir: dir.to_owned(), cluster, node, known })
     }
 
-    /// Durably records the directory's owner and this boot. Call this once the log and state exist. `holds_data` says
-    /// whether they contain anything; a first start writes the marker before it writes to them.
+    /// Durably records the directory's owner and this boot. Call this once the log and state exist. `holds_data`
+    /// indicates whether they contain any data; on a first start, the marker is written before any data.
     pub(crate) fn finalize(self, holds_data: bool) -> Result<DataDir, DataDirError> {
         let marker = match self.known {
             Some(marker) => marker,
@@ -281,7 +283,7 @@ impl DataDir {
         self.marker.data
     }
 
-    /// Returns the boots to report to peers, starting from one known to be in the replicated state.
+    /// Returns the boots to report to peers, starting from a boot that is known to be in the replicated state.
     pub(crate) fn boots(&self) -> Option<&Boots> {
         self.marker.boots.as_ref()
     }
@@ -330,12 +332,12 @@ impl DataDir {
         if level == self.marker.level { Ok(()) } else { self.write(Marker { level, ..self.marker.clone() }) }
     }
 
-    /// Records that the directory must never start again under its node ID.
+    /// Records that the directory must never be used again under its node ID.
     pub(crate) fn write_tombstone(&mut self, reason: Tombstone) -> Result<(), DataDirError> {
         self.write(Marker { condemned: Some(reason), ..self.marker.clone() })
     }
 
-    /// Returns the error shown to an operator who tries to start this tombstoned directory.
+    /// Returns the error shown to an operator who tries to start a node from this tombstoned directory.
     pub(crate) fn startup_error(&self, reason: Tombstone) -> DataDirError {
         reason.startup_error(&self.dir, self.marker.node)
     }
@@ -362,8 +364,8 @@ pub fn check_data_dir(dir: &Path, cluster: ClusterId, node: NodeId, known: Level
 /// marker.
 ///
 /// # Errors
-/// Fails without changing anything if `dir` or a directory set aside earlier belonged to `node` itself, or if a running
-/// server is using it.
+/// Fails without changing anything if `dir` or a previously set-aside directory belonged to `node` itself, or if a
+/// running server is using `dir`.
 pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf>, DataDirError> {
     let used = |dir: &Path| DataDirError::IdUsed { dir: dir.to_owned(), node };
     for earlier in set_aside_dirs(dir)? {
@@ -378,7 +380,7 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
             return Err(if is_whole { DataDirError::HasData { dir: dir.to_owned(), node } } else { used(dir) });
         }
         Some(_) => {}
-        // Empty, or an interrupted first start. The next start reuses the directory if it contains no data.
+        // The directory is empty, or its first start was interrupted. The next start reuses it if it contains no data.
         None => return Ok(None),
     }
     let _lock = lock(dir)?;

@@ -1,22 +1,22 @@
-//! Boot tracking: detects a data directory that was rolled back to an older copy.
+//! Boot tracking: detects a data directory that was rolled back to a stale copy.
 //!
 //! A node records a *boot* each time it starts, and every five minutes while it runs. A boot is a counter and a nonce
 //! in the data directory's `node` file, and is durable before any peer learns of it. Every peer request and response
-//! carries the sender's boots, starting from one that is in the replicated state (`conclave-boots`). The leader
+//! carries the sender's boots (`conclave-boots`), starting from a boot that is in the replicated state. The leader
 //! registers new boots in the state, and every node compares incoming reports with the state and with earlier reports.
-//! This costs one lookup in a small map and no sync. A counter alone is not enough: a copy that a supervisor restarts
-//! repeatedly counts past the registered value, and only the nonces show that its history has diverged. See
-//! [`state::Boots`].
+//! This costs one lookup in a small map and no sync. A counter alone is not enough: if a supervisor restarts a stale
+//! copy repeatedly, its counter passes the registered value, and only the nonces show that its history has diverged.
+//! See [`state::Boots`].
 //!
-//! Both sides check. A request also carries what the caller knows about the receiver (`conclave-known`), so votes are
-//! rejected even without a leader, and a reordered request cannot cause a false positive. A peer's claim only makes the
-//! node poll the voters, because only the node itself knows for certain which boots it has reported. Evidence in its
-//! own replicated state is trusted directly.
+//! Both sides perform the check. A request also carries what the caller knows about the receiver (`conclave-known`), so
+//! votes are rejected even without a leader, and a reordered request cannot cause a false positive. When a peer claims
+//! that this node was rolled back, the node only polls the voters, because only the node itself knows for certain which
+//! boots it has reported. Evidence in its own replicated state is trusted directly.
 //!
 //! # Limitations
-//! A copy taken after the last boot and restored before the next one has the same boots. The leader detects such a copy
-//! if its log is shorter than what the node acknowledged to that leader in the current Raft term. A new leader does
-//! not.
+//! A copy taken after the last boot and restored before the next one has the same boots as the original. The leader
+//! detects such a copy if its log is shorter than what the node acknowledged to that leader in the current Raft term. A
+//! new leader cannot detect it.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -41,7 +41,7 @@ pub(crate) const BOOTS_METADATA: &str = "conclave-boots";
 /// Metadata key for what the sender knows about the receiver's data directory.
 pub(crate) const KNOWN_METADATA: &str = "conclave-known";
 
-/// Interval at which a running node records a boot, so that copies of a running node are detected too.
+/// Interval at which a running node records a boot, so that copies taken while the node is running are detected too.
 const BOOT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Poll interval of the background task when nothing wakes it.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,7 +111,7 @@ impl KnownBoot {
         words.next().is_none().then_some(Self { data, boot, reverted })
     }
 
-    /// Returns whether `report` comes from an older copy of the directory.
+    /// Returns whether `report` comes from a stale copy of the directory.
     fn proves_rollback(&self, report: &BootReport) -> bool {
         self.data == report.data && (self.reverted || report.boots.contradicts(self.boot))
     }
@@ -147,9 +147,9 @@ impl OwnReport {
     }
 }
 
-/// The reports received from peers since this node started, and what this node reports back about them.
+/// The reports received from peers since this node started, and the `conclave-known` values that this node sends back.
 ///
-/// Both accompany every request and rarely change, so their encodings are cached.
+/// Both are sent with every request and rarely change, so their encodings are cached.
 #[derive(Default)]
 struct PeerReports {
     reports: BTreeMap<NodeId, BootReport>,
@@ -238,7 +238,7 @@ impl BootRecords {
     /// Checks and records the boot report in a request or response from `node`.
     ///
     /// # Errors
-    /// Returns the status to send to the peer if its report is malformed or its directory is an older copy.
+    /// Returns the status to send to the peer if its report is malformed or its directory is a stale copy.
     pub(crate) fn observe_report(&self, node: NodeId, metadata: &MetadataMap) -> Result<(), Status> {
         let Some(text) = metadata.get(BOOTS_METADATA) else { return Ok(()) };
         let mut heard = lock(&self.heard);
@@ -259,7 +259,7 @@ impl BootRecords {
         Ok(())
     }
 
-    /// Rejects a report from an older copy, or from a directory that does not belong to `node`.
+    /// Rejects a report from a stale copy, or from a directory that does not belong to `node`.
     fn check_report(&self, node: NodeId, report: &BootReport, heard: &PeerReports) -> Result<(), Status> {
         let applied = self.publisher.current().state.node_boot(node).map(|known| KnownBoot::from(&**known));
         if applied.is_some_and(|applied| applied.data != report.data) {
@@ -267,7 +267,7 @@ impl BootRecords {
         }
         let known = self.known(node, heard);
         if let Some(known) = applied.into_iter().chain(known).find(|known| known.proves_rollback(report)) {
-            tracing::debug!(%node, "rejecting a peer whose data directory is an older copy");
+            tracing::debug!(%node, "rejecting a peer whose data directory is a stale copy");
             return Err(older_copy(known));
         }
         Ok(())
@@ -286,13 +286,13 @@ impl BootRecords {
     /// Records that a peer's log is missing entries it acknowledged to this node.
     pub(crate) fn mark_reverted(&self, node: NodeId, data: DataId) {
         if lock(&self.heard).reverted.insert(node, data) != Some(data) {
-            tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from an older \
+            tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from a stale \
                  copy, or its disk lost synced writes. Its messages are rejected from now on; start it with --rejoin");
             self.news.notify_one();
         }
     }
 
-    /// Returns whether a peer's metadata shows that this node's directory is an older copy.
+    /// Returns whether a peer's metadata shows that this node's directory is a stale copy.
     pub(crate) fn peer_reports_rollback(&self, metadata: &MetadataMap) -> bool {
         let Some(text) = metadata.get(KNOWN_METADATA).filter(|text| **text != self.own.load().known) else {
             return false;
@@ -348,7 +348,7 @@ impl BootRecords {
 }
 
 fn older_copy(known: KnownBoot) -> Status {
-    let mut status = Status::permission_denied("the sender's data directory is an older copy");
+    let mut status = Status::permission_denied("the sender's data directory is a stale copy");
     if let Ok(known) = known.to_string().parse() {
         status.metadata_mut().insert(KNOWN_METADATA, known);
     }
@@ -356,7 +356,7 @@ fn older_copy(known: KnownBoot) -> Status {
 }
 
 impl Replica {
-    /// Resolves when this node's data directory must never be used again, because it is an older copy or because the
+    /// Resolves when this node's data directory must never be used again, because it is a stale copy or because the
     /// cluster was restored from a backup without this node. Returns the error that the process should exit with.
     pub async fn tombstoned(&self) -> DataDirError {
         let mut condemned = self.inner.peers.boots.condemned.subscribe();
@@ -458,7 +458,7 @@ impl ReplicaCore {
         }
     }
 
-    /// Writes a tombstone if the reason for the eviction means that this directory must never start again.
+    /// Writes a tombstone if the eviction reason means that this directory must never be used again.
     async fn write_tombstone(&self) {
         let reason = match self.eviction_reason() {
             Some(EvictionReason::OlderCopy) => Tombstone::OlderCopy,

@@ -1,4 +1,4 @@
-//! Tombstones, which prevent a data directory from ever starting again under its node ID.
+//! Tombstones, which prevent a data directory from ever being used again under its node ID.
 
 use std::fmt;
 use std::path::Path;
@@ -55,7 +55,7 @@ impl Tombstone {
         Some(Some(Self::Superseded(life)))
     }
 
-    /// Returns the error shown to an operator who tries to start the directory.
+    /// Returns the error shown to an operator who tries to start a node from the directory.
     pub(crate) fn startup_error(self, dir: &Path, node: NodeId) -> DataDirError {
         let dir = dir.to_owned();
         match self {

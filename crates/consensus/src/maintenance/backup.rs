@@ -2,15 +2,15 @@
 //!
 //! The node that receives the request first passes the read barrier, so the backup contains every write acknowledged
 //! before the request. To keep the leader free for writes, a leader delegates the backup to its most up-to-date
-//! follower and creates it itself only if no follower can. The state is captured at a single log index without being
-//! copied.
+//! follower, and creates the backup itself only if no follower can. The state is captured at a single log index without
+//! being copied.
 //!
-//! A node that creates a scheduled full backup retains that state for a while as the base for incremental backups, at
-//! the cost of keeping the records that have since changed in memory. A node without the base creates a full backup
-//! instead.
+//! A node that creates a scheduled full backup retains that state for a while as the base for incremental backups. This
+//! costs memory, because the old versions of records that have since changed must be kept. A node without the base
+//! creates a full backup instead.
 //!
-//! Chunks are produced on blocking threads, a few ahead of the reader. A backup is aborted if its reader stalls for a
-//! minute, because it pins the captured state in memory.
+//! Chunks are produced on blocking threads, a few chunks ahead of the reader. A backup pins the captured state in
+//! memory, so it is aborted if its reader stalls for a minute.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -55,7 +55,7 @@ pub enum BackupError {
     Aborted(String),
 }
 
-/// Identifies a full backup by the node that created it and its log index.
+/// Identifies a full backup by its log index and the node that created it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupBase {
     pub node: NodeId,
@@ -222,7 +222,7 @@ fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Keyring> {
     }
 }
 
-/// Produces chunks for as long as the reader consumes them. Sends `None` after the last one.
+/// Produces chunks for as long as the reader consumes them. Sends `None` after the last chunk.
 async fn produce_chunks(
     mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static,
     created: mpsc::Sender<Option<Bytes>>,

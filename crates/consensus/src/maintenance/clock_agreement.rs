@@ -15,8 +15,8 @@ use types::{NodeId, Timestamp, limits};
 use crate::peer::client::PeerClient;
 use crate::replica::ReplicaCore;
 
-/// Timeout for reading a peer's clock. A slower peer counts as disagreeing, because the time of its reading is too
-/// uncertain.
+/// Timeout for reading a peer's clock. A peer that takes longer counts as disagreeing, because it is too uncertain when
+/// its clock was read.
 const CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of consecutive checks that must agree.
 pub(crate) const CHECKS: u32 = 3;
@@ -39,7 +39,8 @@ fn difference(a: Timestamp, b: Timestamp) -> Duration {
     a.since(b).max(b.since(a))
 }
 
-/// Returns the earliest of the local time and the readings that agree with it, if together they form a quorum.
+/// Returns the earliest time among the local time and the readings that agree with it, provided that those nodes form a
+/// quorum.
 fn agreed(own: Timestamp, readings: impl IntoIterator<Item = Reading>, quorum: usize) -> Option<Timestamp> {
     let agreeing: Vec<_> = readings.into_iter().filter(|reading| reading.agrees()).map(|r| r.peer).collect();
     (agreeing.len() + 1 >= quorum).then(|| agreeing.into_iter().fold(own, Timestamp::min))

@@ -23,7 +23,7 @@ use crate::status::PeerError;
 
 /// Timeout for compacting one node.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
-/// Timeout for a peer's report. The peer has to read its log and may have to finish a checkpoint first.
+/// Timeout for a peer's holdings report. The peer has to read its log and may have to finish a checkpoint first.
 const HOLDINGS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to check whether the old files have been deleted.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -37,7 +37,7 @@ pub struct Holdings {
     pub log_from: u64,
     /// The last purged index, or 0 if none. Entries up to this one are never read again.
     pub purged: u64,
-    /// The log index of the oldest state that any data in the checkpoint files comes from.
+    /// The log index of the oldest state that still has data in the checkpoint files.
     pub state_from: u64,
     /// The barrier key term used for new data.
     pub active_term: u32,
@@ -52,14 +52,14 @@ pub struct Holdings {
 }
 
 impl Holdings {
-    /// Returns whether the node's files are free of the data that the entry at `index` removed from the state.
+    /// Returns whether the data that the entry at `index` removed from the state is also gone from the node's files.
     pub fn is_free_of(&self, index: u64) -> bool {
         self.log_from > index && self.state_from >= index && !self.is_receiving && self.set_aside == 0
     }
 }
 
 impl Replica {
-    /// Returns each member's report, or the reason why it is unavailable.
+    /// Returns each member's holdings report, or the reason why it is unavailable.
     pub async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
         let asked = self.members().into_keys().map(|id| async move {
             let said = if id == self.id() {
@@ -111,7 +111,7 @@ impl ReplicaCore {
         let (applied, barrier) = (self.publisher.current().applied_index, self.barrier.clone());
         let custody = self.custody.clone();
         let looked = tasks::blocking(move || {
-            // Read this first: anything encrypted later uses this term or a newer one.
+            // Read the active term first: anything encrypted later uses this term or a newer one.
             let active_term = barrier.active_term();
             let StateHoldings { oldest_term, from } = checkpoints.holdings();
             let of_log = oldest_term_of(&*log)?.unwrap_or(active_term);
@@ -142,7 +142,7 @@ impl ReplicaCore {
     async fn compact_locked(&self) -> Result<(), CompactionError> {
         let log = self.log.clone();
         let last = || self.log.state().last.map_or(0, |last| last.index);
-        // Entries appended from now on may land in a different file from those that must be deleted.
+        // Entries appended from now on may land in a different file than the entries that must be deleted.
         let must_go = last();
         tasks::blocking(move || log.roll()).await.map_err(io::Error::other).flatten()?;
         // The old file is deleted as a whole, so the checkpoint must also cover entries appended to it in the meantime.

@@ -1,8 +1,8 @@
-//! Garbage collection of records that the state retains only temporarily, proposed by the leader. See
+//! Garbage collection of records that the state retains only temporarily. The leader proposes each collection. See
 //! [`state::Forget`].
 //!
-//! A proposal's result is needed for as long as its proposer may retry. Each node measures that time locally: results
-//! that existed at the previous poll are old enough at the next one, regardless of any wall clock.
+//! A proposal's result is needed for as long as its proposer may retry. Each node measures that time locally: a result
+//! that existed at the previous poll is old enough to drop at the next poll, regardless of any wall clock.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use types::limits;
 
 use crate::replica::ReplicaCore;
 
-/// Interval between polls. Must exceed the time for which a proposer retries.
+/// Interval between polls. Must be longer than a proposer keeps retrying.
 const POLL_INTERVAL: Duration = Duration::from_mins(1);
 const _: () = assert!(POLL_INTERVAL.as_secs() > limits::REQUEST_DEADLINE.as_secs());
 /// Delay between commands while more remains to be collected.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The first level that supports the command.
+/// The first level that supports the garbage collection command.
 const MIN_GC_LEVEL: Level = Level(2);
 
 /// Collects garbage periodically until the replica is dropped.

@@ -1,14 +1,14 @@
 //! Purges deleted secrets, keys and accounts whose recovery windows have expired. The leader plans each purge from the
 //! state and proposes it.
 //!
-//! Log time is unsuitable, because a single leader with a wrong clock advances it permanently. The cutoff comes from
-//! the clocks of a quorum, and the command is also timestamped by the leader that appends it. `apply` checks every
-//! secret, key and account against both times.
+//! Log time is unsuitable as the cutoff, because a single leader with a wrong clock advances it permanently. The cutoff
+//! comes from the clocks of a quorum, and the command is also timestamped by the leader that appends it. `apply` checks
+//! every secret, key and account against both times.
 //!
 //! Only the count of clock checks is carried between passes, so a new leader resumes where the previous one stopped.
 //!
-//! Limitation: the expiry of a window is stored in log time. After a leader with a fast clock, newly set windows are
-//! longer than requested, but never shorter.
+//! Limitation: the expiry of a window is stored in log time. If an earlier leader had a fast clock, newly set windows
+//! are longer than requested, but never shorter.
 
 use std::collections::BTreeSet;
 use std::sync::Weak;
@@ -23,8 +23,8 @@ use crate::write::propose::ProposeError;
 
 /// How often the leader checks for expired windows.
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
-/// Delay between commands while more is due. Together with the command size, this bounds the log bandwidth and CPU that
-/// a purge uses.
+/// Delay between commands while more purges are due. Together with the command size, this bounds the log bandwidth and
+/// CPU that a purge uses.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A purged secret or key, as it was before the purge.
@@ -40,8 +40,8 @@ pub enum Purged<'a> {
 pub(crate) type PurgeObserver = Box<dyn Fn(Purged<'_>) + Send + Sync>;
 
 impl Replica {
-    /// Registers a callback for every secret and key that this node purges as the leader, except those of closed
-    /// accounts.
+    /// Registers a callback for every secret and key that this node purges as the leader, except those that belong to
+    /// closed accounts.
     pub fn on_purge(&self, witness: impl Fn(Purged<'_>) + Send + Sync + 'static) {
         // A node has only one service, so this is set once.
         let _first = self.inner.purge_witness.set(Box::new(witness));
@@ -66,7 +66,7 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
 pub(crate) struct PurgePlan {
     pub(crate) secrets: Vec<SecretUid>,
     pub(crate) keys: Vec<KeyId>,
-    /// The next account to purge. One command purges only a part of it.
+    /// The next account to purge. Each command purges only part of the account.
     pub(crate) account: Option<AccountId>,
 }
 
@@ -78,15 +78,15 @@ impl PurgePlan {
 
 pub(crate) fn plan(state: &State, now: Timestamp) -> PurgePlan {
     let secrets = state.due(now).take(limits::PURGED_PER_COMMAND).collect();
-    // Start with keys of which only grants remain, since one command removes a limited number of grants.
+    // Start with destroyed keys that still have grants, since each command removes only a limited number of grants.
     let keys = state.destroyed_keys_with_grants().chain(state.keys_due(now));
     let keys = keys.take(limits::KEYS_PURGED_PER_COMMAND).collect();
     PurgePlan { secrets, keys, account: state.accounts_due(now).next() }
 }
 
 impl ReplicaCore {
-    /// Runs one pass, which does nothing unless this node is the leader. Returns whether more is due and can be purged
-    /// immediately.
+    /// Runs one purge pass, which does nothing unless this node is the leader. Returns whether more resources are due
+    /// and can be purged immediately.
     pub(crate) async fn purge_due(&self, agreement: &mut Agreement) -> bool {
         let published = self.publisher.current();
         let is_due = !published.state.is_paused_after_restore() && !plan(&published.state, self.clock.now()).is_empty();
@@ -96,7 +96,9 @@ impl ReplicaCore {
         }
         let checked = self.agreed_time().await;
         if checked.is_none() {
-            tracing::warn!("too few nodes' clocks agree with the leader's; not purging secrets or destroying keys");
+            tracing::warn!(
+                "too few nodes have clocks that agree with the leader's clock; not purging secrets or destroying keys"
+            );
         }
         match agreement.record_check(checked) {
             Some(now) => self.purge_until(now).await,
@@ -105,7 +107,7 @@ impl ReplicaCore {
     }
 
     /// Purges everything that is due at `now`, stopping periodically so that the clocks are compared again. Returns
-    /// whether more remains.
+    /// whether anything remains to be purged.
     async fn purge_until(&self, now: Timestamp) -> bool {
         let end = Instant::now() + POLL_INTERVAL;
         let (mut secrets, mut keys, mut accounts) = (0, 0, BTreeSet::new());

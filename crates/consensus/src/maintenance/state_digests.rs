@@ -40,7 +40,7 @@ impl HourlyDigest {
     }
 }
 
-/// This node's digests and the result of comparing them with its peers.
+/// This node's digests and the result of comparing them with its peers' digests.
 #[derive(Default)]
 pub(crate) struct Digests {
     /// The log index and state whose digest is yet to be computed.
@@ -94,8 +94,8 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>, digests: Arc<Digests>) {
 }
 
 impl ReplicaCore {
-    /// Compares the last digest with each member that has one for the same index, and returns the members that differ.
-    /// Other members keep the result of their previous comparison.
+    /// Compares this node's last digest with each member that has a digest for the same index, and returns the members
+    /// that differ. For the other members, the result of the previous comparison is kept.
     pub(crate) async fn compare_digests(&self) -> BTreeSet<NodeId> {
         let digests = &self.publisher.digests;
         let Some(own) = digests.last() else { return BTreeSet::new() };

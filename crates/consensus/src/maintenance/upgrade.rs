@@ -1,25 +1,26 @@
 //! Cluster upgrades and downgrades: raising and lowering the level (cluster version).
 //!
-//! While members run different releases, the cluster stays at the level of the older one, so that every member can be
-//! rolled back. The leader raises the level once all members support the next one and all have been running for a day.
-//! For an unreachable member, it uses that member's last report. `hold` pins the level, `finalize` raises it
+//! While members run different releases, the cluster stays at the level of the older release, so that every member can
+//! be rolled back. The leader raises the level once all members support the next level and all have been running for a
+//! day. For an unreachable member, it uses that member's last report. `hold` pins the level, `finalize` raises it
 //! immediately, and `revert` lowers it by one. The level is not raised while the members' state digests differ.
 //!
 //! # Waiting period and holds
-//! The first level has no field in the state for a date or a hold. Each member therefore measures the day itself, from
-//! process start or the last downgrade, and a new leader asks for it. A hold requires the second level. Before that,
-//! the only way to stay at a level is to keep one node on the previous release.
+//! At the first level, the state has no field for a date or a hold. Each member therefore measures the one-day waiting
+//! period itself, from process start or the last downgrade, and a new leader asks each member for the elapsed time. A
+//! hold requires the second level. Before that, the only way to stay at a level is to keep one node on the previous
+//! release.
 //!
 //! # Correctness of downgrades
 //! An older binary must not find anything above its level in any log or file. After the level is lowered:
 //!
 //! 1. Every member applies the downgrade. From then on, no member proposes and no leader appends a command that needs
 //!    the higher level.
-//! 2. Every member applies a no-op entry. Everything that was in flight before step 1 precedes it in the log.
+//! 2. Every member applies a no-op entry. Everything that was in flight before step 1 precedes that entry in the log.
 //! 3. Every member deletes its log up to that entry, rewrites its checkpoint, and converts its audit trail to the old
-//!    format. Only then does its `node` file admit older binaries.
+//!    format. Only then does its `node` file allow older binaries to start.
 //!
-//! Each step is idempotent, and a member that has completed the last one is skipped.
+//! Each step is idempotent, and a member that has completed the last step is skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -44,7 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Timeout for all members to apply a committed change.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often to check whether they have applied it.
+/// How often to check whether all members have applied a change.
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why a level change failed or did not complete.
@@ -103,8 +104,8 @@ impl UpgradeStatus {
     fn ensure_states_match(&self) -> Result<(), UpgradeError> {
         let Some(other) = self.differing.first() else { return Ok(()) };
         Err(UpgradeError::NotAllowed(format!(
-            "node {other}'s state differs from that of the node handling this request. Run `conclave cluster \
-             digest` to find the node that diverged, and replace it. Nothing was changed"
+            "node {other} has a different state than the node handling this request. Run `conclave cluster digest` \
+             to find the node that diverged, and replace it. Nothing was changed"
         )))
     }
 
@@ -115,12 +116,13 @@ impl UpgradeStatus {
                 Ok(NodeLevels { report, .. }) if report.known.contains(level) => continue,
                 Ok(NodeLevels { version, report }) => {
                     format!(
-                        "node {id} runs conclave {version}, which supports {} but not level {level} (cluster version)",
+                        "node {id} runs conclave {version}, which does not support cluster version {level} (it \
+                         supports {})",
                         report.known
                     )
                 }
                 Err(reason) => format!(
-                    "{reason}, so it is unknown whether it supports level {level} (cluster version). Start it, or \
+                    "{reason}, so its support for cluster version {level} cannot be confirmed. Start the node, or \
                      remove it with `conclave cluster remove-node {id}`"
                 ),
             };
@@ -172,7 +174,7 @@ impl Replica {
             }
             if level == Level::FIRST {
                 return Err(UpgradeError::NotAllowed(
-                    "level 1 (cluster version) does not support holds. To stay at this level, keep one node on the \
+                    "cluster version 1 does not support holds. To stay at this version, keep one node on the \
                      previous release. Nothing was changed"
                         .to_owned(),
                 ));
@@ -183,22 +185,21 @@ impl Replica {
 
     /// Lowers the level by one and makes all members erase the data that an older binary could not read. A member that
     /// does not finish in time continues in the background, and reports the higher level for its files until it is
-    /// done. Call this again to wait for it.
+    /// done. Call this method again to wait for that member.
     ///
     /// # Errors
-    /// [`UpgradeError::Refused`] lists state records that require the level. [`UpgradeError::NotAllowed`] names an
-    /// unreachable member.
+    /// [`UpgradeError::Refused`] lists the state records that require the higher level. [`UpgradeError::NotAllowed`]
+    /// identifies an unreachable member.
     pub async fn revert_upgrade(&self, from: Level) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let status = self.inner.current_levels(deadline).await?;
         let Some(lower) = from.previous() else {
             return Err(UpgradeError::NotAllowed(
-                "level 1 is the lowest cluster version and cannot be reverted. Nothing was changed".to_owned(),
+                "cluster version 1 is the lowest version and cannot be reverted. Nothing was changed".to_owned(),
             ));
         };
         if ![from, lower].contains(&status.level) {
-            let reason =
-                format!("the cluster version is level {}, not level {from}. Nothing was changed", status.level);
+            let reason = format!("the cluster version is {}, not {from}. Nothing was changed", status.level);
             return Err(UpgradeError::NotAllowed(reason));
         }
         status.ensure_all_support(lower)?;
@@ -228,13 +229,13 @@ impl Replica {
             asked.await.map(drop).map_err(|error| error.to_string())
         };
         if let Err(error) = done {
-            tracing::warn!(node = %id, error, "a node's files still contain data from the reverted level");
+            tracing::warn!(node = %id, error, "a node's files still contain data from the reverted cluster version");
         }
     }
 }
 
-/// Compacts this node and then admits binaries that support only up to `level`. The work continues even if the caller
-/// is cancelled.
+/// Compacts this node and then allows binaries that support only up to `level` to start on it. The work continues even
+/// if the caller is cancelled.
 pub(crate) async fn downgrade_files(inner: Arc<ReplicaCore>, level: Level) -> Result<(), CompactionError> {
     let work = tokio::spawn(async move {
         if inner.level_report().in_files > level {
@@ -279,8 +280,8 @@ impl LastLevelReport {
 }
 
 impl ReplicaCore {
-    /// Runs one automatic upgrade check. `reports` holds those received so far, and is cleared if this node is not
-    /// the leader.
+    /// Runs one automatic upgrade check. `reports` holds the level reports received so far, and is cleared if this node
+    /// is not the leader.
     pub(crate) async fn raise_after(&self, steady_time: Duration, reports: &mut BTreeMap<NodeId, LastLevelReport>) {
         let published = self.publisher.current();
         let (state, level) = (&published.state, published.state.level());
@@ -305,7 +306,7 @@ impl ReplicaCore {
         let rise = SetLevel { from: level, to: level.next(), held: false };
         match self.set_level(rise, Instant::now() + APPLY_TIMEOUT).await {
             Ok(()) => {}
-            Err(error) => tracing::warn!(%error, "cannot raise the cluster version (level) yet"),
+            Err(error) => tracing::warn!(%error, "cannot raise the cluster version yet"),
         }
     }
 
@@ -317,7 +318,7 @@ impl ReplicaCore {
         match receipt.outcome {
             Ok(_) => {
                 let SetLevel { from, to, held } = change;
-                tracing::info!(from = from.0, to = to.0, held, "cluster version (level) changed");
+                tracing::info!(from = from.0, to = to.0, held, "cluster version changed");
                 Ok(())
             }
             Err(Refusal::Api(error)) => Err(UpgradeError::Refused(error)),
@@ -362,7 +363,8 @@ impl ReplicaCore {
         }
     }
 
-    /// Waits until nothing proposed before this call can still be appended. These are steps 1 and 2 of a downgrade.
+    /// Waits until no proposal made before this call can be appended any more. This implements steps 1 and 2 of a
+    /// downgrade.
     async fn drain_in_flight_proposals(&self, deadline: Instant) -> Result<(), UpgradeError> {
         let now = self.publisher.current().applied_index;
         self.wait_applied_everywhere(now, deadline).await?;
@@ -386,9 +388,9 @@ impl ReplicaCore {
             while self.applied_on(id).await < index {
                 if Instant::now() >= deadline {
                     return Err(UpgradeError::NotAllowed(format!(
-                        "node {id} is not responding or is behind. The cluster version (level) was lowered, but an \
-                         older binary cannot be used yet: run `conclave cluster upgrade revert` again once the node \
-                         is available"
+                        "node {id} is not responding or is lagging. The cluster version was lowered, but an older \
+                         binary cannot be used yet: run `conclave cluster upgrade revert` again once the node is \
+                         available"
                     )));
                 }
                 tokio::time::sleep(APPLY_POLL_INTERVAL).await;

@@ -1,9 +1,9 @@
 //! Tracks the highest log entry that each follower has acknowledged to this leader in the current Raft term.
 //!
-//! A follower whose log is shorter than that has lost synced entries, typically because its data directory was restored
-//! from an older copy. openraft treats such a response as a broken invariant and either panics or continues with
-//! inconsistent replication progress. The response is therefore withheld from openraft, the directory is marked as
-//! reverted in the replicated state, and its messages are rejected from then on.
+//! A follower whose log ends before that entry has lost synced entries, typically because its data directory was
+//! restored from a stale copy. openraft treats a response from such a follower as a broken invariant and either panics
+//! or continues with inconsistent replication progress. The response is therefore withheld from openraft, the directory
+//! is marked as reverted in the replicated state, and the follower's messages are rejected from then on.
 //!
 //! # Correctness
 //! Responses on different streams can be reordered. A conflict therefore proves a rollback only if the entry was
@@ -50,7 +50,7 @@ impl Acknowledged {
 pub(crate) struct AppendResponseFilter {
     peers: Arc<Peers>,
     follower: NodeId,
-    /// The follower's data directory on this stream, if it was reported.
+    /// The data directory ID that the follower reported on this stream, if any.
     data: Option<DataId>,
     leader: LeaderId,
     /// The highest index acknowledged on this stream or before it was opened.

@@ -1,11 +1,11 @@
 //! Membership changes. A node joins as a learner and is then promoted to voter; removal reverses these steps.
 //!
 //! A node is demoted to learner before it is removed, so that it knows not to start elections. If it was offline and
-//! missed this, its peers reject it, because the membership records the IDs of all removed nodes. They are stored in
-//! each node's entry, since openraft's membership has nowhere else to put them.
+//! missed the demotion, its peers reject it, because the membership records the IDs of all removed nodes. These IDs are
+//! stored in each node's entry, since openraft's membership has nowhere else to put them.
 //!
-//! Heartbeats are acknowledged without disk I/O, so they say nothing about a node's disk. Before a voter is removed, a
-//! no-op entry therefore checks which of the other voters can still write.
+//! Heartbeats are acknowledged without disk I/O, so they say nothing about a node's disk. Before a voter is removed,
+//! the leader therefore commits a no-op entry to check which of the other voters can still write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
@@ -33,8 +33,9 @@ use crate::replica::ReplicaCore;
 
 /// Timeout for one attempt to contact a node that is being added.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a new node to become a learner, catch up from the log or a snapshot, and be promoted. Together with the
-/// wait for its first response, this is shorter than the client's timeout, so the client gets a progress report.
+/// Timeout for a new node to become a learner, catch up from the log or a snapshot, and be promoted. Even with the wait
+/// for the node's first response added, this is shorter than the client's timeout, so the client gets a progress
+/// report.
 const ADD_TIMEOUT: Duration = Duration::from_secs(40);
 /// Timeout for an add request that is forwarded to the leader.
 const FORWARDED_ADD_TIMEOUT: Duration = Duration::from_secs(50);
@@ -58,7 +59,7 @@ pub enum MembershipError {
     /// The change is invalid or currently unsafe. The message says why.
     #[error("{0}")]
     NotAllowed(String),
-    /// The leader rejected the change for now, or lost leadership.
+    /// The leader temporarily rejected the change, or lost leadership.
     #[error("the membership was not changed: {0}")]
     Refused(String),
 }
@@ -185,7 +186,7 @@ impl ReplicaCore {
         added.await.map_err(|_| MembershipError::Unfinished(self.describe_add_progress(id)))?
     }
 
-    /// Adds a node that has responded as a learner, and promotes it once it has caught up. The caller must apply a
+    /// Adds a successfully probed node as a learner, and promotes it once it has caught up. The caller must apply a
     /// timeout.
     pub(crate) async fn make_voter(
         &self,
@@ -216,12 +217,13 @@ impl ReplicaCore {
             return Ok(());
         }
         Err(MembershipError::NotAllowed(format!(
-            "node {id} runs a release that supports {known}, but the cluster version is level {level}. Install the \
+            "node {id} runs a release that supports {known}, but the cluster version is {level}. Install the \
              release that the other nodes run. Nothing was changed"
         )))
     }
 
-    /// Checks the address against the membership, which takes precedence over that of a concurrent request.
+    /// Checks the requested address against the membership. The recorded address takes precedence over an address from
+    /// a concurrent request.
     fn ensure_same_address(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
         match self.node(id) {
             Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
@@ -229,7 +231,7 @@ impl ReplicaCore {
         }
     }
 
-    /// Describes how far adding a node got before it timed out.
+    /// Describes the progress of an add operation that timed out.
     pub(crate) fn describe_add_progress(&self, id: NodeId) -> String {
         if self.voters().contains(&id) {
             format!("node {id} was promoted to voter, but no quorum has confirmed the change yet. {}", retry_advice(id))
@@ -245,7 +247,8 @@ impl ReplicaCore {
         }
     }
 
-    /// Rejects a member that reports having lost its data. An unresponsive member passes, since it may just be offline.
+    /// Rejects a member that reports having lost its data. An unresponsive member passes the check, since it may just
+    /// be offline.
     async fn ensure_data_intact(&self, id: NodeId) -> Result<(), MembershipError> {
         if id == self.id {
             return Ok(());
@@ -271,9 +274,10 @@ impl ReplicaCore {
                     .to_owned()
             }
             Some(WrongServer::UntrustedCa(cas)) => format!(
-                "{cas}. It was issued from an operator directory with another node certificate authority. Run `conclave \
-                 operator issue-node --reissue` with the current directory and replace the node's tls/. If no directory \
-                 has the cluster's CA, run `conclave cluster authority rotate node` first"
+                "{cas}. The certificate was issued from an operator directory with a different node certificate \
+                 authority. Run `conclave operator issue-node --reissue` with the current directory and replace the \
+                 node's tls/ directory. If no operator directory has the cluster's CA, run `conclave cluster \
+                 authority rotate node` first"
             ),
             Some(WrongServer::OtherNode) => {
                 let members = self.members();
@@ -286,8 +290,8 @@ impl ReplicaCore {
     }
 
     /// Fetches the data directory ID and supported levels of a node that is being added, before anything is proposed.
-    /// Its certificate authenticates it. Retries for a while if there is no response, because the node may still be
-    /// starting.
+    /// The node is authenticated by its certificate. Retries for a while if there is no response, because the node may
+    /// still be starting.
     pub(crate) async fn probe_joining_node(&self, id: NodeId, member: &Member) -> Result<JoiningNode, MembershipError> {
         let refused = |reason: &str| {
             let address = &member.peer_address;
@@ -385,7 +389,7 @@ impl ReplicaCore {
         let same = || ChangeMembers::SetNodes(BTreeMap::new());
         let shown = change_with_retry(|| self.raft.change_membership(same(), true));
         let shown = tokio::time::timeout(self.patience.sign_of_life, shown).await.map_err(|_| {
-            let reason = "the cluster has no quorum, which is required to remove a node. Start another voter";
+            let reason = "the cluster has no quorum, and a quorum is required to remove a node. Start another voter";
             MembershipError::NotAllowed(reason.to_owned())
         })??;
         let mut metrics = self.raft.metrics();
@@ -431,8 +435,8 @@ impl ReplicaCore {
         server.membership_config.nodes().map(|(id, node)| (*id, node.member.clone())).collect()
     }
 
-    /// Returns whether node `id` may send proposals and cluster commands: it is a member, or this node has no
-    /// membership yet.
+    /// Returns whether node `id` may send proposals and cluster commands. This is allowed if it is a member, or if this
+    /// node has no membership yet.
     pub(crate) fn accepts_commands_from(&self, id: NodeId) -> bool {
         let server = self.server.borrow_watched();
         server.membership_config.get_node(&id).is_some() || server.membership_config.nodes().next().is_none()
@@ -462,7 +466,7 @@ fn retry_advice(id: NodeId) -> String {
     format!("Check `conclave cluster status`; it is safe to run the command again for node {id}")
 }
 
-/// Returns the innermost cause of a failed RPC. The outer errors say only that it failed.
+/// Returns the innermost cause of a failed RPC. The outer errors say only that the RPC failed.
 fn root_cause(status: &tonic::Status) -> String {
     let Some(mut cause) = status.source() else { return status.message().to_owned() };
     while let Some(source) = cause.source() {

@@ -1,15 +1,15 @@
 //! Eviction: detects that this node no longer belongs to its cluster.
 //!
 //! A removed node no longer receives entries, so it has to find out from its peers, which reject every request from a
-//! removed ID. They likewise notify a node whose data directory is an older copy.
+//! removed ID. Peers likewise notify a node whose data directory is a stale copy.
 //!
 //! No single peer is trusted. One peer's claim makes this node poll all the voters that it knows. The node evicts
-//! itself if more than half of them agree, or if its own replicated state confirms the claim. Until the question is
-//! settled, a node that may be an older copy does not participate in Raft, since it may have lost votes and
-//! acknowledged entries.
+//! itself if more than half of them agree, or if its own replicated state confirms the claim. Until the claim is
+//! confirmed or refuted, a node whose directory may be a stale copy does not participate in Raft, since it may have
+//! lost votes and acknowledged entries.
 //!
 //! A node without a membership may be told that its ID belongs to another data directory. It has no voters to poll and
-//! nothing to give up, so it reports this to clients until it is added.
+//! nothing to lose, so it reports the mismatch to clients until it is added to the cluster.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,8 +29,8 @@ use crate::peer::handshake::PeerHandshakeError;
 use crate::replica::{Replica, ReplicaCore};
 use crate::status::{Role, STATUS_TIMEOUT};
 
-/// How often a learner or a suspected node polls the voters. After a suspicion is refuted, new claims are ignored for
-/// the same time.
+/// How often a learner, or a node suspected of a rollback, polls the voters. After a suspicion is refuted, new claims
+/// are ignored for the same interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Delay after polling the voters.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -40,7 +40,7 @@ const REMOVED: &str = "the id of this node was removed from the cluster";
 /// Status message for a request addressed to another data directory. Peers compare it verbatim.
 const OTHER_DATA: &str = "this node has another data directory than the one that is meant";
 /// Status message from a node that is not participating in Raft.
-pub(crate) const SUSPECTED_ROLLBACK: &str = "this node's data directory is, or may be, an older copy";
+pub(crate) const SUSPECTED_ROLLBACK: &str = "this node's data directory may be a stale copy";
 /// Metadata key for the data directory that a request is addressed to.
 pub(crate) const DATA_METADATA: &str = "conclave-data";
 
@@ -85,22 +85,22 @@ impl fmt::Display for EvictionReason {
                  node\" in the manual."
             }
             Self::OlderCopy => {
-                "This node's data directory is an older copy, so it cannot serve requests. Use another node. Move \
-                 the copy aside with `conclave server --rejoin` and join under a new ID."
+                "This node's data directory is a stale copy, so the node cannot serve requests. Use another node. \
+                 Move the copy aside with `conclave server --rejoin` and join under a new ID."
             }
         })
     }
 }
 
-/// Whether this node has been evicted or is suspected of being an older copy.
+/// Whether this node has been evicted or is suspected of running on a stale copy of its data directory.
 pub(crate) struct EvictionState {
     /// Never cleared once set.
     expelled: watch::Sender<Option<EvictionReason>>,
-    /// A peer claims that this node is an older copy, and the voters have not refuted it.
+    /// A peer claims that this node's data directory is a stale copy, and the voters have not refuted the claim.
     doubt: AtomicBool,
     refuted: Mutex<Option<Instant>>,
-    /// While it had no membership, this node received a request for its ID that was addressed to another data
-    /// directory.
+    /// Set if this node, while it had no membership, received a request with its node ID but a different data directory
+    /// ID.
     is_other: AtomicBool,
     asked: Notify,
 }
@@ -139,14 +139,14 @@ impl EvictionState {
         self.asked.notify_one();
     }
 
-    /// Records a peer's claim that this node's data directory is an older copy.
+    /// Records a peer's claim that this node's data directory is a stale copy.
     pub(crate) fn suspect_rollback(&self) {
         let refuted = *self.refuted.lock().unwrap_or_else(PoisonError::into_inner);
         if refuted.is_some_and(|at| at.elapsed() < POLL_INTERVAL) {
             return;
         }
         if !self.doubt.swap(true, Ordering::Relaxed) {
-            tracing::warn!("a peer reports that this node's data directory is an older copy; checking with the voters");
+            tracing::warn!("a peer reports that this node's data directory is a stale copy; checking with the voters");
         }
         self.request_poll();
     }
@@ -177,7 +177,7 @@ enum VoterVerdict {
     Belongs,
     Removed,
     OlderCopy,
-    /// No response, or an unrelated one.
+    /// The voter did not respond, or its response was not a verdict.
     None,
 }
 
@@ -187,7 +187,7 @@ pub(crate) fn is_removed_status(status: &Status) -> bool {
     is_removed || PeerHandshakeError::find_in(status) == Some(PeerHandshakeError::Removed)
 }
 
-/// Returns whether a peer's response says that it does not have the expected data directory.
+/// Returns whether a response says that the peer does not have the expected data directory.
 pub(crate) fn is_other_data_status(status: &Status) -> bool {
     status.code() == Code::PermissionDenied && status.message() == OTHER_DATA
 }
@@ -215,8 +215,8 @@ impl ReplicaCore {
         self.peers.standing.current()
     }
 
-    /// Returns whether this node has been added to a cluster and not evicted. Otherwise there is no point in waiting
-    /// for a leader.
+    /// Returns whether this node has been added to a cluster and has not been evicted. If not, there is no point in
+    /// waiting for a leader.
     pub(crate) fn is_in_cluster(&self) -> bool {
         self.eviction_reason().is_none() && self.server.borrow_watched().membership_config.nodes().next().is_some()
     }
@@ -274,7 +274,8 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     }
 }
 
-/// Returns whether a request is addressed to this node's data directory. A request that names none is accepted.
+/// Returns whether a request is addressed to this node's data directory. A request that does not specify a directory is
+/// accepted.
 pub(crate) fn matches_data_dir(named: Option<&str>, own: crate::data_dir::node_file::DataId) -> bool {
     named.is_none_or(|named| crate::data_dir::node_file::DataId::from_text(named) == Some(own))
 }

@@ -26,14 +26,14 @@ use crate::replica::ReplicaCore;
 use crate::status::{PeerError, STATUS_TIMEOUT};
 use crate::write::forward::was_sent;
 
-/// Maximum number of entries by which the transfer target may lag. They fit in one append message.
+/// Maximum number of entries by which the transfer target may lag. This many entries fit in one append message.
 const MAX_TARGET_LAG: u64 = 256;
-/// Time allowed for the election, in addition to the timeout after which the other voters start their own.
+/// Time allowed for the election, on top of the timeout after which the other voters start their own election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often to check whether any voter can still take over.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Timeout for a transfer that is forwarded to the leader. Together with the election, this is shorter than the request
-/// deadline.
+/// Timeout for a transfer that is forwarded to the leader. Even with the election time added, this is shorter than the
+/// request deadline.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Why leadership was not transferred as requested.
@@ -51,7 +51,7 @@ pub enum TransferError {
     NotReady { id: NodeId, why: String },
     #[error("leadership was offered to node {asked}, but node {leader} was elected")]
     OtherNodeElected { asked: NodeId, leader: NodeId },
-    /// The transfer was or may have been started, but no new leader is known yet.
+    /// The transfer may have started, but no new leader is known yet.
     #[error("the outcome of the leadership transfer is unknown: {0}. Check `conclave cluster status`")]
     Unknown(String),
     /// The leader rejected the request or was unreachable. Nothing was changed.
@@ -74,7 +74,7 @@ impl From<TransferError> for Status {
 }
 
 impl TransferError {
-    /// Decodes the leader's response. A status that did not come from the leader leaves the outcome unknown.
+    /// Decodes the leader's response. If the status did not come from the leader, the outcome is unknown.
     fn from_status(status: &Status, leader: NodeId, to: Option<NodeId>) -> Self {
         let why = status.message().to_owned();
         match (status.code(), to) {
@@ -107,7 +107,7 @@ enum Readiness {
     Unresponsive,
 }
 
-/// Returns the new leader, or an error if it is not the requested one.
+/// Returns the new leader, or an error if a node other than the requested one was elected.
 fn check_elected(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferError> {
     match to {
         Some(asked) if asked != leader => Err(TransferError::OtherNodeElected { asked, leader }),
@@ -192,7 +192,7 @@ impl ReplicaCore {
         check_elected(to, elected.ok_or_else(unknown)?)
     }
 
-    /// Resolves when `to`, or every other voter if `to` is `None`, is unable to take over.
+    /// Resolves when `to` is unable to take over. If `to` is `None`, resolves when no other voter can take over.
     async fn wait_until_no_successor(&self, to: Option<NodeId>) {
         loop {
             let others = self.voters().into_iter().filter(|id| *id != self.id && to.is_none_or(|to| to == *id));
@@ -234,8 +234,8 @@ impl ReplicaCore {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Waits for a voter outside `unready` that can take over: it is nearly caught up and has synced all earlier
-    /// writes.
+    /// Waits for a voter that is not in `unready` and can take over, meaning that it is nearly caught up and has synced
+    /// all earlier writes.
     async fn successor(&self, to: Option<NodeId>, unready: &BTreeSet<NodeId>) -> Result<NodeId, TransferError> {
         let mut metrics = self.raft.metrics();
         let written = metrics.borrow_watched().last_log_index.unwrap_or(0);
@@ -279,7 +279,7 @@ impl ReplicaCore {
         responsive_voters_in(&self.raft.metrics().borrow_watched(), self.silence)
     }
 
-    /// Transfers leadership before shutdown, if this node is the leader and another can take over.
+    /// Transfers leadership before shutdown, if this node is the leader and another voter can take over.
     pub(crate) async fn resign(&self) {
         self.stopping.store(true, Ordering::Relaxed);
         if self.leader() != Some(self.id) || self.voters().len() <= 1 {

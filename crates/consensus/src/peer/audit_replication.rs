@@ -52,7 +52,7 @@ pub struct TrailNote {
 }
 
 impl TrailNote {
-    /// Returns the bytes to attach to a message, and a callback for whether the member accepted them.
+    /// Returns the bytes to attach to a message, and a callback to invoke with whether the member accepted them.
     pub(crate) fn of(trail: Option<&dyn TrailSource>) -> (Bytes, impl FnOnce(bool) + Send + use<>) {
         let (sealed, confirm) = trail.and_then(TrailSource::note).map(|note| (note.sealed, note.confirm)).unzip();
         let answered = move |is_witness: bool| {
@@ -86,12 +86,13 @@ pub trait TrailSource: Send + Sync {
         None
     }
 
-    /// Returns a note that only reports which earlier notes are now durable. Empty if the trail does not send notes.
+    /// Returns a note that only reports which earlier notes are now durable. The result is empty if the trail does not
+    /// send notes.
     fn empty_note(&self) -> Bytes {
         Bytes::new()
     }
 
-    /// Offers a member's note to this node as a witness. Returns `true` if the note is now held.
+    /// Asks this node to hold a member's note as a witness. Returns `true` if the node now holds the note.
     fn witness(&self, _node: NodeId, _note: &[u8]) -> bool {
         false
     }
@@ -99,8 +100,8 @@ pub trait TrailSource: Send + Sync {
     /// Rewrites the trail's files so that a binary that supports only up to `level` can read them.
     fn downgrade_to(&self, level: Level) -> BoxFuture<'_, io::Result<()>>;
 
-    /// Returns the records that follow `known`, which maps each node to its last known sequence number. May return only
-    /// some of them if there are many.
+    /// Returns the records that follow `known`, which maps each node to its last known sequence number. If there are
+    /// many records, only some of them may be returned.
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>>;
 
     /// Verifies the hash chains of all local audit records and checks them against the anchors in `state`.
@@ -115,7 +116,7 @@ impl Replica {
         let _first = self.inner.trail.set(source);
     }
 
-    /// Fetches the audit records that a member has after `known`. The result is empty if there are none.
+    /// Fetches a member's audit records that follow `known`. The result is empty if there are none.
     pub async fn peer_trail(
         &self,
         id: NodeId,
@@ -191,7 +192,7 @@ impl ReplicaCore {
         self.trail.get().is_none_or(|trail| trail.is_ready())
     }
 
-    /// Passes a member's note to the audit trail. Returns whether the note is now held.
+    /// Passes a member's note to the audit trail. Returns whether the trail now holds the note.
     pub(crate) fn witness(&self, node: NodeId, note: &[u8]) -> bool {
         !note.is_empty() && self.trail.get().is_some_and(|trail| trail.witness(node, note))
     }

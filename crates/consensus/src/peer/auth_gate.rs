@@ -1,4 +1,5 @@
-//! Access control for the peer port: a caller that has not proven a barrier key term may only request the terms.
+//! Access control for the peer port: a caller that has not proven possession of a barrier key term may only request the
+//! terms.
 //!
 //! The check wraps the whole service, so it also covers RPCs that are added later.
 
@@ -16,7 +17,7 @@ use tonic::server::NamedService;
 /// The only RPC that sealed nodes may call. Its handler does its own authorization.
 const GIVE_TERMS: &str = "/conclave.raft.v1.Raft/GiveTerms";
 
-/// Wraps a peer service and rejects callers that have not proven a barrier key term.
+/// Wraps a peer service and rejects callers that have not proven possession of a barrier key term.
 #[derive(Clone, Debug)]
 pub(crate) struct Gate<S>(S);
 
@@ -43,7 +44,7 @@ where
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        // Requests from a listener without the handshake lack the extension and are rejected too.
+        // Requests from a listener that does not perform the handshake lack this extension, so they are rejected too.
         let is_proven = matches!(request.extensions().get(), Some(PeerAuthentication::Term(_)));
         if is_proven || request.uri().path() == GIVE_TERMS {
             return Either::Left(self.0.call(request));

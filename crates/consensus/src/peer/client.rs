@@ -3,7 +3,7 @@
 //! Each peer gets one connection per kind of traffic, so that a large append or a snapshot never delays a heartbeat.
 //! Connections are established on first use and reconnect automatically.
 //!
-//! Snapshot chunks are produced on a separate thread, a few ahead of the peer. Producing them inline would block
+//! Snapshot chunks are produced on a separate thread, a few chunks ahead of the peer. Producing them inline would block
 //! heartbeats for seconds on a single-threaded runtime. The leader would be deposed, the next leader would restart the
 //! same transfer, and a node that is far behind would never catch up.
 
@@ -49,7 +49,7 @@ use crate::restore::fencing::LINEAGE_METADATA;
 const PEER_RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Number of snapshot chunks buffered ahead of the peer.
 const SNAPSHOT_CHUNKS_AHEAD: usize = 4;
-/// Timeout for opening an append stream, including the connection.
+/// Timeout for opening an append stream, including the time to connect.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// A snapshot transfer is aborted if no chunk is consumed for this long, or if the response takes this long after the
 /// last chunk. The receiver writes a whole checkpoint before responding. Keepalive pings detect a dead connection much
@@ -74,8 +74,8 @@ pub(crate) enum Traffic {
     Backup,
 }
 
-/// Adds metadata to every peer request: the target's expected data directory and last known boot, so that a node with a
-/// lost or rolled-back directory does not respond, and the caller's own boots and lineage.
+/// Adds metadata to every peer request. It includes the caller's own boots and lineage, and the target's expected data
+/// directory ID and last known boot, so that a node with a lost or rolled-back directory does not respond.
 #[derive(Clone)]
 pub(crate) struct PeerInterceptor {
     meant: Option<AsciiMetadataValue>,
@@ -274,8 +274,8 @@ pub(crate) struct Connection {
     contact: PeerLiveness,
 }
 
-/// Tracks a peer's liveness from its heartbeat responses. A late response under load is ignored: a peer counts as
-/// unresponsive only after a full election timeout without one.
+/// Tracks a peer's liveness from its heartbeat responses. A late response under load is tolerated: a peer counts as
+/// unresponsive only after a full election timeout without any response.
 #[derive(Debug, PartialEq, Eq)]
 struct PeerLiveness {
     heard: Instant,
@@ -332,7 +332,7 @@ impl Connection {
 }
 
 impl Connection {
-    /// Unwraps a response, or rejects it if the peer's data directory is an older copy.
+    /// Unwraps a response, or rejects it if the peer's data directory is a stale copy.
     fn inspect_response<T>(&self, response: tonic::Response<T>) -> Result<T, RpcError> {
         match self.peers.boots.observe_report(self.target, response.metadata()) {
             Ok(()) => Ok(response.into_inner()),
@@ -418,7 +418,7 @@ impl RaftNetworkV2<Config> for Connection {
         S: Stream<Item = AppendEntriesRequest<Config>> + Send + Unpin + 'static,
     {
         if self.traffic != Traffic::Replication {
-            // Opening a stream costs more than a heartbeat, so use a unary RPC for each.
+            // Opening a stream costs more than a heartbeat, so send each heartbeat as a unary RPC.
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
@@ -483,7 +483,8 @@ impl RaftNetworkV2<Config> for Connection {
         let last = snapshot.meta.last_log_id;
         let head = head_of(&snapshot.meta).map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
         // Send the newest keyring: chunks are encrypted under the newest key term, which the snapshot's own keyring may
-        // lack. A term that starts during the transfer aborts it, and the retry includes that term.
+        // lack. If a new key term is added during the transfer, the transfer is aborted, and the retry includes that
+        // term.
         let keyring = self.peers.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
         let chunks = self.peers.barrier.clone().chunks(head, *snapshot.snapshot);
         let (taken, progress) = watch::channel(());
@@ -534,8 +535,8 @@ struct SnapshotMessages {
 }
 
 impl SnapshotMessages {
-    /// Streams the messages, producing them on a blocking thread a few ahead of the peer. Each takes milliseconds to
-    /// encode and encrypt, which would otherwise block other tasks, including heartbeats.
+    /// Streams the messages, producing them on a blocking thread a few messages ahead of the peer. Each message takes
+    /// milliseconds to encode and encrypt, which would otherwise block other tasks, including heartbeats.
     fn into_buffered_stream(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
         let (created, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
         drop(tasks::blocking(move || {

@@ -29,7 +29,7 @@ use types::{ClusterId, NodeId};
 use crate::peer::known_peers::KnownPeers;
 
 const LABEL: &[u8] = b"conclave/peer-proof/v1";
-/// How long a connection without a proof may stay open to request the terms.
+/// How long a connection without a proof may stay open in order to request the key terms.
 const UNPROVEN_LIFETIME: Duration = Duration::from_secs(10);
 /// Minimum interval between warnings about callers without a valid proof.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ pub(crate) enum PeerHandshakeError {
     /// The peer rejected this node's proof.
     #[error("the two nodes have no barrier key term in common: one of their keyrings is too old")]
     Caller,
-    /// The server's proof is invalid. It may have a node certificate but no key term.
+    /// The server's proof is invalid. The server may have a node certificate but no key term.
     #[error("the node has not proven that it holds a barrier key term")]
     Serving,
     /// The caller did not present a valid proof.
@@ -95,7 +95,7 @@ impl ConnectionEnds {
 pub struct UnsealedHandshake {
     barrier: Arc<Barrier>,
     ends: ConnectionEnds,
-    /// Whether to accept a sealed server, which cannot prove anything.
+    /// Whether to accept a sealed server, which cannot present a proof.
     takes_sealed: bool,
 }
 
@@ -138,7 +138,7 @@ impl UnsealedHandshake {
     }
 }
 
-/// Returns the newest local term that the peer also knows, or else the newest local term.
+/// Returns the newest local term that the peer also knows, or the newest local term if they have none in common.
 fn newest_common_term(barrier: &Barrier, known: &pb::PeerTerms) -> u32 {
     let common = barrier.terms().into_iter().rfind(|term| (known.oldest..=known.newest).contains(term));
     common.unwrap_or_else(|| barrier.active_term())
@@ -156,7 +156,7 @@ impl ClientExchange for UnsealedHandshake {
     }
 }
 
-/// The client side of the handshake for a sealed node, which proves nothing and may only request the terms.
+/// The client side of the handshake for a sealed node, which presents no proof and may only request the key terms.
 #[derive(Clone, Copy, Debug)]
 pub struct SealedHandshake;
 
@@ -210,7 +210,7 @@ impl Serving<'_> {
         }
     }
 
-    /// Verifies the caller's proof and responds with this node's own.
+    /// Verifies the caller's proof and responds with this node's own proof.
     pub(crate) async fn run(
         self,
         serving: NodeId,
@@ -254,13 +254,14 @@ impl Serving<'_> {
     }
 }
 
-/// Warns about a node certificate presented without a valid proof. Rate-limited, since its holder can retry at will.
+/// Warns about a node certificate presented without a valid proof. The warning is rate-limited, since the certificate's
+/// holder can retry at will.
 fn warn_unproven_caller(caller: NodeId) {
     static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
     let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
     if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
         *warned = Some(Instant::now());
-        tracing::warn!(%caller, "rejected a caller that has a node certificate but could not prove a barrier key term");
+        tracing::warn!(%caller, "rejected a caller that has a node certificate but could not prove that it holds a barrier key term");
     }
 }
 

@@ -14,7 +14,7 @@ pub struct KnownPeers {
     pub members: BTreeMap<NodeId, String>,
     /// The members' client addresses, which operators need to unseal them.
     pub clients: BTreeMap<NodeId, String>,
-    /// The public key of each barrier key term. Used to authenticate peers that order a sealed node to stay sealed, and
+    /// The public key of each barrier key term. Used to authenticate peers that tell a sealed node to stay sealed, and
     /// to verify that terms received from a peer belong to this cluster.
     pub terms: BTreeMap<u32, TermPublicKey>,
     /// Used to verify peer certificates.
@@ -22,8 +22,8 @@ pub struct KnownPeers {
 }
 
 impl KnownPeers {
-    /// Returns whether `barrier` holds this cluster's key terms: it must have at least one known term, and no different
-    /// key under a known term number. Any barrier passes if no terms are known.
+    /// Returns whether `barrier` holds this cluster's key terms: it must have at least one known term, and its key must
+    /// match for every known term that it has. If no terms are known, any barrier is accepted.
     pub(crate) fn recognize(&self, barrier: &Barrier) -> bool {
         let held = |(term, key): (&u32, &TermPublicKey)| barrier.public_key(*term).map(|held| held == *key);
         let mut common = self.terms.iter().filter_map(held).peekable();
@@ -33,7 +33,7 @@ impl KnownPeers {
 
 impl Replica {
     /// Returns the peers and key terms that this node needs to know while sealed. Public keys are reused from `before`
-    /// where possible, because deriving one takes tens of microseconds and there may be hundreds.
+    /// where possible, because deriving a key takes tens of microseconds and there may be hundreds of them.
     pub fn known_peers(&self, before: &KnownPeers) -> KnownPeers {
         let barrier = &self.inner.barrier;
         let key = |term| before.terms.get(&term).copied().or_else(|| barrier.public_key(term));

@@ -3,7 +3,7 @@
 //! Twice a second, each node reads the clock of every other voter and times the response. A write waits for the nearest
 //! voters that form a quorum with the leader, so a node's suitability as leader is one number: the round trip to the
 //! farthest of those voters. Nodes include this number in their responses. A leader transfers leadership only to a
-//! voter that is three times closer to its quorum.
+//! voter whose round trip to a quorum is less than a third of the leader's.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -23,9 +23,9 @@ const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval for sampling this node's own scheduling delay.
 const TICK: Duration = Duration::from_millis(5);
-/// Number of samples used to choose the leader. The minimum is taken, because load can only make a sample longer.
+/// Number of samples used to choose the leader. The minimum is used, because load can only increase a sample.
 const SAMPLES: usize = 4;
-/// Number of samples used for the pace, which must adapt before a leader with late heartbeats steps down.
+/// Number of samples used to set the pace. The pace must adapt before late heartbeats make the leader step down.
 const RECENT: usize = 2;
 /// Leadership is transferred only if the leader's round trip to a quorum exceeds another voter's both by this factor
 /// and by `MARGIN`.
@@ -37,7 +37,7 @@ const MIN_TRANSFER_INTERVAL: Duration = Duration::from_secs(60);
 /// The latest measurement of the link to another voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Time until this node read the voter's response.
+    /// Time from sending the probe until this node read the voter's response.
     pub round_trip: Duration,
     /// How far the voter's clock is ahead of this node's, accurate to half the round trip.
     pub clock_ahead_ms: i64,
@@ -67,7 +67,7 @@ struct Measurements {
     peers: BTreeMap<NodeId, Peer>,
     /// This node's own round trip to a quorum.
     own: Option<Duration>,
-    /// The same, using only the most recent samples.
+    /// Like `own`, but computed from only the most recent samples.
     recent: Option<Duration>,
     /// When this node last tried to transfer leadership because of latency.
     tried: Option<Instant>,
@@ -98,7 +98,7 @@ impl Peer {
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    /// Time until this node read the response. Heartbeats take just as long.
+    /// Time from sending the probe until this node read the response. Heartbeats take just as long.
     took: Duration,
     /// `took` minus this node's own scheduling delay, so that a busy leader does not appear distant.
     distance: Duration,
@@ -123,7 +123,8 @@ impl Measurements {
         self.recent = self.to_quorum(RECENT, |sample| sample.took);
     }
 
-    /// Returns the round trip to the farthest of the nearest voters that form a quorum with this node.
+    /// Returns this node's round trip to a quorum: among the nearest voters that form a quorum with this node, the
+    /// round trip to the farthest.
     fn to_quorum(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
         let mut others: Vec<Duration> = self.peers.values().filter_map(|peer| peer.shortest(samples, part)).collect();
         others.sort_unstable();
@@ -139,8 +140,8 @@ impl Measurements {
     }
 }
 
-/// Returns the pace at which heartbeat responses arrive within their timeout (three quarters of an interval) with a 50%
-/// margin. Decreases are subject to hysteresis.
+/// Returns the pace at which heartbeat responses arrive within their timeout (three quarters of a heartbeat interval)
+/// with a 50% margin. The pace decreases with hysteresis.
 fn needed_pace(current: u32, heartbeat: Duration, round_trip: Duration) -> u32 {
     let pace = |round_trip: Duration| {
         let pace = (round_trip * 2).as_micros().div_ceil(heartbeat.as_micros().max(1));
@@ -186,7 +187,11 @@ impl RoundTrips {
                 (round_trip * 2).as_millis()
             );
         } else {
-            tracing::info!(?round_trip, ?heartbeat, "adjusted the raft timeouts to the round trip to a quorum");
+            tracing::info!(
+                ?round_trip,
+                ?heartbeat,
+                "adjusted the raft timeouts to match the round-trip time to a quorum"
+            );
         }
     }
 }
@@ -225,8 +230,8 @@ impl ReplicaCore {
         Some(ProbeResult { sample: Sample { took, distance: took, clock_ahead_ms }, told })
     }
 
-    /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not tried
-    /// recently.
+    /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not
+    /// attempted a transfer recently.
     async fn transfer_to_closer_leader(&self) {
         if self.leader() != Some(self.id) || self.is_stopping() {
             return;
@@ -252,7 +257,7 @@ impl ReplicaCore {
     }
 }
 
-/// Runs `work` and also returns the longest scheduling delay that this node's runtime showed in the meantime.
+/// Runs `work` and also returns the longest scheduling delay observed on this node's runtime in the meantime.
 async fn with_delay<T>(work: impl Future<Output = T>) -> (T, Duration) {
     let mut work = pin!(work);
     let mut worst = Duration::ZERO;
@@ -332,7 +337,7 @@ mod tests {
         assert_eq!(better(450, [Some(2), Some(1)]), Some(3));
         assert_eq!(better(450, [Some(2), None]), Some(2));
         assert_eq!(better(450, [None, None]), None);
-        // All are equally slow, or the gain is small.
+        // All voters are equally slow, or the gain is small.
         assert_eq!(better(450, [Some(450), Some(440)]), None);
         assert_eq!(better(450, [Some(150), Some(450)]), None);
         assert_eq!(better(90, [Some(1), Some(1)]), None);

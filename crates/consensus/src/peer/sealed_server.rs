@@ -1,7 +1,8 @@
-//! The peer port of a sealed node, which only reports that it is sealed and accepts the order to stay sealed.
+//! The peer port of a sealed node, which only reports that the node is sealed and accepts requests to stay sealed.
 //!
-//! Both RPCs require a member that proves a barrier key term. A node that has not yet recorded the terms' public keys
-//! while unsealed rejects both. Its peers still learn from the connection handshake that it is sealed.
+//! For both RPCs, the caller must be a member and prove possession of a barrier key term. A node that did not record
+//! the terms' public keys while it was unsealed rejects both RPCs. Its peers still learn from the connection handshake
+//! that it is sealed.
 
 use std::fmt;
 use std::io;
@@ -40,8 +41,8 @@ impl fmt::Debug for SealedPeer {
 }
 
 impl SealedPeer {
-    /// `mark` is called when an operator seals the cluster, and must prevent the node from being unsealed by anything
-    /// but an operator. It may block.
+    /// `mark` is called when an operator seals the cluster, and must ensure that only an operator can unseal the node.
+    /// It may block.
     pub fn new(
         version: &'static str,
         cluster: ClusterId,

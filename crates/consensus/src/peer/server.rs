@@ -1,19 +1,19 @@
 //! The server side of the peer protocol.
 //!
 //! The sender of a message is the node named in its certificate, and a message carrying another node's vote is
-//! rejected. The certificate proves only identity. The caller must also have proven that it holds a barrier key term
-//! during the connection handshake.
+//! rejected. The certificate proves only identity. The caller must also have proven during the connection handshake
+//! that it holds a barrier key term.
 //!
 //! Raft messages are accepted from any such node of this cluster that has not been removed, because a lagging node may
 //! not know yet that its leader is a member. All other requests are accepted only from members. This node rejects:
 //!
 //! * requests addressed to another data directory, which mean that this node has lost the votes and entries it
 //!   acknowledged under its ID;
-//! * requests from a node whose data directory is an older copy;
-//! * Raft messages while its own directory is suspected of being an older copy.
+//! * requests from a node whose data directory is a stale copy;
+//! * Raft messages while its own directory is suspected of being a stale copy.
 //!
-//! Heartbeats are acknowledged without waiting for the disk. openraft would first sync all earlier entries, making
-//! every read wait for unrelated writes, indefinitely if the disk hangs.
+//! Heartbeats are acknowledged without waiting for the disk. openraft would first sync all earlier entries, so every
+//! read would wait for unrelated writes, and would wait indefinitely if the disk hung.
 
 use std::fmt;
 use std::future;
@@ -79,7 +79,7 @@ impl PeerService {
         Routes::new(Gate::new(server))
     }
 
-    /// Authenticates the sender of a Raft message. Fails if this node's directory may be an older copy.
+    /// Authenticates the sender of a Raft message. Fails if this node's directory may be a stale copy.
     fn sender<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
         if self.inner.peers.is_fenced() { Err(Status::permission_denied(SUSPECTED_ROLLBACK)) } else { Ok(sender) }
@@ -97,7 +97,7 @@ impl PeerService {
         Ok(node)
     }
 
-    /// Like [`Self::caller`], but checks only the cluster ID, so nodes of any epoch pass.
+    /// Like [`Self::caller`], but checks only the cluster ID, so nodes from any epoch are accepted.
     fn node<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let identity = request.extensions().get::<ConnectionInfo>().and_then(|info| info.peer_identity.as_ref());
         let identity = identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
@@ -172,7 +172,7 @@ impl ReplicaCore {
     /// Handles a heartbeat, responding without waiting for the disk when that is safe.
     ///
     /// openraft responds only after all earlier appends are synced. But a leader that is confirming its leadership only
-    /// needs to know that this node has not voted for a successor. That holds as long as this node's vote is the
+    /// needs to know that this node has not voted for a successor. That holds as long as this node's vote matches the
     /// leader's, since every vote is synced before it is granted. Reads therefore never wait for unrelated writes.
     ///
     /// As a consequence, a leader stays in place even if its followers' disks hang: reads succeed, and writes fail with
@@ -200,7 +200,7 @@ impl ReplicaCore {
         });
         tokio::select! {
             biased;
-            // The heartbeat is ahead in openraft's queue, so the state check sees its effect.
+            // The heartbeat is ahead of the state check in openraft's queue, so the check sees the heartbeat's effect.
             response = &mut response => response,
             Some(true) = async { look.await.ok()?; follows.await.ok() } => {
                 // openraft holds its own response until the disk has caught up.
@@ -371,8 +371,8 @@ impl Raft for PeerService {
         request: Request<pb::LocalStatusRequest>,
     ) -> Result<Response<pb::LocalStatusResponse>, Status> {
         self.member(&request)?;
-        // Peers use this RPC to check whether they have been evicted, and an evicted node's view of them is no longer
-        // updated.
+        // Peers use this RPC to check whether they have been evicted, and an evicted node's view of its peers is no
+        // longer updated.
         if self.inner.eviction_reason().is_some() {
             return Err(Status::failed_precondition("this node no longer belongs to the cluster"));
         }
@@ -550,13 +550,16 @@ impl PeerService {
         let (custody, address) = (self.inner.custody.clone(), connection.peer_addr);
         let recorded = tasks::blocking(move || custody.record_transfer(asking, address));
         if !recorded.await.map_err(fatal)?.map_err(fatal)? {
-            return Err(Status::resource_exhausted("the node has received the barrier key terms too often recently"));
+            return Err(Status::resource_exhausted(
+                "the barrier key terms have been sent to this node too many times recently",
+            ));
         }
         let transfer = self.inner.barrier.seal_for(&request.public_key, &binding);
         let transfer = transfer.map_err(|error| Status::invalid_argument(error.to_string()))?.into();
         tracing::warn!(%asking, %address, "sending the barrier key terms to a sealed peer");
-        // Read the keyring after the terms, because a new one may have been applied since the read barrier. If the
-        // caller receives a term that this keyring lacks, because its command is still being applied, it retries.
+        // Read the keyring after the terms, because a new keyring may have been applied since the read barrier. The
+        // caller may still receive a term that this keyring lacks, if the command that adds the term is still being
+        // applied. In that case, the caller retries.
         let keyring = self.inner.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
         Ok(pb::GiveTermsResponse { transfer, keyring })
     }

@@ -16,8 +16,8 @@ const VERSION_CHARS: usize = 64;
 
 pub(crate) type PeerRpcClient = RaftClient<InterceptedService<Channel, PeerInterceptor>>;
 
-/// A client for a peer that has proven a barrier key term. If the peer is sealed instead, the RPCs that a sealed node
-/// serves fall back to a second connection.
+/// A client for a peer that has proven possession of a barrier key term. If the peer is sealed instead, the RPCs that a
+/// sealed node supports are sent over a second connection.
 pub(crate) struct PeerClient {
     proven: PeerRpcClient,
     sealed: Option<PeerRpcClient>,
@@ -42,7 +42,8 @@ impl PeerClient {
         Self { proven, sealed }
     }
 
-    /// Returns the peer's status. Only the version is accepted from a sealed peer, since it has not proven a key term.
+    /// Returns the peer's status. Only the version is accepted from a sealed peer, since it has not proven possession
+    /// of a key term.
     pub(crate) async fn local_status(
         &mut self,
         request: pb::LocalStatusRequest,

@@ -1,9 +1,9 @@
 //! Trust roots for peer certificates: the cluster's node CAs and pinned keys.
 //!
-//! Both are in the replicated state, and each node uses its local copy. At startup that copy may be older than what the
-//! node last knew, so the node trusts both until it has caught up.
+//! Both are in the replicated state, and each node uses its local copy. At startup, that copy may be older than the
+//! trust roots that the node last used, so the node trusts both sets until it has caught up.
 //!
-//! The leader drops the previous CA once every member has a certificate from its successor.
+//! The leader drops the previous CA once every member has a certificate from the new CA.
 
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
@@ -66,12 +66,13 @@ impl PeerTrust {
     }
 }
 
-/// Sets the trust roots at startup: those in `state`, plus those that the dialer already has.
+/// Sets the trust roots at startup to the union of the roots in `state` and the roots that the dialer already has.
 pub(crate) fn initialize_trust(state: &State, dialer: &PeerDialer) {
     apply_trust(&PeerTrust::from_state(state).merge(PeerTrust::from_dialer(dialer)), dialer);
 }
 
-/// Once this node has caught up, keeps its trust roots in sync with the state alone. Runs until the replica is dropped.
+/// Once this node has caught up, takes its trust roots only from the replicated state and keeps them in sync. Runs
+/// until the replica is dropped.
 pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut given = None;
     loop {

@@ -1,7 +1,7 @@
 //! Peer unseal: a sealed member obtains the barrier key terms, but never the root key, from an unsealed peer.
 //!
-//! The requester generates an ephemeral key and signs it, together with both node IDs, with the key of its node
-//! certificate. The terms are returned encrypted to the ephemeral key. The responder checks the membership after a read
+//! The requester generates an ephemeral key and uses the key of its node certificate to sign the ephemeral key and both
+//! node IDs. The terms are returned encrypted to the ephemeral key. The responder checks the membership after a read
 //! barrier, applies a rate limit, and records the transfer before performing it. The requester verifies the terms
 //! against the public keys it already knows, so a node certificate is not enough for a peer to supply terms of its own.
 
@@ -18,11 +18,11 @@ use crate::peer::handshake::SealedHandshake;
 use crate::peer::known_peers::KnownPeers;
 use crate::raft::wire;
 
-/// Timeout for one peer, which has to pass the read barrier and sync a record of the transfer.
+/// Timeout for the request to one peer. The peer has to pass the read barrier and sync a record of the transfer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 const LABEL: &[u8] = b"conclave/peer-unseal/v1";
 
-/// No peer provided the key terms. Holds the reason for each peer.
+/// No peer provided the key terms. Contains the failure reason for each peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no peer provided the barrier key terms: {}", list(.0))]
 pub struct PeerUnsealError(pub Vec<(NodeId, String)>);

@@ -136,7 +136,7 @@ impl AsyncRuntime for PacedRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        // Boxed, as in the `tasks` crate.
+        // Box the future, as the `tasks` crate does.
         let future: BoxFuture<'static, T::Output> = Box::pin(future);
         TokioRuntime::spawn(future)
     }

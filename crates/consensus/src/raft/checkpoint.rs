@@ -30,7 +30,7 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
 pub struct Retention {
     /// Take a checkpoint once the log has grown by this many bytes.
     pub log_bytes: u64,
-    /// Take a checkpoint once the last one is this old, if anything was applied since.
+    /// Take a checkpoint once the previous checkpoint is this old, if any entry has been applied since then.
     pub age: Duration,
     /// Maximum number of entries retained behind a checkpoint.
     pub kept_entries: u64,
@@ -82,7 +82,7 @@ pub enum CheckpointError {
     Timeout,
 }
 
-/// The last durable checkpoint. The next one is diffed against its state.
+/// The last durable checkpoint. The next checkpoint is diffed against this state.
 pub(crate) struct Checkpointed {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: State,
@@ -116,7 +116,8 @@ impl Checkpoints {
         self.last.load_full()
     }
 
-    /// Writes a checkpoint unless a later one exists. Returns the newer of the two, which is durable.
+    /// Writes a checkpoint unless a later one already exists. Returns whichever checkpoint is newer; it is durable in
+    /// either case.
     pub(crate) async fn write(&self, meta: SnapshotMeta, state: State) -> io::Result<Arc<Checkpointed>> {
         let _turn = self.turn.lock().await;
         let previous = self.last();
@@ -242,7 +243,8 @@ impl ReplicaCore {
             if checkpoint >= target {
                 return Ok(checkpoint.map_or(0, |id| id.index));
             }
-            // A checkpoint already in progress may stop short of the target, so trigger again after each one.
+            // A checkpoint that is already in progress may stop short of the target, so trigger a new one each time a
+            // checkpoint completes.
             if asked_from != Some(checkpoint) {
                 self.raft.trigger().snapshot().await.map_err(|_| CheckpointError::Stopping)?;
                 asked_from = Some(checkpoint);
@@ -255,7 +257,7 @@ impl ReplicaCore {
     }
 }
 
-/// Takes checkpoints by log size and age until the replica is dropped.
+/// Takes checkpoints based on log size and age, until the replica is dropped.
 pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     let mut last = None;
     let mut last_at = Instant::now();

@@ -40,9 +40,9 @@ pub struct Published {
     pub state: State,
     /// The index of the last log entry applied to the state.
     pub applied_index: u64,
-    /// An upper bound on the last entry that changed identities, policies or keys: no later entry up to
-    /// [`Self::applied_index`] did. A state loaded from a checkpoint or snapshot lacks this information and uses its
-    /// own index.
+    /// An upper bound on the index of the last entry that changed identities, policies or keys. No later entry up to
+    /// [`Self::applied_index`] changed them. A state loaded from a checkpoint or snapshot lacks this information and
+    /// uses its own index.
     pub access_index: u64,
 }
 
@@ -132,8 +132,8 @@ impl std::fmt::Debug for AccessChanges {
 }
 
 impl AccessChanges {
-    /// Waits for a change after the last one returned, and returns a state that contains it. Returns `None` if the
-    /// state machine has stopped.
+    /// Waits for a change that is newer than the last one returned, and returns a state that contains it. Returns
+    /// `None` if the state machine has stopped.
     pub async fn next(&mut self) -> Option<Arc<Published>> {
         loop {
             self.access.borrow_and_update();
@@ -224,7 +224,8 @@ impl StateMachine {
             self.persist_keyring(&self.state).await?;
         }
         if self.state.level() != level {
-            // Likewise for the level: a binary that does not support it must find out before reading any entry.
+            // Likewise for the level: a binary that does not support the level must detect this before reading any
+            // entry.
             self.record_level(self.state.level()).await?;
         }
         self.publisher.digests.applied(index, before, &self.state);

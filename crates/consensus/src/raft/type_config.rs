@@ -35,8 +35,8 @@ pub(crate) struct Node {
     pub(crate) member: Member,
     /// The data directory that the node ID is bound to, if known.
     pub(crate) data: Option<DataId>,
-    /// IDs of nodes removed from the cluster. openraft's membership has no field for them, so each entry holds the IDs
-    /// known when it was last written, and their union is the complete set.
+    /// IDs of nodes removed from the cluster. openraft's membership has no field for them, so each node entry holds the
+    /// IDs that were known when the entry was last written. The union over all entries is the complete set.
     pub(crate) removed: Arc<BTreeSet<NodeId>>,
 }
 
@@ -82,8 +82,8 @@ pub(crate) type Entry = openraft::type_config::alias::EntryOf<Config>;
 pub(crate) type Membership = openraft::Membership<NodeId, Node>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Config>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Config>;
-/// The state in a snapshot. Boxed because openraft reserves space for one in every command that it queues, and copies
-/// commands several times per entry. An inline state would dominate that cost.
+/// The state in a snapshot. Boxed because openraft reserves space for a snapshot in every command that it queues, and
+/// copies commands several times per entry. An inline state would dominate that cost.
 pub(crate) type SnapshotState = Box<state::State>;
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<Config, SnapshotState>;
 pub(crate) type RpcError = openraft::errors::RPCError<Config>;

@@ -81,7 +81,7 @@ pub(crate) fn membership_to(membership: &Membership) -> pb::Membership {
     }
 }
 
-/// Returns the union of the removed node IDs known to the nodes of a membership.
+/// Returns the union of the removed node IDs stored in a membership's node entries.
 pub(crate) fn removed_ids(membership: &Membership) -> BTreeSet<NodeId> {
     membership.nodes().flat_map(|(_, node)| node.removed.iter().copied()).collect()
 }
@@ -125,11 +125,11 @@ pub(crate) fn entry_from(entry: pb::Entry) -> Result<Entry, Malformed> {
 
 /// Discards a commit position that belongs to a later leader than `vote`.
 ///
-/// Before 0.10.2, openraft checks that a replication stream still leads and only then reads the commit position. If the
-/// thread stalls in between while the node is deposed and elected again, the request pairs the old vote with the new
-/// term's commit, and the follower would apply entries that have been overwritten. A leader only commits entries of its
-/// own term, so comparing the leader IDs identifies exactly these requests. Sender and receiver both check, because
-/// the other side may run release 0.2.0.
+/// Before 0.10.2, openraft checks that a replication stream's node is still the leader and only then reads the commit
+/// position. If the thread stalls between these steps while the node is deposed and elected again, the request pairs
+/// the old vote with the new term's commit position, and the follower would apply entries that have been overwritten. A
+/// leader only commits entries of its own term, so comparing the leader IDs identifies exactly these requests. Sender
+/// and receiver both check, because the other side may run release 0.2.0.
 fn commit_under(vote: &Vote, commit: Option<LogId>) -> Option<LogId> {
     commit.filter(|commit| commit.leader_id <= vote.leader_id)
 }

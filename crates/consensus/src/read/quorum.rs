@@ -1,8 +1,9 @@
-//! Quorum monitoring: tracks whether this node can reach a leader that a quorum follows.
+//! Quorum monitoring: tracks whether this node can reach a leader that has a quorum.
 //!
-//! A successful read barrier round proves both. Requests trigger such rounds constantly, and an idle node runs one
-//! every second. If none succeeds for several election timeouts, this node has lost its quorum: `/readyz` and
-//! `cluster status` report it, requests fail fast, and a leader steps down. Each transition is logged once.
+//! A successful read barrier round proves both that the leader is reachable and that it has a quorum. Requests trigger
+//! such rounds constantly, and an idle node runs one every second. If no round succeeds for several election timeouts,
+//! this node has lost its quorum: `/readyz` and `cluster status` report it, requests fail fast, and a leader steps
+//! down. Each transition is logged once.
 
 use std::sync::{Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -43,8 +44,8 @@ struct QuorumState {
 }
 
 impl Quorum {
-    /// The quorum counts as lost after `timeout` without a successful round. The value is raised if necessary, because
-    /// an idle node probes only periodically.
+    /// The quorum counts as lost after `timeout` without a successful round. The timeout is increased if necessary,
+    /// because an idle node probes only periodically.
     pub(crate) fn new(timeout: Duration) -> Self {
         let timeout = timeout.max(PROBE_INTERVAL + PROBE_TIMEOUT);
         Self { timeout, seen: Mutex::new(QuorumState { confirmed: Instant::now(), lost: false }) }
@@ -75,7 +76,7 @@ impl Quorum {
         if !self.with_state(|seen| std::mem::replace(&mut seen.lost, true)) {
             tracing::warn!(
                 after = ?adaptive_clock::stretch(self.timeout),
-                "no quorum: this node cannot reach a leader that a quorum follows, and rejects requests until it can"
+                "no quorum: this node cannot reach a leader with a quorum, and will reject requests until it can"
             );
         }
     }
@@ -96,7 +97,7 @@ pub(crate) async fn watch(inner: Weak<ReplicaCore>) {
 }
 
 impl ReplicaCore {
-    /// Runs a round unless one succeeded recently. Returns the delay until the next probe.
+    /// Runs a round unless a recent round succeeded. Returns the delay until the next probe.
     async fn probe_quorum(&self) -> Duration {
         if !self.is_in_cluster() {
             // A node that is not in a cluster has no quorum to lose.
@@ -142,7 +143,7 @@ impl ReplicaCore {
                 leader_id: LeaderId { term: leader_id.term + 1, node_id: PHANTOM_CANDIDATE },
                 committed: false,
             },
-            // Claim a log longer than any voter's, whatever is being appended.
+            // Claim to have a longer log than any voter, regardless of any appends in progress.
             last_log_id: Some(LogId::new(leader_id, u64::MAX)),
             leadership_transfer: false,
         };

@@ -1,14 +1,14 @@
 //! The read barrier: linearizable reads using Raft's read index, batched so that all waiting reads share one round.
 //!
-//! A read is linearizable if it sees every write acknowledged before it began. The node obtains a read index (a leader
-//! by confirming its leadership with a quorum, a follower by asking the leader) and waits until it has applied that
-//! index.
+//! A read is linearizable if it sees every write acknowledged before it began. The node obtains a read index and waits
+//! until it has applied that index. A leader obtains the index by confirming its leadership with a quorum; a follower
+//! asks the leader.
 //!
 //! # Correctness
 //! A round requests its index only after collecting its reads, so all of them began before the request. Reads that
 //! arrive while a round is in flight must join the next one, because the current round's index may predate a write that
-//! they have to see. A new leader's read index is at least the index of the first entry of its Raft term, which commits
-//! only after everything acknowledged by earlier leaders.
+//! they have to see. A new leader's read index is never lower than the first index in its Raft term, and that entry
+//! commits only after everything acknowledged by earlier leaders.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -26,7 +26,7 @@ use crate::raft::state_machine::{Published, Publisher};
 use crate::read::stale::Marks;
 use crate::replica::ReplicaCore;
 
-/// The read barrier was not passed before the deadline, for lack of a leader or a quorum.
+/// The read barrier was not passed before the deadline, because there was no leader or no quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no quorum confirmed a read index in time")]
 pub struct NoQuorum;
@@ -47,7 +47,7 @@ pub(crate) struct Round {
     pub(crate) began: Instant,
     /// Every write acknowledged before `began` is at or below this index.
     pub(crate) index: u64,
-    /// No entry after this one, up to `index`, changes identities, policies or keys.
+    /// No entry after this index, up to `index`, changes identities, policies or keys.
     pub(crate) access_index: u64,
 }
 
@@ -117,7 +117,7 @@ impl ReadIndexRounds {
 pub(crate) async fn run_rounds(inner: Weak<ReplicaCore>, WaiterQueue(mut queue): WaiterQueue) {
     let mut waiters = Vec::new();
     while queue.recv_many(&mut waiters, DEQUEUE_BATCH).await > 0 {
-        // Yield so that requests that arrived together with the first one can share its round.
+        // Yield so that requests that arrived at the same time as the first one can share its round.
         tokio::task::yield_now().await;
         while let Ok(waiter) = queue.try_recv() {
             waiters.push(waiter);
@@ -182,7 +182,7 @@ impl ReplicaCore {
     pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         if cfg!(feature = "unsafe-without-read-barrier") {
             let current = self.publisher.current();
-            // Before bootstrap, the local state would reject every caller and the cluster could never be created.
+            // Before bootstrap, the local state would reject every caller, so the cluster could never be created.
             if current.state.cluster().is_some() {
                 return Ok(current);
             }
@@ -226,11 +226,11 @@ impl ReplicaCore {
         let leader = self.leader()?;
         let began = Instant::now();
         if leader == self.id {
-            // Confirms leadership with a new round of heartbeats. The index is at least that of the first entry of this
-            // leader's term.
+            // Confirms leadership with a new round of heartbeats. The returned index is never lower than the first
+            // index in the leader's current term.
             let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
-            // The leader knows the access index only after applying these entries, and by then its state contains all
-            // of them anyway.
+            // The leader knows the access index only after applying the entries up to the read index, and by then its
+            // state contains all of them anyway.
             return Some(Round { began, index: read.index(), access_index: read.index() });
         }
         let mut client = self.peer_client(leader, Traffic::Forward)?;

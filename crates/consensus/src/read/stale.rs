@@ -2,20 +2,21 @@
 //!
 //! A stale read joins the same round as any other read and gets two indexes from it: the read index, and the *access
 //! index*, which is the last entry up to the read index that changed identities, policies or keys. The read always
-//! waits for the access index. For data, it waits only for the index of a round that is recent enough for its staleness
-//! bound. All it saves is the wait for entries that this node has not applied yet, and without a quorum it fails like
-//! any other read. If this node cannot meet the bound yet, the read waits, and at worst becomes linearizable.
+//! waits for the access index. For secret data, it waits only for the index of a round that is recent enough to satisfy
+//! its staleness bound. A stale read saves only the wait for entries that this node has not applied yet; without a
+//! quorum, it fails like any other read. If this node cannot meet the bound yet, the read waits, and at worst becomes
+//! linearizable.
 //!
 //! The access index is not stored on disk. The leader detects changes by checking whether the persistent maps for
 //! identities, policies and keys are still the same objects. A state loaded from a checkpoint or snapshot uses its own
-//! index, which can only be too high.
+//! index, which may be too high but is never too low.
 //!
 //! # Correctness
 //! * A state at or above a round's access index contains every access change acknowledged before the round began,
 //!   because no entry between that index and the read index is an access change.
 //! * A state at or above a round's read index contains every write acknowledged before the round began, whatever has
-//!   happened to the leader since. Its age is measured from the start of that round to the start of the read's own
-//!   round.
+//!   happened to the leader since. The state's age is measured from the start of that round to the start of the read's
+//!   own round.
 //! * Ages use the monotonic clock, which does not advance while the machine is suspended.
 //!
 //! # No lease reads
@@ -31,7 +32,8 @@ use crate::raft::state_machine::Published;
 use crate::read::read_index::{NoQuorum, Round};
 use crate::replica::{Replica, ReplicaCore};
 
-/// Maximum number of rounds retained. Beyond this they are thinned out, which makes ages coarser but never too small.
+/// Maximum number of rounds retained. Beyond this limit, rounds are thinned out, which makes the computed ages less
+/// precise but never too low.
 const MAX_MARKS: usize = 256;
 /// Approximate upper bound on the number of marks left after thinning.
 const INTERVALS: u32 = 128;
@@ -84,7 +86,7 @@ impl ReplicaCore {
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
     marks: VecDeque<Mark>,
-    /// Minimum spacing between marks, except for the newest. Zero until there are too many.
+    /// Minimum spacing between marks, except for the newest. Zero until there are too many marks.
     spacing: Duration,
 }
 
@@ -96,7 +98,7 @@ struct Mark {
 }
 
 impl Marks {
-    /// Records a round. Of the marks that are already applied, only the latest is retained.
+    /// Records a round. Among the marks whose index is already applied, only the latest is retained.
     pub(crate) fn add(&mut self, round: Round, applied: u64) {
         let Round { began: at, index, .. } = round;
         let before_last = self.marks.len().checked_sub(2).map(|position| self.marks[position].at);

@@ -2,15 +2,15 @@
 //!
 //! A cluster restored from a backup has the same ID and keys as the previous epoch. Nodes from that epoch can come back
 //! at any time and elect their own leader, and clients would then write to both clusters. Every peer request therefore
-//! names the sender's lineage, and for the lifetime of the cluster each node keeps notifying the former members that
+//! carries the sender's lineage, and for the lifetime of the cluster each node keeps notifying the former members that
 //! their epoch is over. A notified node writes a tombstone and shuts down permanently.
 //!
 //! # Operator error
-//! A backup may be restored while the original cluster is still running but unreachable. Its nodes must not shut down
-//! when they are notified later. A node keeps running if it has a quorum and its epoch outlived the restore: either its
-//! data contained a command newer than the restore when it started, or some member has been running for longer than the
-//! new epoch has existed. The nodes of the new epoch then report the conflict, and their rotations and deletions remain
-//! suspended.
+//! A backup may be restored while the original cluster is still running but unreachable. The original nodes must not
+//! shut down when they are notified later. A node keeps running if it has a quorum and its epoch outlived the restore:
+//! either the node's data contained a command newer than the restore when the node started, or some member has been
+//! running for longer than the new epoch has existed. The nodes of the new epoch then report the conflict, and their
+//! rotations and deletions remain suspended.
 //!
 //! # Limitations
 //! Former nodes that are never reached continue to serve their own clients.
@@ -98,8 +98,8 @@ impl ReplicaCore {
         *known = rival;
     }
 
-    /// Notifies one former member. Returns its client address if it keeps serving, an empty string if it does not, and
-    /// `None` if there is no response.
+    /// Notifies one former member. Returns the member's client address if it keeps serving requests, an empty string if
+    /// it stops, and `None` if it does not respond.
     async fn fence_former_member(&self, founding: &Founding, former: &FormerMember) -> Option<String> {
         let member = Member { peer_address: former.peer_address.to_string(), client_address: String::new() };
         let node = Node { member, ..Node::default() };

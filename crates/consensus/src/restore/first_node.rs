@@ -19,8 +19,8 @@ use crate::membership::codec;
 use crate::raft::type_config::{Member, Membership, Node};
 use crate::raft::wire;
 
-/// Number of node IDs per epoch. Each epoch starts at the next hundred, because nodes may have been added after the
-/// backups were taken.
+/// Number of node IDs per epoch. Each epoch's IDs start at the next hundred, because nodes may have been added after
+/// the backups were taken.
 const IDS_PER_EPOCH: u64 = 100;
 
 /// Why the data directory could not be created.
@@ -59,7 +59,7 @@ impl PriorMembership {
         Ok(Self { members, removed: wire::removed_ids(&membership), term: head.last.term })
     }
 
-    /// Merges in the record from an earlier backup. For members that appear in both, `self` takes precedence.
+    /// Merges in the membership from an earlier backup. For members that appear in both, `self` takes precedence.
     #[must_use]
     pub fn merge(mut self, mut earlier: Self) -> Self {
         self.removed.append(&mut earlier.removed);
@@ -75,7 +75,7 @@ impl PriorMembership {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
-    /// Returns the members in the form in which the next epoch records them.
+    /// Returns the members as former members, for the next epoch to record.
     pub fn former(&self) -> Vec<FormerMember> {
         let former = |(node, member): (NodeId, &Member)| FormerMember {
             node,
@@ -96,7 +96,7 @@ impl PriorMembership {
         (before + 1, before.saturating_add(IDS_PER_EPOCH))
     }
 
-    /// Returns the IDs that must never be reused: all known IDs, and those that may have been assigned since the
+    /// Returns the IDs that must never be reused: all known IDs, and any IDs that may have been assigned since the
     /// backup.
     fn retired_ids(&self) -> BTreeSet<NodeId> {
         let (first, last) = self.previous_epoch_ids();
@@ -137,7 +137,7 @@ pub fn create_first_node(
     Ok(node)
 }
 
-/// Persists a vote, and with it everything submitted to the log earlier.
+/// Persists a vote, which also makes everything submitted to the log earlier durable.
 fn save_vote(log: &SegmentLog, vote: Vote) -> io::Result<()> {
     let (done, saved) = mpsc::channel();
     log.save_vote(vote, Box::new(move |result| drop(done.send(result))));

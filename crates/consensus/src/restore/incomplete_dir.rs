@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The marker file. In the first directory it lists the other directories, one per line.
+/// The marker file. In the first directory, the marker lists the other directories, one per line.
 const MARK: &str = "half-made";
 /// Present at the root of a new file system. Does not count as content.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -132,7 +132,8 @@ fn clear(dir: &Path, dirs: &[PathBuf]) -> Result<(), CreateDirError> {
     Ok(())
 }
 
-/// Lists the entries of `dir`, except those that lead to another of `dirs`. A missing directory counts as empty.
+/// Lists the entries of `dir`, except those that are on the path to another directory in `dirs`. A missing directory
+/// counts as empty.
 fn content(dir: &Path, dirs: &[PathBuf]) -> Result<Vec<PathBuf>, CreateDirError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -183,7 +184,7 @@ mod tests {
             fs::write(config.join("conclave.toml"), "").unwrap();
         };
         begin();
-        // Interrupted midway, and between completing the two directories.
+        // Simulate an interruption midway, and another after only one of the two directories was completed.
         begin();
         fs::remove_file(config.join(MARK)).unwrap();
         begin();

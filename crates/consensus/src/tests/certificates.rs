@@ -19,7 +19,7 @@ use crate::replica::Tuning;
 const DAY: Duration = Duration::from_hours(24);
 const ROLE: AuthorityRole = AuthorityRole::Node;
 
-/// Makes a node report its keys and a certificate issued by CA number `authority`.
+/// Makes a node report its keys and a certificate issued by the CA with sequence number `authority`.
 async fn report(cluster: &Cluster, id: u64, authority: u32, keys: Vec<KeyDigest>) {
     let note = |authority| CertificateNote { ends: Timestamp::ZERO, renews: None, authority, path: "pem".into() };
     let certificates = NodeCertificates {

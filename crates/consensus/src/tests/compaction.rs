@@ -33,7 +33,8 @@ async fn compaction_erases_old_data_on_all_nodes() {
     cluster.converge().await;
     cluster.node(leader).checkpoint().await.unwrap();
     let payload = payload(&cluster, leader, entry);
-    // A log sector holds at most 504 payload bytes, so the entry may span a sector boundary. Search for only its tail.
+    // A log sector holds at most 504 payload bytes, so the entry may span a sector boundary. Search only for the end of
+    // the entry.
     let part = &payload[payload.len() - 48..];
     for (id, said) in cluster.node(leader).holdings().await {
         let said = said.unwrap();

@@ -36,22 +36,22 @@ pub(super) const CLUSTER: ClusterId = ClusterId([7; 16]);
 /// A generous timeout for anything that must eventually happen.
 pub(super) const LIMIT: Duration = Duration::from_secs(30);
 
-/// Elections take about a second, for tests that wait for many of them. A slow machine that misses heartbeats for less
-/// than that still keeps its leader.
+/// Timing with elections that take about a second, for tests that wait for many elections. A slow machine that misses
+/// heartbeats for less than a second still keeps its leader.
 pub(super) const FAST: Timing = Timing {
     heartbeat: Duration::from_millis(100),
     election_min: Duration::from_millis(400),
     election_max: Duration::from_millis(800),
 };
 
-/// Ten elections in two seconds, for a partitioned node.
+/// Timing that lets a partitioned node start ten elections in two seconds.
 pub(super) const RAPID_ELECTIONS: Timing = Timing {
     heartbeat: Duration::from_millis(20),
     election_min: Duration::from_millis(60),
     election_max: Duration::from_millis(120),
 };
 
-/// For tests that wait for a peer timeout.
+/// Short timeouts, for tests that wait for a peer to time out.
 const SHORT_TIMEOUTS: Timeouts = Timeouts {
     newcomer: Duration::from_secs(1),
     sign_of_life: Duration::from_secs(1),
@@ -72,7 +72,7 @@ impl Clock for TestClock {
     }
 }
 
-/// Records the calls that it receives.
+/// A test implementation that records the calls it receives.
 #[derive(Default)]
 pub(super) struct TestCustody {
     /// The revisions of the persisted keyrings, in order.
@@ -469,7 +469,7 @@ pub(super) async fn wait(replica: &Replica, what: &str, reached: impl Fn(&Metric
     replica.inner.raft.wait(Some(LIMIT)).metrics(reached, what).await.unwrap()
 }
 
-/// The addresses are placeholders. Nodes dial the links instead.
+/// The addresses are placeholders. Nodes connect through the proxy links instead.
 pub(super) fn member(id: u64) -> Member {
     Member { peer_address: format!("node-{id}.invalid:1"), client_address: format!("node-{id}.invalid:2") }
 }

@@ -149,7 +149,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
     let mut remaining = [leader, other];
     remaining.sort_unstable();
     assert_eq!(ids(cluster.node(other).remove_node(NodeId(gone)).await.unwrap()), remaining);
-    // Removal is idempotent, through any node.
+    // Removal is idempotent, whichever node receives the request.
     assert_eq!(ids(cluster.node(leader).remove_node(NodeId(gone)).await.unwrap()), remaining);
     until("the other node has seen the change", || ids(cluster.node(other).members().into_keys()) == remaining).await;
 
@@ -173,7 +173,7 @@ async fn removed_node_neither_serves_nor_disrupts() {
 
     // The same holds after a restart.
     let term = cluster.node(leader).status().term;
-    // A handle keeps the log locked.
+    // Any remaining handle would keep the log locked.
     drop(removed);
     Box::pin(cluster.stop_node(gone)).await;
     Box::pin(cluster.start_node(gone)).await;
@@ -249,7 +249,7 @@ async fn removal_that_loses_quorum_is_rejected() {
     refused(replica.remove_node(NodeId(leader)).await, "last voter");
 }
 
-/// A certificate was issued for the ID and may since have been stolen.
+/// A certificate was issued for the unused ID and may have been stolen since then.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removing_unused_id_bans_it_permanently() {
     let mut cluster = Cluster::start().await;
@@ -258,7 +258,7 @@ async fn removing_unused_id_bans_it_permanently() {
         || pb::VoteRequest { vote: Some(pb::Ballot { term: 1, node: 4, committed: false }), ..Default::default() };
     let mut issued = client(&cluster, 4, leader);
     assert_eq!(code(issued.pre_vote(vote()).await), None);
-    // Removal is idempotent, through any node.
+    // Removal is idempotent, whichever node receives the request.
     for asked in [followers[0], leader] {
         assert_eq!(ids(cluster.node(asked).remove_node(NodeId(4)).await.unwrap()), [1, 2, 3]);
     }
@@ -293,8 +293,8 @@ async fn hung_disk_does_not_count_toward_quorum() {
     cluster.write(leader, "with-the-other").await;
 }
 
-/// The most dangerous well-meant operator mistake: an empty disk under the old ID. Such a node could vote twice in one
-/// term, and for candidates that lack entries it had acknowledged.
+/// The most dangerous mistake that a well-meaning operator can make: starting a node with an empty disk under its old
+/// ID. Such a node could vote twice in one term, and could vote for candidates that lack entries it had acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wiped_node_is_rejected_under_old_id() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -328,7 +328,7 @@ async fn request_for_other_data_directory_is_rejected() {
     };
     assert_eq!(ask(cluster.node(3).inner.data).await, None);
     assert_eq!(ask(DataId([5; 16])).await, Some(Code::PermissionDenied));
-    // Node 3 has its data, so a caller that names another directory is mistaken.
+    // Node 3 still has its data, so a caller that specifies a different directory is mistaken.
     assert_eq!(cluster.node(3).eviction_reason(), None);
 }
 

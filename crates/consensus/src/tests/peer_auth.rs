@@ -135,7 +135,7 @@ async fn certificate_alone_cannot_propose_or_evict() {
     assert_eq!(node.eviction_reason(), None);
 }
 
-/// The caller holds a key term, but sends a proposal that was encrypted by another node or not at all.
+/// The caller holds a key term, but sends a proposal that is unencrypted or was encrypted by another node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proposal_must_be_encrypted_by_sender() {
     let cluster = Cluster::start().await;

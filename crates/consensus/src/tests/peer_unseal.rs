@@ -14,7 +14,7 @@ use types::{ClusterId, NodeId};
 use super::harness::{CLUSTER, Cluster, LIMIT, member, proposal, wait};
 use crate::{KnownPeers, PeerUnsealError, request_terms};
 
-/// Requests the terms as sealed node `asking` would, with only its certificate and the address of one peer.
+/// Requests the key terms as the sealed node `asking` would, using only its certificate and the address of one peer.
 async fn request_unseal(cluster: &Cluster, asking: u64, giving: u64) -> Result<Barrier, String> {
     request_unseal_as(cluster, CLUSTER, asking, giving).await
 }
@@ -81,7 +81,7 @@ async fn peer_unseal_requires_membership_and_quorum() {
         assert!(rejected.contains("was removed"), "{rejected}");
     }
 
-    // The remaining node has the requester in its membership, but cannot confirm that this is still current.
+    // The remaining node has the requester in its membership, but cannot confirm that its membership is still current.
     cluster.stop_node(followers[1]).await;
     cluster.stop_node(followers[0]).await;
     let rejected = request_unseal(&cluster, followers[1], leader).await.unwrap_err();

@@ -186,7 +186,8 @@ async fn key_destruction_requires_clock_agreement() {
 
 const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
-/// Builds a state with one key scheduled for deletion per element of `grants`, with that many grants.
+/// Builds a state with one key for each element of `grants`. Each key is scheduled for deletion and has that many
+/// grants.
 fn state_with_keys(grants: &[usize]) -> State {
     let mut state = State::default();
     let mut index: u64 = 0;

@@ -20,7 +20,7 @@ async fn isolated_leader_steps_down_and_rejoins_quietly() {
     until("the leader steps down", || !old.has_quorum() && old.status().role != Role::Leader).await;
     let status = old.status();
     assert_eq!((status.leader, status.quorum), (None, false));
-    // Both fail fast instead of waiting for their deadlines.
+    // Reads and writes both fail fast instead of waiting for their deadlines.
     assert_eq!(old.read_barrier(Instant::now() + Duration::from_secs(3_600)).await.err(), Some(NoQuorum));
     let proposed = old.propose(create("lost"), Instant::now() + Duration::from_secs(1)).await;
     assert_eq!(proposed.unwrap_err(), ProposeError::Unavailable);

@@ -224,7 +224,7 @@ async fn unsent_proposal_fails_as_unavailable() {
     for id in [followers[1], leader] {
         Box::pin(cluster.stop_node(id)).await;
     }
-    // The first attempts may still use the old connection, whose failure shows only on use.
+    // The first attempts may still use the old connection, whose failure is detected only when it is used.
     let rejected = async {
         loop {
             match cluster.node(followers[0]).propose(create("lost"), brief()).await.unwrap_err() {
@@ -253,7 +253,7 @@ async fn retried_proposal_is_applied_once() {
     }
     assert!(cluster.sees(3, "a").await, "the new secret was deleted by the old proposal");
 
-    // Once its result has been garbage collected, the proposal is rejected.
+    // Once the proposal's result has been garbage collected, a retry is rejected.
     for number in 0..20 {
         cluster.write(1, &format!("more-{number}")).await;
     }

@@ -71,7 +71,7 @@ async fn restored_cluster_fences_previous_epoch() {
     assert!(first.split_brain_peer().is_some_and(|at| at.ends_with(".invalid:2")), "{:?}", first.split_brain_peer());
     cluster.node(1).read_barrier(soon()).await.unwrap();
 
-    // After a restart they have no command newer than the restore, so their epoch ended before it.
+    // After a restart, the old nodes have no command newer than the restore, so their epoch ended before the restore.
     for id in 1..=3 {
         Box::pin(cluster.stop_node(id)).await;
     }

@@ -1,4 +1,4 @@
-//! Tests of data directories that were rolled back to an older copy.
+//! Tests of data directories that were rolled back to a stale copy.
 
 use std::fs;
 use std::path::Path;
@@ -114,8 +114,8 @@ async fn copy_from_before_last_start_is_rejected() {
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
 }
 
-/// The boot counter cannot detect this copy, because it has the registered boot. The leader detects it from the
-/// acknowledged index.
+/// The boot counter cannot detect this copy, because the copy contains the registered boot. The leader detects it from
+/// the acknowledged index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncated_log_is_rejected_without_harming_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -169,7 +169,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
     cluster.wait_registered(id).await;
-    // This write ensures that the lagging node knows after its restart which entries are committed.
+    // This write ensures that the lagging node knows which entries are committed after it restarts.
     cluster.write(leader, "before").await;
     cluster.converge().await;
     Box::pin(cluster.stop_node(lags)).await;
@@ -180,7 +180,7 @@ async fn older_copy_and_lagging_node_elect_no_leader() {
     restore_copy(saved.path(), &cluster.data_dir(id));
     Box::pin(cluster.start_node(lags)).await;
     Box::pin(cluster.start_node(id)).await;
-    // One peer's claim is not enough for eviction, but is enough to stop participating in Raft.
+    // One peer's claim is not enough to evict the node, but it does stop the node from participating in Raft.
     until("the copy is suspected", || cluster.node(id).inner.peers.is_fenced()).await;
     cluster.assert_healthy(id);
     assert_ne!(cluster.node(lags).status().role, Role::Leader);
@@ -215,8 +215,8 @@ async fn single_peer_cannot_evict_a_node() {
     cluster.converge().await;
 }
 
-/// A double fault: nothing stops the two nodes that have lost the write. The node that has it must neither discard it
-/// nor exit.
+/// A double fault: two nodes have lost the write, and nothing stops them. The node that still has the write must
+/// neither discard it nor exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_survives_leader_that_lost_acked_writes() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;

@@ -10,12 +10,13 @@ use crate::peer::server::MAX_EARLY_RESPONSES;
 use crate::replica::Tuning;
 use crate::{Replica, Timing};
 
-/// A deadline long enough for a read that does not block, and short for one that is expected to time out.
+/// A short deadline: long enough for a read that does not block, but quick to expire for a read that is expected to
+/// time out.
 fn brief() -> Instant {
     Instant::now() + Duration::from_millis(300)
 }
 
-/// Returns whether a stale read of any age sees a secret.
+/// Returns whether a stale read with no effective staleness limit sees a secret.
 async fn sees_at_once(node: &Replica, name: &str) -> bool {
     has(&node.read_stale(LIMIT, soon()).await.unwrap().published.state, name)
 }
@@ -152,7 +153,7 @@ async fn restart_sets_access_index_to_checkpoint() {
     assert!(restarted.applied_index > checkpoint);
 }
 
-/// That leader would still authorize a caller whose access has since been revoked.
+/// An isolated leader would still authorize a caller whose access has since been revoked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_leader_serves_no_stale_reads() {
     let cluster = Cluster::start().await;

@@ -14,7 +14,7 @@ use crate::{DataDirError, HourlyDigest, MembershipError, Replica, StartError, Up
 
 const SECOND: Level = Level(2);
 
-/// Starts a cluster that was created by a release that predates levels, and then upgraded.
+/// Starts a cluster that was created by a release without levels and then upgraded.
 async fn upgraded() -> Cluster {
     let cluster = Cluster::start_empty(FAST, Tuning::default()).await;
     let first = Bootstrap { level: Level::FIRST, ..bootstrap() };
@@ -70,7 +70,7 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     assert!(!cluster.node(2).finalize_upgrade().await.unwrap().held);
     assert_eq!(cluster.node(2).revert_upgrade(Level::NEWEST).await.unwrap().level, SECOND);
 
-    // The old binary detects the level before anything else, and a node running it cannot be added.
+    // The old binary checks the level before doing anything else, and a node running that binary cannot be added.
     Box::pin(cluster.stop_node(3)).await;
     cluster.levels.insert(3, Levels::LEGACY);
     let old = cluster.try_start(3).await;
@@ -138,7 +138,7 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
     };
     tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
     assert_eq!(run_upgrade_check(&cluster).await.local_state().state.level(), Level::FIRST);
-    // The mismatch stands while the digests are from different hours.
+    // The mismatch remains reported while the digests are from different hours.
     tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
     assert!(said.starts_with("node 3's state differs"), "{said}");

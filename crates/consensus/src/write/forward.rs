@@ -1,5 +1,5 @@
 //! Forwards proposals to the leader. Queued proposals are batched, because most of an RPC's cost is independent of how
-//! many it carries.
+//! many proposals it carries.
 
 use std::error::Error;
 use std::sync::{Arc, Weak};
@@ -13,7 +13,8 @@ use crate::peer::client::Traffic;
 use crate::replica::ReplicaCore;
 use crate::write::propose::Attempt;
 
-/// Maximum concurrent RPCs to the leader. While all are in flight, proposals accumulate for the next one.
+/// Maximum number of concurrent RPCs to the leader. While this many are in flight, proposals accumulate for the next
+/// RPC.
 const MAX_CONCURRENT_CALLS: usize = 4;
 /// Maximum proposals per RPC.
 const PROPOSALS_PER_CALL: usize = 256;
@@ -53,7 +54,7 @@ impl Queue {
     /// Returns the next batch, or `None` once the queue is closed.
     async fn next(&mut self) -> Option<Vec<QueuedProposal>> {
         let first = self.0.recv().await?;
-        // Yield so that requests that arrived together with the first one can share its RPC.
+        // Yield so that requests that arrived at the same time as the first one can share its RPC.
         tokio::task::yield_now().await;
         let mut bytes = first.proposal.len();
         let mut batch = vec![first];
@@ -101,7 +102,8 @@ impl ReplicaCore {
         }
     }
 
-    /// Sends one batch to the leader. On failure, the error yields the result for each proposal in the batch.
+    /// Sends one batch to the leader. On failure, the error is a function that returns the result for each proposal in
+    /// the batch.
     async fn call_leader(&self, proposals: Vec<Bytes>) -> Result<pb::ProposeResponse, fn() -> Attempt> {
         let leader = self.leader().filter(|leader| *leader != self.id);
         let client = leader.and_then(|leader| self.peer_client(leader, Traffic::Forward));

@@ -1,8 +1,8 @@
 //! Proposals: submits commands to the leader, retries them, and reports whether they were applied.
 //!
 //! A proposal can be made on any node and reaches the leader in one hop. In transit it is encrypted by the encryption
-//! barrier and bound to the follower's ID. The leader trusts the principal named in a proposal, so only a node that
-//! holds a key term may name one.
+//! barrier and bound to the follower's ID. The leader trusts the principal specified in a proposal, so only a node that
+//! holds a key term may submit proposals.
 //!
 //! Every attempt carries the same proposal ID, so a retry cannot apply the command twice: whichever attempt is applied
 //! first determines the outcome, and the others receive the stored result. A proposal whose outcome is still unknown at
@@ -150,7 +150,7 @@ impl ReplicaCore {
     /// Timestamps, encrypts and appends a proposal on this node, which is expected to be the leader.
     async fn append(&self, envelope: &mut Envelope) -> Attempt {
         if !self.allows(&envelope.proposal.command) {
-            // The proposer and this node have not both applied a level change yet. The proposer checks again and
+            // Either the proposer or this node has not applied a level change yet. The proposer checks again and
             // retries.
             return Attempt::NotLeader;
         }
@@ -177,13 +177,13 @@ impl ReplicaCore {
             },
             // openraft returns this only if it has appended nothing.
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Attempt::NotLeader,
-            // Appended here and then superseded by another leader, or this node is stopping.
+            // The entry was appended here and then superseded by another leader, or this node is stopping.
             Err(_) => Attempt::Unknown,
         }
     }
 
-    /// Encrypts a proposal for the leader. Done for each attempt, because a key term may have been retired since the
-    /// last one.
+    /// Encrypts a proposal for the leader. This is repeated for each attempt, because a key term may have been retired
+    /// since the previous attempt.
     fn encrypt_forwarded(&self, encoded: &[u8]) -> Bytes {
         self.barrier.seal(SealedKind::ForwardedProposal, &self.id.0.to_le_bytes(), encoded).into()
     }

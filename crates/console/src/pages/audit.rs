@@ -36,7 +36,7 @@ impl Page<'_> {
         service::caller_name(record)
     }
 
-    /// Returns the event's resource: the name in the request, or else the resource part of its ARN.
+    /// Returns the event's resource: the name given in the request or, failing that, the resource part of the ARN.
     fn object<'v>(event: &'v Doc, record: &'v Value) -> &'v str {
         let given = ["secretId", "name"].into_iter().find_map(|member| record["requestParameters"][member].as_str());
         let arn =

@@ -56,7 +56,7 @@ impl Page<'_> {
                 ("bad", format!("{serve} There is no quorum, so secrets cannot be read or written."))
             }
             0 => ("warn", format!("{serve} One more node failure will stop the cluster.")),
-            _ => ("good", format!("{serve} The cluster can lose {spare} more.")),
+            _ => ("good", format!("{serve} The cluster can tolerate losing {spare} more.")),
         }
     }
 

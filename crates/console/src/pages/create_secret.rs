@@ -134,8 +134,8 @@ async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> 
     }
     let alias =
         keys::alias(&visit.form.non_empty("alias").ok_or_else(|| form_error("Enter an alias for the new key."))?)?;
-    // If both the secret and the key exist, CreateSecret distinguishes a repeated click on "Store" from a name
-    // conflict.
+    // If the secret and the key both exist, leave it to CreateSecret to distinguish a repeated click on "Store" from a
+    // name conflict.
     match call!(visit, DescribeSecretInput { secret_id: name }) {
         Ok(_) => {
             call!(visit, DescribeKeyInput { key_id: alias.as_str() }).map_err(|error| match error.code {
@@ -190,7 +190,7 @@ fn tags(lines: &str) -> Option<Vec<TagInput>> {
         .filter(|tags| !tags.is_empty())
 }
 
-/// The live validation of a secret name as the user types it.
+/// The result of validating a secret name as the user types it.
 #[derive(Template)]
 #[template(path = "name_check.html")]
 struct NameCheck {

@@ -27,7 +27,7 @@ struct Page<'a> {
     policy: Option<String>,
 }
 
-/// The page that shows a new access key, once only.
+/// The page that shows a new access key. The key is shown only once.
 #[derive(Template)]
 #[template(path = "new_key.html")]
 struct NewKey<'a> {
@@ -64,7 +64,7 @@ pub(super) async fn submit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if visit.action() != "grant" {
         return visit.show(&Page { visit, users: Doc::Absent, policy: Some(policy) });
     }
-    // The name depends on the content, so a different grant never overwrites an earlier one.
+    // The policy name is derived from its content, so a different grant never overwrites an earlier one.
     let policy_name = format!("read-secrets-{}", hex::encode(&Sha256::digest(&policy)[..4]));
     if form.get("kind") == "role" {
         call!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;

@@ -63,7 +63,7 @@ impl Page<'_> {
     }
 }
 
-/// Returns the URL of the page of a user, role, group or policy.
+/// Returns the URL of the details page for a user, role, group or policy.
 pub(super) fn person_url(kind: &str, name: &str) -> String {
     format!("/person?{}", query([("kind", kind), ("name", name)]))
 }

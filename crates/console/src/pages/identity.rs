@@ -53,7 +53,7 @@ struct Page<'a> {
 struct UserDetails {
     groups: Doc,
     listed_keys: Doc,
-    /// Each access key with its last use.
+    /// Each access key, with details of when it was last used.
     keys: Vec<(Doc, Doc)>,
     password: Doc,
     devices: Doc,

@@ -79,7 +79,7 @@ pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
     }
 }
 
-/// Creates a key with an unused alias and returns the key ID.
+/// Creates a key and its alias, and returns the key ID. The alias must not already exist.
 pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
     match call!(visit, DescribeKeyInput { key_id: alias }) {
         Err(error) if error.code == ErrorCode::NotFound => {}

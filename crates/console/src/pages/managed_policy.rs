@@ -1,5 +1,5 @@
-//! The managed policy page. It shows the default version, and deletes old versions when they block a save or a
-//! deletion.
+//! The managed policy page. It shows the default version. Old versions are deleted automatically when they would
+//! prevent saving or deleting the policy.
 
 use api::identity::{
     CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyInput, GetPolicyVersionInput,

@@ -35,7 +35,7 @@ use crate::layout::{PlainPage, render_page, status_of};
 use crate::request::{Visit, caller, cookie, is_signed_out, read_form, unknown_action, with_cookie};
 use crate::{Console, Settings, assets};
 
-/// Maximum form size: a secret value and a policy, where percent-encoding may triple every byte.
+/// Maximum form size. Large enough for a secret value and a policy, even if percent-encoding triples every byte.
 const MAX_FORM_BYTES: usize = 512 << 10;
 const SEALED: &str = "The node is sealed or still starting. Run `conclave operator seal-status` to see why, and `conclave operator \
      unseal` to unseal it.";
@@ -66,7 +66,7 @@ pub(crate) async fn handle(console: &Console, request: Request) -> Response {
 
 fn redirect_to_sign_in(head: &Parts) -> Response {
     let is_get = head.method != Method::POST;
-    // A cross-site navigation omits the `SameSite=Strict` cookie. Reloading from this page sends it.
+    // Browsers omit the `SameSite=Strict` cookie on a cross-site navigation, but send it when this page reloads itself.
     if is_get && cookie(head).is_none() && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
         return render_page(
             StatusCode::OK,

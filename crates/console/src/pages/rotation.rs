@@ -50,8 +50,8 @@ impl Page<'_> {
         }
     }
 
-    /// Returns whether a version has AWSPENDING but not AWSCURRENT. Only then can the rotation be retried or rolled
-    /// back.
+    /// Returns whether some version has the AWSPENDING label but not AWSCURRENT. Only then can the rotation be retried
+    /// or rolled back.
     fn is_unfinished(&self) -> bool {
         let mut stages = self.history["Versions"].list().iter().map(|version| &version["VersionStages"]);
         stages.any(|stages| stages.has("AWSPENDING") && !stages.has("AWSCURRENT"))
@@ -74,7 +74,7 @@ impl Page<'_> {
         STEPS.map(step).into()
     }
 
-    /// Returns a form field's submitted value, or else the secret's current setting.
+    /// Returns a form field's submitted value, falling back to the secret's current setting.
     fn field(&self, name: &str) -> String {
         let (secret, rules) = (&self.head.secret, &self.head.secret["RotationRules"]);
         match name {

@@ -22,7 +22,7 @@ const TABS: [(&str, &str); 5] = [
     ("access", "Access"),
     ("more", "Settings"),
 ];
-/// The IAM actions behind the buttons on all tabs.
+/// The IAM actions that the buttons on all tabs require.
 const ACTIONS: [&str; 10] = [
     "GetSecretValue",
     "PutSecretValue",

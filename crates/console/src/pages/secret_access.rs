@@ -31,7 +31,7 @@ struct Page<'a> {
 
 struct ValidationResult {
     lint: Doc,
-    /// The principals whose access would change, each with a description, or the error that prevented the comparison.
+    /// The principals whose access would change, each with a description of the change. `Err` if the comparison failed.
     changes: Result<Vec<(String, &'static str)>, String>,
 }
 

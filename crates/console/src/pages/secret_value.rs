@@ -28,7 +28,7 @@ struct Value {
 }
 
 impl Value {
-    /// Fetches the value of `version`, or of the current version.
+    /// Fetches the value of `version`, or of the current version if `version` is `None`.
     async fn of(visit: &Visit<'_>, version: Option<String>) -> Result<Self, ApiError> {
         let got = call!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: version })?;
         let bytes = got["SecretBinary"].bytes();
@@ -48,7 +48,7 @@ struct Page<'a> {
     head: Head,
     /// The ID of the displayed version, or empty if there is none.
     version: &'a str,
-    /// The keys, each with its value if revealed.
+    /// The JSON keys, each with its value if that value has been revealed.
     rows: Vec<(String, Option<Part>)>,
     /// The entire value, if revealed.
     whole: Option<&'a Value>,
@@ -183,11 +183,12 @@ async fn edit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Editor { rows: key_value_editor::from_json(&value.text), ..editor })
 }
 
-/// Returns the submitted value. Browsers send line endings as CRLF, which is kept only if the stored value uses CRLF.
+/// Returns the submitted value. Browsers send CRLF line endings, which are kept only if the stored value also uses
+/// them.
 fn submitted_value(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
     let text = if keeps_line_ends { Part::new(form.get("text").to_owned()) } else { form.lines("text") };
     let text = if form.has("in_rows") { key_value_editor::to_json(form, &text)? } else { text };
-    // A form can be several times larger than the value limit. Do not diff text that could not be saved.
+    // A form can be several times larger than the value limit. Do not diff text that is too large to save.
     if text.len() > limits::SECRET_VALUE_BYTES {
         let (length, limit) = (text.len(), limits::SECRET_VALUE_BYTES);
         return Err(form_error(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
@@ -256,13 +257,13 @@ async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
 }
 
-/// Moves AWSCURRENT, provided that it is still on the version that the page showed.
+/// Moves the AWSCURRENT label, provided that it is still attached to the version that the page showed as current.
 async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::load(visit, "versions").await?;
     if head.secret["RotationEnabled"].is_there() && !visit.form.has("label_only") {
         return Err(form_error(
-            "This secret is rotated, so its database uses the password of the current version. To move only the \
-             label, select the checkbox above the versions.",
+            "Rotation is enabled for this secret, so its database uses the password in the current version. To move \
+             only the label, select the checkbox above the versions.",
         ));
     }
     call!(

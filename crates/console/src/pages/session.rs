@@ -51,7 +51,7 @@ async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let id = assumed["Credentials"]["AccessKeyId"].to_string();
     let way = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };
     let cookie = visit.service.sign_in(caller(visit.head, visit.region.clone()), way, visit.settings.times).await?;
-    // Revoke the previous session now. The browser is about to lose its cookie and could not sign out of it later.
+    // Revoke the previous session now. Its cookie is about to be replaced, so the user could not sign out of it later.
     visit.service.sign_out(&caller(visit.head, visit.region.clone())).await?;
     Ok(with_cookie(Redirect::to("/").into_response(), Some(&cookie)))
 }

@@ -22,9 +22,9 @@ struct Page<'a> {
     query: &'a Fields,
     form: &'a Fields,
     failure: Option<&'a ApiError>,
-    /// Whether a sign-in link is submitted automatically. A link from another site, or one that would replace a
-    /// session, needs a click, because an attacker could use it to plant their own session in this browser (login
-    /// CSRF).
+    /// Whether a sign-in link is submitted automatically. A link that comes from another site or would replace an
+    /// existing session requires a click, because an attacker could use it to plant their own session in this browser
+    /// (login CSRF).
     is_opened_by_hand: bool,
 }
 

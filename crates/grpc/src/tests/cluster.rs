@@ -19,7 +19,7 @@ use super::*;
 const QUOTA: QuotaValue =
     QuotaValue { name: "a-quota", description: "Things.", value: 5, default: 4, lowest: 1, highest: 9 };
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let unreached = || "unreachable".to_owned();
     Some(if input.is::<StatusInput>() {

@@ -11,7 +11,7 @@ use service::api::kms::{
 
 use super::*;
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let key_id = || "arn".to_owned();
     Some(if input.is::<EncryptInput>() {

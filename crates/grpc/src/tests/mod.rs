@@ -352,7 +352,7 @@ async fn consistency_is_forwarded_and_age_returned() {
         (&[][..], None),
         (&["linearizable"], None),
         (&["stale; max-age=5"], Some("5000")),
-        // Two values are invalid, which the service reports.
+        // Sending two values is invalid, and the service reports the error.
         (&["stale; max-age=5", "stale; max-age=6"], None),
     ] {
         let response = secrets(&fake).describe_secret(asking(asked)).await.unwrap();

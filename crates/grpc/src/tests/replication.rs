@@ -36,7 +36,7 @@ fn assert_statuses(shown: &[pb::ReplicationStatus]) {
     assert_eq!(second.last_accessed_date, None);
 }
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<ReplicateSecretToRegionsInput>() || input.is::<RemoveRegionsFromReplicationInput>() {
         Box::new(ReplicationOutput { arn: arn(), replication_status: statuses() })

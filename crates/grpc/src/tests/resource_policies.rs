@@ -10,7 +10,7 @@ use super::*;
 
 const POLICY: &str = "{ \"Statement\": [] }";
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<PutResourcePolicyInput>() || input.is::<DeleteResourcePolicyInput>() {
         Box::new(ResourcePolicyOutput { arn: arn(), name: name() })

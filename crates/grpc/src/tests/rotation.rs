@@ -7,7 +7,7 @@ use service::api::{
 
 use super::*;
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if let Some(input) = input.downcast_ref::<RotateSecretInput>() {
         let version_id = input.client_request_token.as_deref().and_then(|token| VersionId::parse(token).ok());

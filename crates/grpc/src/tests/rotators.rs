@@ -1,4 +1,4 @@
-//! Tests of the RPCs for rotations in progress and for rotators.
+//! Tests of the RPCs that manage rotators and in-progress rotations.
 
 use proto::rotations::v1 as pb;
 use proto::rotations::v1::rotations_client::RotationsClient;
@@ -14,7 +14,7 @@ use super::*;
 
 const ROTATOR: &str = "arn:aws:lambda:us-east-1:123456789012:function:pg";
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<DescribeRotationInput>() {
         Box::new(report())

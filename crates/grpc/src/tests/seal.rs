@@ -12,7 +12,7 @@ use service::{
 
 use super::*;
 
-/// Returns the fake's response to this module's inputs, or `None` for any other.
+/// Returns the fake's response to an input tested in this module, or `None` for any other input.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<SealStatusInput>() {
         let status = SealStatus { providers: vec![shamir()], barrier_term: 4, peer_unseal: true };

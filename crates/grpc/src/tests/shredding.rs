@@ -6,7 +6,7 @@ use service::{KeyLifecycle, KeyRemains, ShredStatus};
 use super::*;
 
 /// Returns the fake's response to ShredStatus, or `None` for any other input. The key counts as destroyed once the
-/// members have compacted.
+/// members have run a compaction.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let input: &ShredStatusInput = input.downcast_ref()?;
     let key = KeyId([1; 16]);

@@ -1,8 +1,9 @@
 //! The step budget of an authorization decision.
 //!
-//! An attacker may control both a pattern and the input it is matched against, and wildcards can make matching cost the
-//! product of their lengths. Once the budget is exhausted, every remaining match is indeterminate and fails closed, as
-//! for an ambiguous key: no Allow applies, and every Deny does. Realistic policies stay far below the limit.
+//! An attacker may control both a pattern and the input it is matched against, and with wildcards the cost of matching
+//! can reach the product of their lengths. Once the budget is exhausted, every remaining match is indeterminate and
+//! fails closed, just like an ambiguous key: no Allow applies, and every Deny does. Realistic policies stay far below
+//! the limit.
 
 use std::cell::Cell;
 
@@ -10,7 +11,7 @@ use types::{Steps, limits};
 
 use crate::template::BYTES_PER_COMPARISON;
 
-/// Tracks the steps that a decision has left.
+/// Tracks the remaining steps for one decision.
 #[derive(Debug)]
 pub(crate) struct DecisionBudget {
     given: u64,
@@ -25,7 +26,7 @@ impl Default for DecisionBudget {
 }
 
 impl DecisionBudget {
-    /// Creates the budget for one decision, capped at what the request has left.
+    /// Creates the budget for one decision, capped at the request's remaining budget.
     pub(crate) fn within(request: &Steps) -> Self {
         Self::of(limits::DECISION_STEPS.min(request.left()))
     }
@@ -38,7 +39,7 @@ impl DecisionBudget {
         self.given - self.left.get()
     }
 
-    /// Returns whether the budget has sufficed so far. If not, some match was indeterminate.
+    /// Returns `true` if the budget has never been exceeded. Otherwise, at least one match was indeterminate.
     pub(crate) const fn is_within_budget(&self) -> bool {
         self.has_sufficed.get()
     }

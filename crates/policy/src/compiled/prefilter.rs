@@ -10,7 +10,7 @@ use super::{CompiledStatement, Request, RequestResource, ResourceSet};
 /// The length of a resource prefix, in 64-bit words.
 const WORDS: usize = 3;
 
-/// What a request must match for a statement to possibly apply.
+/// A necessary condition for a statement to apply to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hint {
     actions: ActionHint,
@@ -44,7 +44,7 @@ impl RequestSummary {
     pub(super) fn of(request: &Request<'_>) -> Self {
         let text = match &request.resource {
             RequestResource::Arn(arn) => arn.rest().as_bytes(),
-            // Only `*` matches such a request, and it has an empty prefix.
+            // Only the pattern `*` matches such a request, and its prefix is empty.
             RequestResource::None => &[],
         };
         Self { actions: request.action.hint(), beginning: ResourcePrefix::of(text) }

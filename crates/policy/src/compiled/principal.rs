@@ -4,8 +4,8 @@
 //! never exempts a principal with a permissions boundary. A user is exempt if the user is listed. Listing only the
 //! account exempts only its root.
 //!
-//! A user or role ARN is compared by the unique ID that it resolved to when the policy was stored. An ARN that did not
-//! resolve never matches a caller with an ID, so a principal created later under the same name inherits nothing.
+//! A user or role ARN is matched using the unique ID that it resolved to when the policy was stored. An ARN that did
+//! not resolve never matches a caller with an ID, so a principal created later under the same name inherits nothing.
 
 use types::AccountId;
 
@@ -95,8 +95,8 @@ impl CompiledPrincipals {
     }
 
     /// Returns whether a Deny with this `NotPrincipal` list exempts the subject. AWS compares every principal of the
-    /// request with the list, so a session needs its account, its role and the session itself listed. Listing only the
-    /// account exempts only its root.
+    /// request with the list, so a session is exempt only if its account, its role and the session itself are all
+    /// listed. Listing only the account exempts only its root.
     ///
     /// Source: "NotPrincipal" in the IAM user guide.
     fn exempts(&self, subject: &Subject<'_>) -> bool {

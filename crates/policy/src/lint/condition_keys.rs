@@ -1,5 +1,5 @@
-//! Detects condition keys that are never present in the requests a statement covers. A Deny that tests such a key
-//! protects nothing.
+//! Detects condition keys that are never present in any request that a statement applies to. A Deny that tests such a
+//! key provides no protection.
 
 use super::catalog::secrets_manager_key_name;
 use crate::document::{Kind, Principals, Statement};
@@ -73,15 +73,15 @@ pub(super) fn why_absent(key: &str, statement: &Statement, kind: Kind) -> Option
         };
     }
     if strip_prefix_ignoring_case(key, "https://").is_some() {
-        return Some("a claim's condition key starts with the issuer without https://");
+        return Some("the condition key for a claim must start with the issuer, omitting https://");
     }
     if let Some(claim) = providers(statement).find_map(|(_, issuer)| claim_of(key, issuer)).filter(|_| is_trust) {
         let is_misspelled =
             strip_prefix_ignoring_case(claim, "kubernetes.io").is_some_and(|rest| rest.starts_with([':', '.']));
-        return is_misspelled.then_some("a slash separates nested claims, as in kubernetes.io/namespace");
+        return is_misspelled.then_some("nested claims are separated by a slash, as in kubernetes.io/namespace");
     }
     if is_federated_only {
-        return Some("it does not start with the issuer of a Federated principal of this statement");
+        return Some("it does not start with the issuer of any Federated principal in this statement");
     }
     let sees_token = is_trust
         && (has_wildcard_principal(statement) || matches!(statement.principals, Some(Principals::AreNot(_))))

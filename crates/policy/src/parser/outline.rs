@@ -23,7 +23,7 @@ struct Outline {
     is_escaped: bool,
     /// The number of open objects and lists.
     depth: usize,
-    /// Whether a list directly inside the policy object is open.
+    /// Whether the scanner is inside a list that is a direct child of the policy object.
     is_in_list: bool,
     texts: usize,
     /// The start of the current statement.

@@ -116,7 +116,7 @@ fn boundary_and_resource_policy_apply() {
     assert_eq!(one(simulation), (Outcome::ImplicitDeny, Layer::Boundary, Some(false), 0));
     let kms = Simulation { actions: &["kms:Decrypt"], ..simulation };
     assert_eq!(one(kms), (Outcome::Allow, Layer::Identity, Some(true), 1));
-    // A resource policy that names the user needs neither an identity policy nor the boundary's permission.
+    // If a resource policy names the user, neither an identity policy nor the boundary has to allow the request.
     let resource_policy = Some(source("resource", &to_alice));
     let named = Simulation { policies: &none, resource_policy, ..simulation };
     assert_eq!(one(named), (Outcome::Allow, Layer::Resource, Some(false), 1));

@@ -240,7 +240,7 @@ fn owner(rng: &mut Rng) -> Owner {
 fn context(rng: &mut Rng) -> Vec<(String, Vec<String>)> {
     let mut context: Vec<(String, Vec<String>)> = Vec::new();
     let mut put = |key: &str, values: Vec<String>| {
-        // A key with identical spelling is replaced.
+        // Replace any existing key with the same spelling.
         context.retain(|(known, _)| known != key);
         context.push((key.to_owned(), values));
     };

@@ -61,7 +61,7 @@ fn corpus() -> Vec<String> {
     texts
 }
 
-/// Applies one to eight mutations. With more, few results are still valid policies.
+/// Applies one to eight mutations. More than that would rarely leave a valid policy.
 fn mutated(rng: &mut Rng, corpus: &[String]) -> String {
     let mut bytes = corpus[rng.usize(..corpus.len())].clone().into_bytes();
     let changes = if rng.bool() { 1 } else { rng.usize(1..=8) };

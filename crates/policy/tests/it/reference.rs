@@ -38,7 +38,7 @@ pub(crate) struct Owner {
     /// `ordinary`, `key` or `trust`.
     pub(crate) rule: &'static str,
     pub(crate) policy: Option<Value>,
-    /// The unique IDs that ARNs resolved to when the policy was stored.
+    /// The unique ID that each ARN resolved to when the policy was stored.
     pub(crate) ids: BTreeMap<String, String>,
 }
 

@@ -24,16 +24,16 @@ const CRONTAB_DAYS_OF_WEEK: RangeInclusive<u64> = 0..=7;
 /// An invalid cron expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTimetable {
-    /// Neither dialect.
+    /// The expression is in neither dialect.
     #[error(
-        "expected cron(MINUTE HOUR DAY-OF-MONTH MONTH DAY-OF-WEEK YEAR), the five fields of a crontab line, or \
-         rate(...) of 4 hours to 1000 days"
+        "expected cron(MINUTE HOUR DAY-OF-MONTH MONTH DAY-OF-WEEK YEAR), a five-field crontab expression, or \
+         rate(...) between 4 hours and 1000 days"
     )]
     Syntax,
     /// The name and the text of an invalid field.
     #[error("invalid {0} field {1:?}")]
     Field(&'static str, String),
-    /// EventBridge's rule. It also rejects six-field expressions that start with seconds.
+    /// The day fields violate EventBridge's rule. This also rejects six-field expressions that start with seconds.
     #[error("with six fields, exactly one of day-of-month and day-of-week must be ?")]
     Days,
     /// An impossible date, such as February 30.
@@ -59,9 +59,9 @@ struct DaysOfMonth {
     days: Days,
     /// `15W`: the weekday nearest to that day, within the month.
     near: BitSet,
-    /// `LW`.
+    /// `LW`: the last weekday of the month.
     last_weekday: bool,
-    /// `L-2`: that many days before the last one.
+    /// `L-2`: that many days before the last day of the month.
     before_last: BitSet,
 }
 
@@ -215,7 +215,7 @@ fn parse_list(field: &str, range: RangeInclusive<u64>, names: &[&str]) -> Option
     let mut values = BTreeSet::new();
     for item in field.split(',') {
         let (span, step) = match item.split_once('/') {
-            // A longer step would silently match only the first value.
+            // A larger step would silently match only the first value.
             Some((span, step)) => (span, Some(number(step).filter(|step| (1..=end - start + 1).contains(step))?)),
             None => (item, None),
         };

@@ -79,7 +79,7 @@ fn missed_or_failed_rotation_runs_in_next_window() {
     assert!(due >= at(71 * DAY_MS) && due < at(72 * DAY_MS));
     assert_eq!(secrets(&planner.plan(due, UNLIMITED, |_| 1)), [1]);
 
-    // A cron schedule retries only on its own days.
+    // A cron schedule retries only on days that match it.
     let schedule = Schedule::parse("cron(0 8 1 * ? *)", Some("2h")).unwrap();
     let window = schedule.open_window(at(0), Some(at(31 * DAY_MS + 9 * HOUR_MS)), at(31 * DAY_MS + 9 * HOUR_MS));
     assert_eq!(window.unwrap().start, at(59 * DAY_MS + 8 * HOUR_MS));

@@ -16,7 +16,7 @@ impl Member {
         Self { host: host.to_ascii_lowercase(), port }
     }
 
-    /// Parses `HOST` or `HOST:DEFAULT_PORT`. An IPv6 address goes in brackets.
+    /// Parses `HOST` or `HOST:PORT`. An IPv6 address must be in brackets.
     pub(super) fn parse(text: &str, default_port: u16) -> Option<Self> {
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, port.parse().ok()?),

@@ -4,8 +4,8 @@
 //! since its leadership check, measured on a clock that keeps running while the process is paused.
 //!
 //! Users are changed on the replica set's primary. The driver's own discovery would connect to any address that a
-//! server names, so each connection goes directly to one member. If that member is not the primary, the rotator follows
-//! its referral only to an allowed address.
+//! server advertises, so each connection goes directly to one member. If that member is not the primary, the rotator
+//! follows its referral, but only to an allowed address.
 //!
 //! Logins use SCRAM, which does not reveal the password. A new password is sent in cleartext only over a secure
 //! connection. Otherwise the rotator sends the SCRAM-SHA-1 password digest, which leaves the user without SCRAM-SHA-256
@@ -151,8 +151,8 @@ fn login_error(error: &Error) -> LoginError {
     }
 }
 
-/// Converts a driver error, keeping only safe details. Server errors can echo the command, and driver errors describe
-/// the whole server.
+/// Converts a driver error, keeping only details that are safe to show. Server errors can echo the command, and driver
+/// errors include a full description of the server.
 fn failure(what: &str, error: &Error) -> Failure {
     match &*error.kind {
         ErrorKind::Command(said) => Failure::new(format_args!("{what}: error {} ({})", said.code, said.code_name)),
@@ -218,7 +218,7 @@ impl UserPrivileges {
         Ok(Self { roles: roles.clone(), restrictions })
     }
 
-    /// Returns the command fields that change a user's privileges from `present` to these. Unchanged fields are
+    /// Returns the command fields that change a user's privileges from `present` to `self`. Unchanged fields are
     /// omitted, because setting them may require a privilege that the master user lacks.
     fn differing_from(&self, present: &Self) -> Document {
         let is_same = |one: &Array, other: &Array| one.len() == other.len() && one.iter().all(|of| other.contains(of));

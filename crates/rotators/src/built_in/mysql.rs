@@ -1,8 +1,8 @@
 //! The rotator for MySQL and MariaDB.
 //!
 //! Account changes are not transactional. An alternate user is therefore created with a random password, then receives
-//! its privileges and settings, and gets its real password last. Any client that can log in as the alternate has all
-//! its privileges. A new alternate that cannot receive them all is dropped again.
+//! its privileges and settings, and gets its real password last. This way, the alternate has all its privileges before
+//! any client can log in as it. If they cannot all be granted, a newly created alternate is dropped.
 //!
 //! The statements contain the new password. On an insecure connection, the rotator sends the password hash instead.
 //! MySQL users cannot set their own hash, so in that case nothing is changed.

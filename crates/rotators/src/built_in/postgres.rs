@@ -102,8 +102,8 @@ fn login_error(error: &Error) -> LoginError {
     })
 }
 
-/// Describes an error without the server's message. That message names users, which callers who can see a rotation
-/// failure must not learn.
+/// Describes an error without the server's message. That message includes user names, which must not be revealed to
+/// callers who can see a rotation failure.
 fn describe_error(error: &DbError) -> String {
     format!("the server answers SQLSTATE {}", error.code().code())
 }
@@ -186,11 +186,11 @@ impl PostgresSession {
         scram::verifier(login.password(), setting(1).parse().unwrap_or(scram::ITERATIONS))
     }
 
-    /// Begins a transaction that the server aborts when it is idle. `idle_in_transaction_session_timeout` is supported
-    /// by older servers than `idle_session_timeout`, and a transaction-local setting does not leak when a pooler hands
-    /// the session to another client.
+    /// Begins a transaction that the server aborts if it becomes idle. `idle_in_transaction_session_timeout` is
+    /// available in older server versions than `idle_session_timeout`, and a transaction-local setting does not leak
+    /// when a pooler hands the session to another client.
     ///
-    /// The empty search path keeps user-defined functions and operators from running with the master's privileges.
+    /// The empty search path keeps user-defined functions and operators from running with the master user's privileges.
     async fn begin(&self) -> Result<(), Failure> {
         let (idle, statement) = (SESSION_IDLE_LIMIT.as_millis(), STATEMENT_LIMIT.as_millis());
         let mut begin = format!("BEGIN; SET LOCAL statement_timeout = {statement}");
@@ -226,7 +226,7 @@ fn text(row: &SimpleQueryRow, column: usize) -> Option<&str> {
     row.try_get(column).ok().flatten()
 }
 
-/// Converts an error, and lists the required privileges if one is missing.
+/// Converts an error. If it is a permission error, appends the required privileges.
 fn failure_with_privilege_hint(what: &str, error: &Error) -> Failure {
     let failure = failure(what, error);
     if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {

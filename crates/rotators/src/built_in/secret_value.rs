@@ -149,7 +149,7 @@ impl Login {
         self.user() == other.user() && self.password() == other.password()
     }
 
-    /// Returns whether both name the same server, or the same replica set members.
+    /// Returns whether both logins refer to the same server, or the same replica set members.
     pub(super) fn same_servers<S: Server>(&self, other: &Self) -> bool {
         let members = |login: &Self| {
             let mut members = S::members(login).ok()?;

@@ -164,7 +164,7 @@ impl StoreResponse {
     }
 }
 
-/// Builds a frame at its final size. A reallocation would leave a copy that is not zeroized.
+/// Allocates a frame at its final size, because a reallocation would leave behind a copy that is not zeroized.
 fn frame(kind: u8, body: &[u8]) -> Frame {
     let mut frame = Zeroizing::new(Vec::with_capacity(1 + body.len()));
     frame.push(kind);

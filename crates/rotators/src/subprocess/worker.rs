@@ -21,7 +21,7 @@ const SHUTDOWN_DELAY: Duration = Duration::from_millis(20);
 
 /// Runs one rotation step over standard input and output, and returns when it is done.
 ///
-/// The process first makes itself non-dumpable. It exits when the thread that spawned it does, or when its input
+/// The process first makes itself non-dumpable. It exits when the thread that spawned it exits, or when its input
 /// closes.
 pub fn main() -> ExitCode {
     let Ok(runtime) = harden().and_then(|()| Builder::new_current_thread().enable_all().build()) else {

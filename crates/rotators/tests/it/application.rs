@@ -56,7 +56,7 @@ impl TestDatabase {
 /// An application that repeatedly logs in with its secret's value. A single rejection fails the test.
 pub(crate) struct Application {
     secret: Secret,
-    /// The secret version of the last login, and the number of tables.
+    /// The secret version used for the last login, and the number of tables.
     seen: watch::Receiver<(u32, usize)>,
     running: JoinHandle<()>,
 }
@@ -71,8 +71,8 @@ impl Application {
         application
     }
 
-    /// Rotates the secret `rotations` times. After each, checks that a second client with the previous value still
-    /// works.
+    /// Rotates the secret `rotations` times. After each rotation, checks that a second client with the previous value
+    /// still works.
     pub(crate) async fn survive_rotations(&mut self, rotations: usize, rotator: &dyn Rotator) {
         for _ in 0..rotations {
             let (_, former) = self.secret.current();
@@ -155,7 +155,7 @@ fn statements(tables: usize) -> Vec<String> {
 
 /// Uses the driver as applications do: it discovers the replica set's primary, and retries once after a failover.
 async fn work_in_mongodb(login: &Value, tables: usize) -> mongodb::error::Result<()> {
-    // Replica set members carry their ports in the host list.
+    // For a replica set, the ports are part of the host list.
     let port = login["port"].as_u64().map(|port| format!(":{port}")).unwrap_or_default();
     let hosts = text(login, "host").split(',').map(|host| ServerAddress::parse(format!("{host}{port}")));
     let mut options = ClientOptions::builder().hosts(hosts.collect::<Result<Vec<_>, _>>()?).build();

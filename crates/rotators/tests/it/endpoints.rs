@@ -110,7 +110,7 @@ async fn invocation_matches_lambda() {
     assert!((36..=256).contains(&rotation_tokens[0].as_str().unwrap().len()));
     assert!(rotation_tokens.iter().all(|token| *token == rotation_tokens[0]));
 
-    // A server with several functions has a path for each.
+    // A server that hosts several functions has a separate path for each.
     let named = format!("{url}/2015-03-31/functions/rotate-db/invocations");
     call(&*rotators::rotator(&config(Kind::Lambda { url: named }), None).unwrap(), Step::TestSecret).await.unwrap();
     let (head, _) = requests.recv().await.unwrap();

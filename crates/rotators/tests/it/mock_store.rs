@@ -66,7 +66,7 @@ impl Secret {
         self.current()
     }
 
-    /// Returns the rotation that creates `version`, run by the leader.
+    /// Returns the leader's view of the rotation that creates `version`.
     pub(crate) fn rotation(&self, version: u32) -> Rotation {
         Rotation { secret: self.clone(), version, leads: Leadership::Always }
     }
@@ -109,7 +109,7 @@ pub(crate) enum Leadership {
     Always,
     /// Succeeds this many times, then fails.
     Times(Arc<AtomicUsize>),
-    /// Succeeds, but only once the second semaphore has a permit. The first gets a permit when the check starts.
+    /// Adds a permit to the first semaphore when the check starts, and succeeds once the second semaphore has a permit.
     Paused(Arc<Semaphore>, Arc<Semaphore>),
 }
 

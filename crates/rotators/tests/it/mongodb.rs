@@ -16,7 +16,8 @@ use crate::fixture::{TestDatabase, helper};
 use crate::mock_store::{MASTER_SECRET, Secret};
 use crate::rotations::rotations;
 
-/// Otherwise anyone who can write the pending value could make the master change a same-named user in another database.
+/// Otherwise anyone who can write the pending value could make the master user change a user with the same name in
+/// another database.
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn users_are_scoped_to_their_database() {

@@ -123,7 +123,7 @@ async fn mariadb_failure_explains_and_cleans_up() {
     failure_explains_and_cleans_up(DatabaseKind::MariaDb).await;
 }
 
-/// MariaDB lets such a user log in to change the password. MySQL does not.
+/// MariaDB lets a user with an expired password log in to change it. MySQL does not.
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn mariadb_rotates_expired_password() {

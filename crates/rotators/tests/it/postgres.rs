@@ -6,7 +6,7 @@ use testkit::DatabaseKind;
 use crate::fixture::TestDatabase;
 use crate::mock_store::{MASTER_SECRET, Secret};
 
-/// The first version in which a master needs the admin option on a role.
+/// The first version in which a master user needs the admin option on a role.
 const NEEDS_ADMIN_OPTION: u32 = 160_000;
 /// Selects a role's settings and attributes, except the alternate's `role` setting.
 const TRAITS: &str = "SELECT concat(rolconnlimit, rolvaliduntil, rolreplication, \
@@ -89,7 +89,7 @@ async fn superuser_only_setting_is_reported() {
     secret.rotation(2).step(&*rotator, Step::SetSecret).await.unwrap();
 }
 
-/// Otherwise a user who can create functions in a schema on the search path could act as the master.
+/// Otherwise a user who can create functions in a schema on the search path could act as the master user.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn master_never_calls_user_defined_functions() {

@@ -74,7 +74,7 @@ async fn mongodb_single_user_rotates_under_load() {
     rotates_under_load(DatabaseKind::MongoDb).await;
 }
 
-/// A secret's earlier value need not be a login.
+/// A secret's previous value does not have to be valid credentials.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn unused_previous_value_is_ignored() {

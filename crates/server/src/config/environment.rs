@@ -45,7 +45,7 @@ fn is_kubernetes_service_link(key: &str, value: &str) -> bool {
         || key == "port" && value.contains("://")
 }
 
-/// Applies one environment variable to the table, if it names a section.
+/// Applies one environment variable to the table, if the variable refers to a configuration section.
 pub(super) fn apply_override(table: &mut Table, name: &str, value: String) -> anyhow::Result<()> {
     let Some((section, key)) = override_target(name).filter(|(_, key)| !is_kubernetes_service_link(key, &value)) else {
         return Ok(());

@@ -47,7 +47,7 @@ const AUDIT_DAYS: RangeInclusive<u32> = 1..=3_650;
 /// The allowed syslog message size limits. RFC 5425 requires every server to accept the lower bound.
 const SYSLOG_MESSAGE_BYTES: RangeInclusive<usize> = 2_048..=16 << 20;
 
-/// The allowed lifetimes of automatically renewed certificates, and the shortest that is useful outside tests.
+/// The allowed lifetimes of automatically renewed certificates, and the shortest lifetime that is useful outside tests.
 const CERTIFICATE_LIFETIME_S: RangeInclusive<u64> = 10..=825 * 24 * 60 * 60;
 const SHORT_LIFETIME: Duration = Duration::from_hours(24);
 
@@ -118,8 +118,8 @@ pub struct Cluster {
     /// The regions that the cluster serves. The first is the default.
     #[serde(deserialize_with = "regions")]
     pub(crate) regions: Vec<Region>,
-    /// The file that `operator init` wrote for the first node. A node that finds it bootstraps the cluster and then
-    /// deletes it.
+    /// The bootstrap file that `operator init` wrote for the first node. If the file exists, the node bootstraps the
+    /// cluster and then deletes the file.
     #[serde(default)]
     pub(crate) bootstrap_file: Option<PathBuf>,
 }
@@ -168,8 +168,8 @@ pub(crate) struct Keys {
     /// The PKCS#11 token that unwraps the root key.
     #[serde(default)]
     pub(crate) pkcs11: Option<Token>,
-    /// Whether the node requests the barrier key terms from its peers if no local provider can unseal it, and serves
-    /// such requests from them.
+    /// Whether the node requests the barrier key terms from its peers if no local provider can unseal it. Also enables
+    /// serving such requests from peers.
     #[serde(default)]
     pub(crate) peer_unseal: bool,
     /// Rotates the barrier key after this many days.
@@ -181,8 +181,8 @@ pub(crate) struct Keys {
     /// Whether to remove old barrier key terms from the keyring once every member reports that it no longer needs them.
     #[serde(default)]
     pub(crate) retire_barrier_terms: bool,
-    /// How many hours the newest barrier key term must have been active before older ones are retired. Sessions that
-    /// predate it become invalid at that point.
+    /// How many hours the newest barrier key term must have been active before older terms are retired. Sessions
+    /// created before the newest term become invalid at that point.
     #[serde(default = "barrier_term_grace_hours")]
     pub(crate) barrier_term_grace_hours: u16,
     /// The systemd credentials directory, taken from the environment.
@@ -241,7 +241,7 @@ fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Er
     if TERM_RECORDS.contains(&records) {
         Ok(records)
     } else {
-        Err(de::Error::custom("the limit of a barrier key term must be 2^28 to 2^48 records"))
+        Err(de::Error::custom("the record limit of a barrier key term must be 2^28 to 2^48"))
     }
 }
 
@@ -297,7 +297,7 @@ impl Raft {
         let or = |ms: Option<u64>, default: Duration| ms.map_or(default, Duration::from_millis);
         let usual = consensus::Timing::default();
         let heartbeat = or(self.heartbeat_ms, usual.heartbeat);
-        // More frequent heartbeats are no reason to shorten the election timeout.
+        // A shorter heartbeat interval does not shorten the election timeout.
         let default = consensus::Timing::from_heartbeat(heartbeat.max(usual.heartbeat));
         // An explicit maximum was presumably chosen to go with the default minimum, so keep that minimum as long as it
         // exceeds the heartbeat interval.
@@ -321,9 +321,9 @@ pub(crate) struct Storage {
     checkpoint_log_bytes: u64,
     /// Takes a checkpoint after this many seconds, if anything has changed.
     checkpoint_age_s: u64,
-    /// The number of entries retained before a checkpoint, so that briefly disconnected nodes can catch up.
+    /// The number of log entries kept from before a checkpoint, so that briefly disconnected nodes can catch up.
     kept_log_entries: u64,
-    /// The size limit for those entries.
+    /// The size limit for the entries kept from before a checkpoint.
     kept_log_bytes: u64,
 }
 
@@ -408,7 +408,7 @@ pub(crate) struct SyslogServer {
     pub(crate) confirm_by_close: bool,
 }
 
-/// The default limit of rsyslog.
+/// Matches rsyslog's default limit.
 const fn syslog_message_bytes() -> usize {
     8_096
 }
@@ -552,8 +552,8 @@ pub(crate) struct Rotation {
     at_once: usize,
     /// The maximum number of rotations started per second.
     per_second: u32,
-    /// Whether a built-in rotator with no host list may connect to this machine, and one with no user list may change
-    /// any user.
+    /// Whether a built-in rotator without a host allowlist may connect to this machine. Also allows a rotator without a
+    /// user allowlist to change any user's password.
     allow_loopback: bool,
     /// Allowlists for calls to functions and services. Without them, only the cluster itself, link-local addresses and
     /// cloud metadata endpoints are blocked.
@@ -653,7 +653,8 @@ impl Config {
     /// # Errors
     /// Returns [`Usage`] with the name of the invalid file, key or variable.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
-        // An interrupted restore leaves no configuration, so check for one first. A bare file name has an empty parent.
+        // An interrupted restore leaves no configuration file, so check for an incomplete directory first. A bare file
+        // name has an empty parent.
         let dir = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         if is_incomplete_dir(dir).unwrap_or(false) {
             return Err(DataDirError::Incomplete(dir.to_owned()).into());
@@ -665,7 +666,7 @@ impl Config {
     }
 
     fn parse(text: &str, environment: impl Iterator<Item = (String, String)>) -> anyhow::Result<Self> {
-        // TOML forbids a lone carriage return, so it can only be the line ending of an old editor.
+        // TOML forbids a lone carriage return, so treat it as a line ending written by an old editor.
         let mut table: Table = files::parse_toml(&text.replace("\r\n", "\n").replace('\r', "\n"))?;
         let mut credentials_dir = None;
         for (name, value) in environment {
@@ -746,7 +747,8 @@ fn dial<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<NodeId, S
     Ok(by_id)
 }
 
-/// Reads a certificate file that the configuration names. A warning goes to stderr, because `--check` has no log.
+/// Reads a certificate file referenced by the configuration. Warnings go to stderr, because `--check` does not set up
+/// logging.
 pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
     files::read_certificates(path, |warning| {
         // A closed stderr must not prevent startup.

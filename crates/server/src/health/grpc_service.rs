@@ -24,7 +24,7 @@ use types::limits;
 const PATH: &str = "/grpc.health.v1.Health/{method}";
 /// The size limit of a request, which contains only a service name.
 const MAX_REQUEST_BYTES: usize = 1 << 10;
-/// The timeout for receiving a request, which anyone may send.
+/// The timeout for receiving a request. It is needed because requests are unauthenticated.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often readiness is polled on behalf of all watchers.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -1,7 +1,7 @@
 //! `/healthz` and `/readyz`, for load balancers and process supervisors. Neither reveals anything secret.
 //!
-//! A node is ready unless it would reject every read of a secret. Load shedding does not count: it affects only some
-//! callers, and taking a busy node out of service would overload the others.
+//! A node is ready unless it would reject every secret read. Load shedding does not make a node unready: it affects
+//! only some callers, and taking a busy node out of service would overload the others.
 
 pub(crate) mod grpc_service;
 pub(crate) mod rate_limit;
@@ -82,7 +82,8 @@ impl Readiness {
         Some(reason.into())
     }
 
-    /// Detects stalls, which set no flag: a hung disk, or a node that has fallen behind since it started.
+    /// Detects stalls that no status flag reflects, such as a hung disk or a node that has fallen behind since it
+    /// started.
     async fn watch(self: Arc<Self>) {
         loop {
             let stalled = if self.known_failure().is_some() { None } else { self.probe().await };

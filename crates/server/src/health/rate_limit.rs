@@ -27,7 +27,7 @@ const OVERFLOW_BUCKET: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 /// A per-address rate limiter for probes.
 #[derive(Debug, Default)]
 pub(crate) struct ProbeLimiter {
-    /// For each address, when its probes so far would all have been served at the steady rate.
+    /// For each address, the time by which all of its probes so far would have been served at the steady rate.
     until: Mutex<HashMap<IpAddr, Instant>>,
 }
 

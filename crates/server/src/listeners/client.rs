@@ -66,8 +66,8 @@ fn api_handler(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
     })
 }
 
-/// Returns whether a request looks like an API call. Such requests bypass the router, which would send them to the same
-/// handler.
+/// Returns whether a request looks like an API call. Such requests skip the router, which would only forward them to
+/// the API handler anyway.
 fn is_operation(request: &Request) -> bool {
     let path = request.uri().path();
     request.method() == Method::POST && (path == "/" || path.starts_with("/conclave."))

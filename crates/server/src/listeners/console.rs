@@ -67,7 +67,8 @@ impl ConsolePort {
     }
 }
 
-/// Chooses the host for links: a configured one, else the advertised client host, else any that the console accepts.
+/// Chooses the host name for links: a configured host, then the advertised client host, then any host that the console
+/// accepts.
 fn link_host(config: &Config, hosts: &[String]) -> String {
     let advertised = config.client.advertise.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
     let configured = config.console.iter().flat_map(|section| &section.hosts);

@@ -44,7 +44,8 @@ impl Unjoined {
     }
 }
 
-/// Middleware that fails readiness probes with the advice until the node has joined a cluster.
+/// Middleware that fails readiness probes until the node has joined a cluster. The response tells the operator what to
+/// do.
 pub(crate) async fn reject_until_joined(
     State(unjoined): State<Arc<Unjoined>>,
     request: Request,

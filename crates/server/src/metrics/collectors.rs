@@ -41,7 +41,7 @@ impl MetricSources {
             "Number of secrets, including those scheduled for deletion.",
             state.secret_count() as f64,
         );
-        sheet.gauge("level", "The cluster version (level) of the data.", state.level().0.into());
+        sheet.gauge("level", "The cluster version of the data.", state.level().0.into());
         self.counts.collectors().into_iter().for_each(|metrics| sheet.register(Ok(metrics)));
         self.certificates.export_metrics(&sheet);
         raft(&sheet, replica);
@@ -150,7 +150,7 @@ fn terms(sheet: &MetricSet, barrier: &Barrier, created: Option<Timestamp>, now: 
     }
     let help = "Records that this node has encrypted under the active barrier key term; overestimated after restarts.";
     sheet.gauge("barrier_term_records", help, barrier.sealed_by_active_term() as f64);
-    let help = "Whether this node is the leader and has failed to perform a due barrier key rotation.";
+    let help = "Whether this node is the leader and has failed to rotate the barrier key when due.";
     sheet.flag("barrier_term_overdue", help, is_overdue);
 }
 
@@ -187,7 +187,8 @@ fn audit_trail(
 /// Adds metrics for the records that sinks skipped or shortened.
 fn sink_losses(sheet: &MetricSet, sinks: &[Arc<Progress>]) {
     let each = |count: fn(&Progress) -> u64| sinks.iter().map(|sink| (sink.sink, count(sink))).collect::<Vec<_>>();
-    let help = "Audit records that the receiver rejected permanently, or that left the trail before they were sent.";
+    let help = "Audit records that the receiver rejected permanently, or that were removed from the trail before they were \
+         sent.";
     sheet.counters("audit_sink_skipped_records_total", help, "sink", &each(Progress::skipped));
     let help = "Audit records that were sent without their largest fields.";
     sheet.counters("audit_sink_shortened_records_total", help, "sink", &each(Progress::shortened));

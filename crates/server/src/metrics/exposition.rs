@@ -51,7 +51,7 @@ impl MetricSet {
         self.register(metrics.map(|metrics| Box::new(metrics) as _));
     }
 
-    /// Adds an existing collector. An invalid name drops only that metric.
+    /// Adds an existing collector. If its name is invalid, only that metric is dropped.
     pub(super) fn register(&self, metrics: prometheus::Result<Box<dyn Collector>>) {
         if let Err(error) = metrics.and_then(|metrics| self.0.register(metrics)) {
             tracing::error!(%error, "cannot register a metric; omitting it");
@@ -60,7 +60,7 @@ impl MetricSet {
 
     /// Renders the metrics in the Prometheus text format.
     pub(crate) fn text(self) -> String {
-        // Encoding fails only for metrics without a name or a value, and the registry yields none.
+        // Encoding fails only for metrics without a name or a value, which the registry never returns.
         TextEncoder::new().encode_to_string(&self.0.gather()).unwrap_or_default()
     }
 }

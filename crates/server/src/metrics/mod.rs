@@ -39,7 +39,7 @@ const DEDICATED_PORT_MESSAGE: &str = "This node serves metrics on a dedicated po
 /// and the unsealed state.
 static HAS_DEDICATED_PORT: AtomicBool = AtomicBool::new(false);
 
-/// Serves the basic metrics, which need no unsealed node, on the client port.
+/// Serves the basic metrics on the client port. They are available even while the node is sealed.
 pub(crate) fn text(is_sealed: bool) -> Response {
     on_client_port(&HAS_DEDICATED_PORT, || basic_metrics(is_sealed).text())
 }

@@ -84,7 +84,7 @@ impl Custody {
         }
     }
 
-    /// Registers the audit trail, so that it moves to new barrier key terms.
+    /// Registers the audit trail, so that it is re-encrypted under new barrier key terms.
     pub(crate) fn set_trail(&self, trail: Arc<NodeTrail>) {
         // A node has only one trail.
         let _first = self.trail.set(trail);
@@ -101,8 +101,8 @@ impl Custody {
         self.sealing.cancelled().await;
     }
 
-    /// Returns the cluster's keyring: the one in the state or, if it has never changed, the one that `operator init`
-    /// created.
+    /// Returns the cluster's keyring from the replicated state. If the keyring has never changed, returns the one that
+    /// `operator init` created.
     fn keyring(&self, current: Option<&state::Keyring>) -> Result<Keyring, String> {
         match current {
             Some(current) => Keyring::decode(&current.sealed).map_err(|error| with_causes(&error)),
@@ -188,7 +188,7 @@ impl Custody {
     }
 }
 
-/// Appends to an error message the options that supply the missing providers.
+/// Appends a hint to an error message, listing the options that supply the missing providers.
 fn with_option_hint<'a>(reason: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
     let options = providers::options_for(missing);
     if options.is_empty() { reason } else { format!("{reason}. Pass {}", options.join(joint)) }
@@ -226,8 +226,8 @@ impl KeyCustody for Custody {
         let known: Vec<ProviderName> = keyring.providers().cloned().collect();
         let Changed { at_hand, shares } = self.change(&mut keyring, change, given, &mut terms)?;
         let sealed = keyring.encode();
-        // Verify the encoded bytes rather than the in-memory keyring, because they will replace a keyring that the
-        // nodes can unseal.
+        // Verify the encoded bytes rather than the in-memory keyring, because these bytes will replace a keyring that
+        // is known to work.
         let read = Keyring::decode(&sealed).map_err(|error| with_causes(&error))?;
         let (mut opens, mut failed) = (false, Vec::new());
         for report in read.verify(&at_hand.refs()) {
@@ -245,7 +245,7 @@ impl KeyCustody for Custody {
             }
         }
         if !opens {
-            let reason = "none of the remaining providers was verified to unwrap the root key";
+            let reason = "could not verify that any remaining provider can unwrap the root key";
             return Err(match failed.is_empty() {
                 true => with_option_hint(reason.to_owned(), read.providers(), " or "),
                 false => format!("{reason}: {}", failed.join("; ")),
@@ -307,8 +307,9 @@ fn ensure_capacity(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the keyring has no room for another barrier key term: it holds {}, from {} to {}. A term is retired once \
-         every member confirms that nothing on its disk is encrypted under it; an unresponsive member blocks this",
+        "the keyring has no capacity for another barrier key term: it holds {} terms, from {} to {}. A term is \
+         retired once every member confirms that nothing on its disk is encrypted under it; an unresponsive member \
+         blocks this",
         keyring.terms().count() - 1,
         keyring.oldest_term(),
         keyring.newest_term() - 1,
@@ -363,7 +364,7 @@ impl consensus::Custody for Custody {
 }
 
 /// Persists the keyring that a peer sent along with the key terms in `barrier`. Call this before using the terms, so
-/// that what they encrypt is still readable after a restart.
+/// that data encrypted under them is still readable after a restart.
 ///
 /// # Errors
 /// Fails if the keyring cannot be written, or if it lacks the active term because the peer was about to replace its
@@ -386,10 +387,9 @@ pub(crate) fn persist_peer_keyring(
     }
 }
 
-/// Durably replaces the node's keyring file with a keyring from the cluster, if that is newer. Returns the keyring that
-/// is now on disk.
+/// Durably replaces the node's keyring file if the cluster's keyring is newer. Returns the keyring that is now on disk.
 ///
-/// Log replay at startup passes in older keyrings, which must not replace the one needed to decrypt the rest of the
+/// Log replay at startup passes in older keyrings, which must not replace the keyring needed to decrypt the rest of the
 /// data.
 pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) -> io::Result<Keyring> {
     let new = Keyring::decode(&keyring.sealed).map_err(io::Error::other)?;
@@ -415,8 +415,8 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
     Ok(new)
 }
 
-/// Returns why the node should fetch its keyring from its peers, if peer unseal is enabled: the file is unreadable, or
-/// it is not the one that the node last wrote, such as an older copy.
+/// Returns the reason, if any, for the node to fetch its keyring from its peers. Applies only if peer unseal is enabled
+/// and the file is either unreadable or not the one that the node last wrote (for example, a stale copy).
 pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
     if !keys.peer_unseal {
         return None;
@@ -430,14 +430,16 @@ pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
     }
 }
 
-/// Returns whether a keyring differs from the one that the node last wrote, as a restored older copy would.
+/// Returns whether a keyring differs from the one that the node last wrote, for example because a stale copy was
+/// restored.
 pub(crate) fn is_stale_copy(path: &Path, keyring: &Keyring) -> bool {
     let noted = Revision::all(path);
     !noted.is_empty() && noted.iter().all(|noted| noted.digest != digest(keyring))
 }
 
-/// A keyring's revision, stored in a file next to it. The file has one JSON line for the current keyring and one for
-/// its pending replacement. Each line includes the keyring's digest, so it cannot be mistaken for another keyring's.
+/// A keyring's revision, stored in a file next to the keyring. The file has one JSON line for the current keyring and
+/// one for its pending replacement. Each line includes the keyring's digest, so a revision cannot be attributed to the
+/// wrong keyring.
 #[derive(Serialize, Deserialize)]
 struct Revision {
     revision: u64,
@@ -541,7 +543,7 @@ mod tests {
         assert_eq!(kept(&root), *root.sealed);
         assert_eq!(kept(&term), *root.sealed, "keyring with the old root key");
         assert_eq!(kept(&revision(0, &first)), *root.sealed, "keyring with fewer terms");
-        // A restored older copy is replaced, but never by a keyring with fewer terms.
+        // A restored stale copy is replaced, but never by a keyring with fewer terms.
         std::fs::write(&path, &term.sealed).unwrap();
         assert_eq!(kept(&revision(0, &first)), *term.sealed);
         assert_eq!(kept(&root), *root.sealed);

@@ -1,8 +1,8 @@
-//! `peers.json`: what a sealed node needs to know about its peers, since it can decrypt neither its state nor a barrier
+//! `peers.json`: the peer information that a sealed node needs, since it can decrypt neither its state nor a barrier
 //! key term.
 //!
 //! The file is plaintext and holds nothing secret:
-//! * the members, which the node can ask for the key terms and lists for operators;
+//! * the members, so that the node can ask them for the key terms and list them for operators;
 //! * the public keys of the key terms, which authenticate members and terms;
 //! * the CAs and pinned keys that verify peer certificates.
 //!
@@ -79,7 +79,8 @@ fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("peers.json")
 }
 
-/// Returns the last known peers, with the `dial` overrides applied. Returns none if the file is missing or invalid.
+/// Returns the last known peers, with the `dial` overrides applied. The result is empty if the file is missing or
+/// invalid.
 pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPeers {
     let path = path(data_dir);
     let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);

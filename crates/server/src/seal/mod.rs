@@ -1,7 +1,7 @@
-//! Sealing and unsealing: root key providers, the node's keyring, and the service of a sealed node.
+//! Sealing and unsealing: root key providers, the node's keyring, and the API served by a sealed node.
 //!
-//! A sealed node cannot read its state, so it keeps the little that it needs in plaintext files: its peers and the root
-//! certificates.
+//! A sealed node cannot read its state, so the little information it needs is kept in plaintext files: its peers and
+//! the root certificates.
 
 pub(crate) mod keyring;
 pub(crate) mod known_peers;

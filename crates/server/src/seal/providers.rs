@@ -60,7 +60,7 @@ impl AvailableProviders {
     /// against every passphrase provider in the keyring.
     ///
     /// # Errors
-    /// Describes the invalid credential.
+    /// Fails if a credential is invalid. The error identifies it.
     pub(crate) fn with_credentials(keys: &Keys, keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
         let mut at_hand = Self::unattended(keys);
         at_hand.add(keyring, given)?;
@@ -70,7 +70,7 @@ impl AvailableProviders {
     /// Returns only the providers built from an operator's credentials.
     ///
     /// # Errors
-    /// Describes the invalid credential.
+    /// Fails if a credential is invalid. The error identifies it.
     pub fn from_credentials(keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
         let mut at_hand = Self::default();
         at_hand.add(keyring, given)?;
@@ -126,8 +126,8 @@ impl AvailableProviders {
     }
 }
 
-/// Returns the set that shares must belong to: their own if the keyring has it, and otherwise the keyring's first set,
-/// so that foreign shares are reported as such.
+/// Returns the set that shares are expected to belong to: `found` if the keyring has it, and otherwise the keyring's
+/// first set. This way, shares from an unknown set are reported as a mismatch.
 pub(crate) fn expected_set(keyring: &Keyring, found: ShareSet) -> Option<ShareSet> {
     let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
     let sets: Vec<ShareSet> = sets.filter_map(|name| ShareSet::from_provider_id(&name.id)).collect();

@@ -1,9 +1,10 @@
-//! Lets a sealed node recognize root's client certificates, although it cannot read their bindings in the state.
+//! Lets a sealed node recognize root's client certificates, even though it cannot read their bindings in the state.
 //!
-//! A file next to the keyring holds salted digests of the certificate URIs, because no user-supplied name may be
+//! A file next to the keyring holds salted digests of the certificate URIs, because user-supplied names must never be
 //! readable in a node's data. A background task rewrites the file when root's bindings or the keyring change, and the
 //! node writes it once more at shutdown. The list is therefore stale only if the node is killed within milliseconds of
-//! a change. The file records the log index of its state, because log replay at startup passes through older states.
+//! a change. The file records the log index of the state it was built from, because log replay at startup passes
+//! through older states.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,8 +22,8 @@ use types::ClusterId;
 
 /// The minimum interval between scans of the bindings, which can be numerous.
 const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// How often to recheck even if no binding has changed. A keyring change sends no notification, and a full disk may
-/// have space again.
+/// How often to recheck even if no binding has changed. Keyring changes send no notification, and a write that failed
+/// on a full disk may succeed later.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The size limit of the file.
 const MAX_BYTES: u64 = 1 << 20;
@@ -94,7 +95,8 @@ pub(crate) fn is_root(keyring: &Path, cluster: ClusterId, client: &ClientIdentit
 /// Returns the URIs that authenticate the cluster's root, which is the root user of the first account.
 fn uris(state: &State) -> Vec<Arc<str>> {
     let is_root = |holder: &Holder| matches!(holder, Holder::Root(account) if state.is_first_account(*account));
-    // The API frontends do not report the issuing CA, so a binding that is pinned to a CA authenticates nobody.
+    // The API frontends do not report the issuing CA, so a binding that is pinned to a CA can never authenticate a
+    // client.
     let bindings = state.bindings(None).filter(|binding| binding.pinned_ca.is_none() && is_root(&binding.holder));
     let uri = |binding: &'_ Arc<Binding>| match &binding.name {
         CertificateName::Uri(uri) => Some(uri.clone()),

@@ -1,15 +1,15 @@
 //! Persists the number of encryptions under the active barrier key term, and the term that is required to read the
 //! data.
 //!
-//! The encryption barrier counts in memory. A higher count is persisted before the barrier reaches it, and a restart
-//! resumes from that count. A node therefore never undercounts, and a restart overcounts by at most
-//! [`RESERVATION_SIZE`]. A term without a persisted count became active within [`CHECK_INTERVAL`] before the process
-//! last exited.
+//! The encryption barrier keeps its count in memory. A higher count is persisted before the barrier reaches it, and a
+//! restart resumes from that count. A node therefore never undercounts, and a restart overcounts by at most
+//! [`RESERVATION_SIZE`]. If a term has no persisted count, it became active no more than [`CHECK_INTERVAL`] before the
+//! process last exited.
 //!
 //! The file also stores the newest term under which the last checkpoint is encrypted. Startup compares the keyring with
-//! it before decrypting or modifying anything, so that an outdated keyring is reported as such and not mistaken for
-//! corruption. A keyring that ends with that term is sufficient, because the Raft log supplies the newer ones. The term
-//! is persisted before a checkpoint is encrypted under it.
+//! this term before decrypting or modifying anything, so that an outdated keyring is not mistaken for corruption. The
+//! keyring only needs the terms up to that one, because the Raft log supplies the newer ones. The term is persisted
+//! before a checkpoint is encrypted under it.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -29,7 +29,7 @@ use crate::startup::diagnosis;
 const RESERVATION_SIZE: u64 = 1 << 22;
 /// Interval between checks of the count. Far fewer than [`RESERVATION_SIZE`] records are encrypted in that time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A larger file is ignored.
+/// The size limit of the file. A larger file is ignored.
 const MAX_BYTES: u64 = 4 << 10;
 
 /// The contents of `term-count.json`.
@@ -37,8 +37,9 @@ const MAX_BYTES: u64 = 4 << 10;
 struct Reservation {
     term: u32,
     records: u64,
-    /// The newest term under which the last checkpoint is encrypted. A keyring that ends with this term obtains the
-    /// later ones from the Raft log. Absent in files of older versions, where it defaults to `term`.
+    /// The newest term under which the last checkpoint is encrypted. The keyring needs only the terms up to this one,
+    /// because later terms come from the Raft log. Absent in files written by older releases, where it defaults to
+    /// `term`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     needed: Option<u32>,
 }
@@ -54,7 +55,7 @@ pub(crate) struct TermCount {
 /// In-memory copy of the persisted counts.
 struct PersistedCounts {
     reserved: Reservation,
-    /// The persisted count of a term that the keyring lacks and that the Raft log is about to supply.
+    /// The persisted count of a term that is not yet in the keyring but will be supplied by the Raft log.
     newer: Option<Reservation>,
 }
 
@@ -72,7 +73,7 @@ pub(crate) fn ensure_required_terms(data_dir: &Path, keyring: &Path, newest_term
     Ok(())
 }
 
-/// Removes the count file, which belonged to a different node.
+/// Removes the count file left by a previous node.
 pub(crate) fn remove_count_file(data_dir: &Path) -> anyhow::Result<()> {
     let path = path(data_dir);
     if path.exists() { files::remove(&path) } else { Ok(()) }
@@ -113,7 +114,8 @@ impl TermCount {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs forever, keeping the file ahead of the count and up to date with checkpoints.
+    /// Runs forever, keeping the persisted count ahead of the in-memory count and the required term up to date with
+    /// checkpoints.
     pub(crate) async fn run(self: Arc<Self>, replica: Replica) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -142,7 +144,7 @@ impl TermCount {
         self.reserve(&mut counted, needed)
     }
 
-    /// Persists that a checkpoint may require the active term, unless that is already recorded.
+    /// Durably records that a checkpoint may require the active term, unless that is already recorded.
     pub(crate) fn before_checkpoint(&self) -> anyhow::Result<()> {
         let mut counted = self.lock();
         let active = Some(self.barrier.active_term());

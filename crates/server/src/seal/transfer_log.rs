@@ -1,8 +1,8 @@
 //! Logs and rate-limits transfers of barrier key terms to peers. Each transfer is one JSON line, which is synced before
 //! the keys are sent.
 //!
-//! This is a local file instead of a Raft log entry: nothing else reads it, an entry would need a quorum, and the count
-//! for the last hour must survive a restart regardless.
+//! The log is a local file rather than Raft log entries, because no other node reads it, an entry would need a quorum,
+//! and the count for the last hour must survive a restart even without one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -18,7 +18,8 @@ use types::NodeId;
 /// Maximum number of transfers to one node within [`WINDOW`].
 const MAX_TRANSFERS: usize = 4;
 const WINDOW: SignedDuration = SignedDuration::from_hours(1);
-/// How much of the end of the file is read. It covers more than one window of transfers to all nodes of a cluster.
+/// Number of bytes read from the end of the file. This covers more than one window of transfers to all nodes of a
+/// cluster.
 const TAIL_BYTES: u64 = 64 << 10;
 
 #[derive(Serialize, Deserialize)]

@@ -5,11 +5,11 @@
 //! proposal is applied, so a node that loses its disk cannot bootstrap a second cluster. A crash before that is
 //! harmless: Raft is initialized only once, and the proposal has a fixed ID, so it is applied only once.
 //!
-//! The cluster starts at the newest level (cluster version) that this node supports. The file specifies the first
-//! level, like the files of releases that predate levels.
+//! The cluster starts at the newest cluster version that this node supports. The file itself specifies the first
+//! version, to match the files written by releases that predate cluster versions.
 //!
-//! A second file holds the CAs that nodes use to renew their certificates. Storing them requires the second level, so
-//! the node may have to wait for it.
+//! A second file holds the CAs that nodes use to renew their certificates. Storing them requires the second cluster
+//! version, so the node may have to wait until the cluster reaches it.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -7,9 +7,9 @@ use storage::StateStoreError;
 use storage::log::LogError;
 use types::report::with_causes;
 
-const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete anything in \
-     it: issue a node with a new ID for this machine and start it with `conclave server --rejoin`, which moves the \
-     old data aside; see \"Replace a node\" in the manual";
+const RECOVERY_ADVICE: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete any of the \
+     damaged files: issue a node with a new ID for this machine and start it with `conclave server --rejoin`, which \
+     moves the old data aside; see \"Replace a node\" in the manual";
 
 /// OS errors that do not indicate corruption. The storage engine has no error kinds, so they are matched by message.
 const OS_ERROR_ADVICE: [(&str, &str); 3] = [

@@ -1,4 +1,5 @@
-//! The steps before a node serves: validation, `--check`, cluster bootstrap, and the diagnosis of a failed start.
+//! The steps that run before a node starts serving: validation, `--check`, cluster bootstrap, and diagnosis of startup
+//! failures.
 //!
 //! [`crate::node`] runs them in order.
 

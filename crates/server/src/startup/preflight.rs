@@ -105,10 +105,10 @@ fn check_data_dir_access(data_dir: &Path, own: u32) -> anyhow::Result<()> {
     check_tree_access(data_dir, &DIRECTORIES, own)
 }
 
-/// Checks that this user can write the audit trail. A node that cannot still starts, but serves no secrets.
+/// Checks that this user can write the audit trail. Without write access, a node still starts but serves no secrets.
 ///
 /// # Errors
-/// Names the first inaccessible file and the command that fixes it.
+/// The error names the first inaccessible file and the command that fixes it.
 pub(crate) fn check_trail_access(data_dir: &Path) -> anyhow::Result<()> {
     check_tree_access(data_dir, &[crate::audit::trail::AUDIT_DIR], effective_uid())
 }

@@ -1,7 +1,7 @@
-//! Monitors the expiry of a node's certificates, with log warnings weeks in advance and with metrics.
+//! Monitors the expiry of a node's certificates through metrics, and logs warnings weeks in advance.
 //!
 //! An expired certificate blocks new connections but not established ones. The node therefore keeps running, and
-//! becomes unreachable only after the next disruption.
+//! becomes unreachable only after its connections are next interrupted.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -87,7 +87,7 @@ impl Certificates {
         self.all.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Registers the listener whose clients [`Self::expiring_clients`] reports.
+    /// Registers the listener whose clients are reported by [`Self::expiring_clients`].
     pub(crate) fn count_clients(&self, stats: &Arc<ListenerStats>) {
         _ = self.clients.set(stats.clone());
     }

@@ -37,7 +37,7 @@ impl KeyPair {
         self.certificate == other.certificate && self.key.expose_secret() == other.key.expose_secret()
     }
 
-    /// Returns the digest that identifies this certificate in its successor's file.
+    /// Returns the digest that identifies this certificate in the file of the renewed pair that replaces it.
     fn digest(&self) -> String {
         hex::encode(Sha256::digest(&self.certificate))
     }

@@ -58,7 +58,7 @@ struct CaFile {
     path: PathBuf,
     /// The last valid contents.
     authorities: Authorities,
-    /// A part of the file that is ignored although it may hold certificates.
+    /// The parse error for a part of the file that is ignored even though it may contain certificates.
     skipped: Option<PemError>,
 }
 

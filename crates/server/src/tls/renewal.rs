@@ -1,8 +1,7 @@
 //! Reloads and renews a node's certificates without a restart.
 //!
-//! Each periodic check does three things. It reloads files that an operator has changed. It renews certificates signed
-//! by a cluster CA when they are due, with new keys. And it reports the certificates to the cluster, so that all nodes
-//! and operators can see them.
+//! Each periodic check reloads files that an operator has changed, and renews any due certificates signed by a cluster
+//! CA, using new keys. It also reports the certificates to the cluster, so that all nodes and operators can see them.
 //!
 //! The node signs its own certificates, since every unsealed node can decrypt the CA keys in the state. Renewing the
 //! client port certificate needs no quorum, so a node has a valid one before clients can connect. A new peer port key
@@ -30,7 +29,7 @@ use crate::config::Config;
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The minimum number of checks per certificate lifetime, which matters for short-lived certificates.
 const CHECKS_PER_LIFETIME: u32 = 36;
-/// The timeout for applying a report. The next check retries it.
+/// The timeout for applying a report. A report that times out is retried by the next check.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a starting node checks whether it can send its first report.
@@ -285,8 +284,8 @@ pub(crate) async fn watch_client_trust(keeper: Arc<Mutex<CertificateRenewer>>, m
     }
 }
 
-/// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups lack
-/// the client CA and cannot be restored without a copy of it.
+/// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups do
+/// not include the client CA and cannot be restored without a separate copy of that CA.
 async fn report_early(keeper: Arc<Mutex<CertificateRenewer>>) {
     let Some(replica) = keeper.lock().await.replica.clone() else { return };
     while !is_in_cluster(&replica) || replica.local_state().state.cluster().is_none() {

@@ -14,9 +14,9 @@ use state::{AuthorityRole, State};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RenewalSchedule {
     pub(crate) valid: RangeInclusive<SystemTime>,
-    /// The number of the cluster CA that signed it, or 0 for an external CA.
+    /// The number of the cluster CA that signed the certificate, or 0 for an external CA.
     pub(crate) authority: u32,
-    /// When the node starts renewing it, or `None` if an operator must do so.
+    /// When the node starts renewing the certificate, or `None` if an operator must renew it.
     pub(crate) renews: Option<SystemTime>,
 }
 

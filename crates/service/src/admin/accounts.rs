@@ -14,7 +14,7 @@ use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 /// Allowed page sizes. The default is the maximum.
 const PAGE_SIZES: std::ops::RangeInclusive<i64> = 1..=1_000;
-/// Twelve-digit numbers without a leading zero, which spreadsheets would drop.
+/// Twelve-digit numbers. Leading zeros are avoided because spreadsheets would drop them.
 const GENERATED_IDS: std::ops::Range<u64> = 100_000_000_000..1_000_000_000_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

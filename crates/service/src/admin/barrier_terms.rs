@@ -34,7 +34,8 @@ use crate::service::Service;
 
 /// How often the leader checks for work.
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
-/// The check interval when retirement is disabled. Limits of days and billions of records need no finer resolution.
+/// The check interval when retirement is disabled. The limits are measured in days and billions of records, so
+/// infrequent checks suffice.
 const SLOW_CHECK_INTERVAL: Duration = Duration::from_mins(10);
 /// The delay between consecutive steps while work remains.
 const STEP_DELAY: Duration = Duration::from_millis(200);
@@ -101,8 +102,8 @@ impl TermsHealth {
 
 impl Service {
     /// Starts the task that rotates and retires barrier key terms whenever this node is the leader. Older terms are
-    /// retired once the newest is `grace` old, which should be at least the maximum session duration. `None` disables
-    /// retirement.
+    /// retired once the newest term is older than `grace`, which should be at least the maximum session duration. If
+    /// `grace` is `None`, retirement is disabled.
     pub fn start_term_maintenance(
         &self,
         keeper: Arc<dyn KeyringEditor>,
@@ -262,8 +263,8 @@ impl TermMaintenance {
         let Some(fence) = self.fence.filter(same) else {
             let deadline = Instant::now() + READ_BARRIER_TIMEOUT;
             let passed = pipeline.replicated.read_barrier(deadline).await.map_err(|error| error.to_string())?;
-            // This node led in the same Raft term before and after the read barrier, so the index was committed in that
-            // term.
+            // This node was the leader in the same Raft term before and after the read barrier, so the index was
+            // committed in that term.
             if pipeline.replicated.raft_term_if_leader() == Some(raft_term) {
                 self.fence = Some(Fence { newest: terms.newest, raft_term, index: passed.applied_index });
             }
@@ -312,7 +313,7 @@ impl BaseKeyring {
     }
 }
 
-/// Proposes a new keyring to replace the one from which it was derived.
+/// Proposes a new keyring to replace its base keyring.
 async fn set_keyring<R: Replicated>(
     pipeline: &Pipeline<R>,
     made_of: BaseKeyring,
@@ -325,7 +326,7 @@ async fn set_keyring<R: Replicated>(
 }
 
 /// Returns the number of records that all members have encrypted under a barrier key term. An unresponsive member may
-/// have been the leader, so it counts as much as the busiest member that responded.
+/// have been the leader, so it is assumed to have encrypted as many as the busiest member that responded.
 fn records(members: &BTreeMap<NodeId, Result<Holdings, String>>, term: u32) -> u64 {
     let said = |said: &Result<Holdings, String>| match said {
         Ok(said) if said.active_term == term => Some(said.sealed_records),
@@ -336,7 +337,8 @@ fn records(members: &BTreeMap<NodeId, Result<Holdings, String>>, term: u32) -> u
     members.values().map(|member| said(member).unwrap_or(most)).fold(0, u64::saturating_add)
 }
 
-/// Re-encrypts one command's worth of the keys in the state that are still encrypted under older terms.
+/// Re-encrypts as many keys as fit in one command, out of those in the state that are still encrypted under older
+/// terms.
 fn next_reseal(state: &State, barrier: &Barrier, newest: u32) -> Result<Option<Reseal>, String> {
     let is_older = |key: &SealedKey, sealed: &[u8]| {
         let term = match key {

@@ -26,7 +26,7 @@ use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListCertificatesOutput {
-    /// Two per member, sorted by node.
+    /// Two certificates per member, sorted by node.
     pub certificates: Vec<NodeCertificate>,
     /// The CAs that sign them.
     pub authorities: Vec<AuthorityStatus>,
@@ -103,7 +103,7 @@ const ROLES: [AuthorityRole; 2] = [AuthorityRole::Node, AuthorityRole::Server];
 pub(crate) struct ListCertificatesRequest;
 
 use_case! {
-    /// Lists the certificates of all members. Rejected at cluster levels at which members do not report them yet.
+    /// Lists the certificates of all members. Fails if the cluster version predates certificate reporting.
     ListCertificates(ListCertificatesInput => ListCertificatesRequest) -> ListCertificatesOutput
         = |_, _| Ok(ListCertificatesRequest), action = DescribeCluster;
 }
@@ -148,12 +148,12 @@ fn status(ctx: &RequestContext<'_>, role: AuthorityRole) -> Option<AuthorityStat
     })
 }
 
-/// Returns the members that have not reported their certificates. The state alone cannot list them, because it learns
-/// of a member only some time after that member has started or joined.
+/// Returns the members that have not reported their certificates. The state alone is not enough to list them, because a
+/// member appears in it only some time after starting or joining.
 ///
-/// A report made before the state had its CAs does not count for server certificates: it lists every certificate as
-/// external, that is, independent of the cluster's CAs. Such a report is recognizable because a node certificate is
-/// never external.
+/// A report made before the CAs were stored in the state does not count for server certificates: it lists every
+/// certificate as external, that is, independent of the cluster's CAs. Such a report is recognizable because a node
+/// certificate is never external.
 fn unreported(ctx: &RequestContext<'_>, role: AuthorityRole) -> Vec<NodeId> {
     let state = ctx.state();
     let may_be_outdated = role == AuthorityRole::Server && state.authority(AuthorityRole::Node).is_some();
@@ -256,8 +256,8 @@ fn must_have_signed_nodes(ctx: &RequestContext<'_>, role: AuthorityRole, certifi
     if state.nodes().all(is_theirs) {
         return Ok(());
     }
-    let message = "This CA did not sign the current certificates of all nodes. Use the CA from the directory in which they \
-         were issued, and make sure that all nodes are running.";
+    let message = "This CA did not sign the current certificates of all nodes. Use the CA from the directory where those \
+         certificates were issued, and make sure that all nodes are running.";
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
@@ -355,7 +355,7 @@ fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
 
 /// Rejects the removal of the last client CA that a member trusts.
 fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiError> {
-    // Without a report or an added CA, nothing shows that a CA would be left.
+    // Without a node report or an added CA, there is no way to confirm that a CA would remain.
     if state.node_certificates().next().is_none() && state.client_authorities([]).is_empty() {
         return Err(not_reported("No node has"));
     }

@@ -24,7 +24,7 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     /// True after a restore, until the cluster is resumed.
     pub held: bool,
-    /// Status of scheduled backups as this node knows it. `None` if there is no schedule.
+    /// This node's view of the status of scheduled backups. `None` if there is no schedule.
     pub backups: Option<BackupStatus>,
 }
 
@@ -326,8 +326,8 @@ impl Administration for AddNode {
 use_case! {
     /// Permanently removes a node from the cluster. Idempotent.
     ///
-    /// Fails with InvalidRequest if the ID is not a member's, or if too few of the remaining voters are reachable to
-    /// form a quorum.
+    /// Fails with InvalidRequest if no member has this ID, or if too few of the remaining voters are reachable to form
+    /// a quorum.
     RemoveNode(RemoveNodeInput => RemoveNodeRequest) -> VotersOutput
         = |input, _| Ok(RemoveNodeRequest { id: node_id(input.id.unwrap_or_default()) });
 }
@@ -350,8 +350,8 @@ impl Administration for RemoveNode {
 use_case! {
     /// Transfers leadership to the specified voter, or to the most up-to-date one.
     ///
-    /// Fails with InvalidRequest if no such voter can lead or a different one was elected, and with OutcomeUnknown if
-    /// the voter was notified and may still take over.
+    /// Fails with InvalidRequest if no such voter can become leader or a different one was elected, and with
+    /// OutcomeUnknown if the voter was notified and may still take over.
     TransferLeader(TransferLeaderInput => TransferLeaderRequest) -> TransferLeaderOutput
         = |input, _| Ok(TransferLeaderRequest { to: input.id.map(node_id) });
 }
@@ -364,7 +364,7 @@ impl Administration for TransferLeader {
     ) -> Result<TransferLeaderOutput, ApiError> {
         let leader = service.replica().transfer_leader(request.to).await.map_err(|error| {
             let code = match error {
-                // A definitive result, so use a code that clients do not retry.
+                // This result is definitive, so use a code that clients do not retry.
                 TransferError::NotAVoter(_)
                 | TransferError::NoEligibleVoter
                 | TransferError::NotReady { .. }

@@ -81,8 +81,8 @@ pub(crate) struct SetQuotaRequest {
 no_resource!(ListQuotasRequest, SetQuotaRequest);
 
 use_case! {
-    /// Changes a quota. Existing resources are kept even if they exceed it, but a secret's next new version drops its
-    /// unlabeled versions above the quota.
+    /// Changes a quota. Existing resources are kept even if they exceed it. However, the next time a secret gets a new
+    /// version, its unlabeled versions in excess of the quota are dropped.
     SetQuota(SetQuotaInput => SetQuotaRequest) -> SetQuotaOutput = parse_set_quota;
 }
 

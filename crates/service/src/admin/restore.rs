@@ -1,4 +1,4 @@
-//! The hold on a cluster that was restored from a backup, and how to resume it.
+//! The hold on a cluster that was restored from a backup, and the operations that lift it.
 //!
 //! While the cluster is held, no rotation starts and no scheduled deletion runs. An operator first reviews the due
 //! deletions and tests the current values of rotating secrets against their databases. A database has the password from
@@ -28,7 +28,7 @@ use crate::service::Service;
 
 /// Maximum number of due deletions listed per kind.
 const MAX_LISTED_DELETIONS: usize = 100;
-/// Number of secrets that one call tests, concurrently.
+/// Number of secrets tested concurrently in one call.
 const TEST_BATCH_SIZE: usize = 16;
 /// Maximum number of secrets that one call can rotate.
 const MAX_ROTATIONS_PER_CALL: usize = 100;
@@ -42,7 +42,7 @@ pub struct HoldOutput {
     pub epoch: u64,
     /// When the cluster was restored.
     pub restored: Option<Timestamp>,
-    /// Address of a node of the old cluster that is still serving.
+    /// The address of a node in the old cluster that is still serving requests.
     pub rival: Option<String>,
     /// The first few due deletions of each kind.
     pub due: Vec<DueDeletion>,

@@ -62,7 +62,7 @@ impl From<ProviderId> for ProviderFacts {
     }
 }
 
-/// A credential that an operator enters for an attended provider.
+/// A credential that an operator enters for a provider that requires manual input.
 pub enum Given {
     Passphrase(Plaintext),
     /// One unseal share, as printed.
@@ -189,7 +189,7 @@ pub struct SealStatusOutput {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealOutput {
-    /// Each member's ID, with the error if it was not sealed.
+    /// Each member's ID, with the error if sealing it failed.
     pub nodes: Vec<(NodeId, Result<(), String>)>,
 }
 
@@ -204,8 +204,8 @@ struct ClientPort<'a>(&'a (NodeId, String));
 /// A member and the result of sealing it, in a response.
 struct NodeSealed<'a>(&'a (NodeId, Result<(), String>));
 
-// A node that responds here is unsealed and has no pending shares. The other fields of `SealStatusResponse` apply only
-// to a sealed node, which has its own frontend.
+// A node that handles this request is unsealed and has no pending shares. The other fields of `SealStatusResponse`
+// apply only to a sealed node, which has its own frontend.
 responses! {
     SealStatusOutput: |told| {
         "Node": told.node,
@@ -250,18 +250,18 @@ responses! {
     }
 }
 
-/// This node's access to its root key providers. Methods block, for as long as a passphrase derivation or a token
-/// takes.
+/// This node's access to its root key providers. Methods block until a passphrase derivation or token operation
+/// completes.
 pub trait KeyCustody: Send + Sync {
-    /// Returns whether an operator has sealed this node. A sealed node responds to no request, not even one already in
-    /// flight.
+    /// Returns whether an operator has sealed this node. A sealed node does not respond to any request, even one that
+    /// is already in flight.
     fn is_sealed(&self) -> bool;
 
     /// Returns the providers that could unseal this node.
     fn status(&self) -> SealStatus;
 
-    /// Builds the successor of `current`, or of this node's keyring file if the state has no keyring. Never changes
-    /// anything.
+    /// Builds the successor of `current`, or of this node's keyring file if the state has no keyring. Has no side
+    /// effects.
     ///
     /// # Errors
     /// A message that tells the operator what to do.
@@ -280,8 +280,8 @@ pub trait KeyCustody: Send + Sync {
 }
 
 impl Service {
-    /// Handles `SealStatus`. A node that is not in a cluster yet has no identities, so it tells any client that it is
-    /// unsealed, as its health check does.
+    /// Handles `SealStatus`. A node that is not in a cluster yet cannot authenticate callers, so it reports to any
+    /// client that it is unsealed, as its health check does.
     pub(crate) async fn seal_status(
         &self,
         caller: &Caller,
@@ -297,7 +297,7 @@ impl Service {
 }
 
 /// Handles `Unseal` on a node that is already unsealed. The credential is ignored, and the caller learns only what the
-/// health check tells every client.
+/// health check already reveals to every client.
 pub(crate) fn already_unsealed(_: UnsealInput) -> ServiceResponse<()> {
     ServiceResponse { output: (), applied_index: 0, age: None }
 }
@@ -564,7 +564,7 @@ fn provider(input: ProviderInput) -> Result<ProviderId, ApiError> {
     Ok(ProviderId { kind, id: input.id.unwrap_or_default() })
 }
 
-/// Returns the error for a request that names no change, or more than one.
+/// Returns the error for a request that does not specify exactly one change.
 fn no_change() -> ApiError {
     ApiError::validation("change: Member must not be null")
 }

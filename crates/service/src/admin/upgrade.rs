@@ -1,4 +1,4 @@
-//! Operations that show and change the cluster version (level) during upgrades.
+//! Operations that show and change the cluster version during upgrades.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::not_proposed;
 use crate::service::Service;
 
-/// The cluster version, and the levels that each member supports.
+/// The cluster version, and the versions that each member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeOutput {
     /// The current cluster version.
     pub level: u32,
     /// Whether automatic finalization is on hold.
     pub held: bool,
-    /// Time until the level is raised automatically, or `None` if no raise is expected.
+    /// Time until the cluster version is raised automatically, or `None` if no increase is pending.
     pub rises_in: Option<Duration>,
     /// All members, ordered by ID.
     pub nodes: Vec<NodeLevels>,
@@ -31,20 +31,20 @@ pub struct UpgradeOutput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLevels {
     pub id: NodeId,
-    /// The member's levels, or why they are unavailable.
+    /// The member's supported cluster versions, or the reason why they are unavailable.
     pub result: Result<KnownLevels, String>,
 }
 
-/// The levels that a node reports.
+/// The cluster versions that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownLevels {
     /// The release that the node runs.
     pub version: String,
-    /// The oldest level that the release supports.
+    /// The oldest cluster version that the release supports.
     pub oldest: u32,
-    /// The newest level that the release supports.
+    /// The newest cluster version that the release supports.
     pub newest: u32,
-    /// The level that a binary must support to read the node's files.
+    /// The cluster version that a binary must support to read the node's files.
     pub in_files: u32,
 }
 
@@ -102,7 +102,7 @@ impl Administration for DescribeUpgrade {
 }
 
 use_case! {
-    /// Holds the level until it is raised manually. Idempotent.
+    /// Holds the cluster version until it is raised manually. Idempotent.
     HoldUpgrade(HoldUpgradeInput => ClusterWide) -> UpgradeOutput = |_, _| Ok(ClusterWide);
 }
 
@@ -121,9 +121,9 @@ impl Administration for HoldUpgrade {
 }
 
 use_case! {
-    /// Raises the level to the newest one that any member supports. Idempotent.
+    /// Raises the cluster version to the newest one that any member supports. Idempotent.
     ///
-    /// Fails with InvalidRequest if a member does not support that level or does not respond.
+    /// Fails with InvalidRequest if a member does not support that version or does not respond.
     FinalizeUpgrade(FinalizeUpgradeInput => ClusterWide) -> UpgradeOutput = |_, _| Ok(ClusterWide);
 }
 
@@ -149,16 +149,17 @@ pub(crate) struct RevertUpgradeRequest {
 no_resource!(RevertUpgradeRequest);
 
 use_case! {
-    /// Reverts a level. Idempotent: a retry waits for members that have not finished the downgrade.
+    /// Reverts the upgrade to a cluster version. Idempotent: a retry waits for members that have not finished the
+    /// downgrade.
     ///
-    /// Fails with InvalidRequest if the cluster is at another level, if state records require the level, or if a member
-    /// does not respond.
+    /// Fails with InvalidRequest if the cluster is at a different version, if state records require this version, or if
+    /// a member does not respond.
     RevertUpgrade(RevertUpgradeInput => RevertUpgradeRequest) -> UpgradeOutput = parse_revert_upgrade;
 }
 
 fn parse_revert_upgrade(input: RevertUpgradeInput, _: &Namespace) -> Result<RevertUpgradeRequest, ApiError> {
     let level = input.level.and_then(|level| u32::try_from(level).ok());
-    let level = level.ok_or_else(|| ApiError::validation("Specify the level (cluster version) to revert."))?;
+    let level = level.ok_or_else(|| ApiError::validation("Specify the cluster version to revert."))?;
     Ok(RevertUpgradeRequest { level: Level(level) })
 }
 

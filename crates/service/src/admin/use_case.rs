@@ -17,8 +17,8 @@ pub(crate) trait Administration: UseCase {
     /// True if the operation also works without a quorum.
     const WITHOUT_QUORUM: bool = false;
 
-    /// Describes the affected members or keys for the audit record and the log. Returns `None` if the operation changes
-    /// none.
+    /// Describes the affected members or keys for the audit record and the log. Returns `None` if the operation does
+    /// not change any.
     fn subject(_: &Self::Request) -> Option<String> {
         None
     }

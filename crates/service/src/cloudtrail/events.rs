@@ -1,4 +1,4 @@
-//! Audit events as CloudTrail responses present them.
+//! The representation of audit events in CloudTrail responses.
 
 use api::{Entries, Value, responses};
 use audit::{LocatedRecord, Page, RecordPosition, Resource, cloudtrail};
@@ -16,7 +16,8 @@ pub(super) struct Event {
     json: String,
 }
 
-/// Serializes as many events of a page as fit in a response. Also returns the position to resume from, if more remain.
+/// Serializes as many of a page's events as fit in a response. Also returns the position to resume from, if more
+/// remain.
 pub(super) fn fit_page(page: Page) -> (Vec<Event>, Option<RecordPosition>) {
     let (mut events, mut bytes, mut last) = (Vec::new(), 0, None);
     for located in page.records {

@@ -20,7 +20,8 @@ const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
 const LARGE_PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
 /// How far back events can be looked up. Source: AWS API reference, LookupEvents.
 const LOOKUP_WINDOW: Duration = Duration::from_hours(90 * 24);
-/// First byte of a pagination token's binding, which keeps tokens of other listings from being valid here.
+/// The first byte of the data that a pagination token is bound to. It keeps tokens from other list operations from
+/// being valid here.
 const BINDING: u8 = 48;
 /// The error code filter that matches any error.
 const ANY_ERROR: &str = "*";
@@ -219,7 +220,7 @@ fn encode_token(ctx: &RequestContext<'_>, binding: &[u8], place: RecordPosition)
     URL_SAFE_NO_PAD.encode(ctx.barrier.seal(SealedKind::NextToken, binding, &place))
 }
 
-/// Decrypts a pagination token of this search into a position.
+/// Decrypts a pagination token issued for this search into a position.
 fn decode_token(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result<RecordPosition, ApiError> {
     let place = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;

@@ -64,7 +64,7 @@ fn home_region(ctx: &RequestContext<'_>) -> String {
     ctx.regions.first().unwrap_or(&ctx.namespace.region).as_str().to_owned()
 }
 
-/// The trail as responses describe it.
+/// The representation of the trail in responses.
 pub(crate) struct Trail {
     arn: String,
     home_region: String,

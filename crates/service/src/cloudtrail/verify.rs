@@ -25,7 +25,7 @@ pub struct VerifyTrailOutput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeTrail {
     pub id: NodeId,
-    /// One hash chain for each node whose records this member holds, or why they cannot be read.
+    /// One hash chain for each node whose records this member holds, or the reason why they cannot be read.
     pub result: Result<Vec<TrailChain>, String>,
 }
 
@@ -81,7 +81,7 @@ impl Administration for ListTrailAnchors {
         _: &Principal,
     ) -> Result<TrailAnchorsOutput, ApiError> {
         let replica = service.replica().clone();
-        // A year of anchors takes about a thousand signatures, so keep this off the runtime.
+        // A year of anchors needs about a thousand signatures, so run this on a blocking thread.
         let lines = tasks::blocking(move || signed_anchors(&replica)).await;
         Ok(TrailAnchorsOutput { lines: lines.map_err(|_| ErrorCode::InternalService)? })
     }

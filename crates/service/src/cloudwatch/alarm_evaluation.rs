@@ -1,10 +1,10 @@
 //! The leader's alarm evaluation loop.
 //!
 //! The loop holds no state that a new leader needs. An evaluation proposes a command only when the alarm changes, and
-//! the command names the alarm version that it was based on.
+//! the command specifies the alarm version that it was based on.
 //!
-//! Each region of each account is evaluated by its own task, in turns of bounded work. Accounts share the worker
-//! threads and in-flight proposals fairly, so expensive alarms delay only their owner.
+//! Each region of each account is evaluated by its own task, in turns that each do a bounded amount of work. Accounts
+//! share the worker threads and in-flight proposals fairly, so expensive alarms delay only their owner.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -27,10 +27,10 @@ use crate::pipeline::replicated::Replicated;
 const EVALUATION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Work budget for evaluating one alarm.
 const ALARM_STEPS: u64 = limits::REQUEST_STEPS;
-/// Work and number of changes after which a region yields its worker thread.
+/// The number of steps and the number of changes after which a region yields its worker thread.
 const TURN_STEPS: u64 = 1 << 26;
 const TURN_CHANGES: usize = 32;
-/// Changes in flight. Each region has at most [`TURN_CHANGES`] waiters.
+/// Limits on in-flight changes. Each region has at most [`TURN_CHANGES`] waiters.
 const PROPOSALS: PoolLimits = PoolLimits { capacity: 32, share_percent: 50, waiters: usize::MAX };
 const OVER_BUDGET: &str = "Insufficient Data: evaluating the alarm exceeds its step budget. Use fewer periods, or a \
                            statistic other than a percentile.";
@@ -42,7 +42,7 @@ struct Version {
     last_change: u64,
 }
 
-/// The start of a region's last evaluation whose changes were all committed.
+/// The version and start time of a region's last fully committed evaluation.
 #[derive(Clone, Copy, Default)]
 struct Evaluated {
     version: Version,
@@ -57,7 +57,7 @@ struct Evaluator {
     proposals: FairPool<AccountId>,
 }
 
-/// The evaluations of one period of leadership. Dropping it aborts those in progress.
+/// The evaluations during one period of leadership. Dropping this aborts any that are in progress.
 #[derive(Default)]
 struct Schedule {
     evaluated: BTreeMap<Namespace, Evaluated>,
@@ -93,7 +93,7 @@ impl Schedule {
         }
     }
 
-    /// Starts a task for each region that is due and has none.
+    /// Starts a task for each region that is due and does not already have one.
     fn start(&mut self, mut regions: BTreeMap<Namespace, bool>, evaluator: &Arc<Evaluator>) {
         self.evaluated.retain(|home, _| regions.contains_key(home));
         for home in self.running.values() {
@@ -150,7 +150,7 @@ impl Evaluator {
         let (mut from, mut is_complete) = (Some(Arc::<str>::from("")), true);
         while let Some(name) = from {
             let (node, rules, region) = (pipeline.clone(), self.rules.clone(), home.clone());
-            // Each turn reads the current state, so that a slow region does not keep an old one alive.
+            // Each turn reads the current state, so that a slow region does not keep an old snapshot alive.
             let turn = self.workers.run(home.account, move || {
                 let (published, now) = (node.replicated.local_state(), node.clock.now());
                 take_turn(published.state.monitoring(), &rules, (&region, &name), last, now)
@@ -171,7 +171,7 @@ impl Evaluator {
 
 struct Turn {
     changes: Vec<Command>,
-    /// The name of the alarm at which the region's next turn starts.
+    /// The name of the first alarm to evaluate in the region's next turn.
     next: Option<Arc<str>>,
 }
 
@@ -203,7 +203,8 @@ fn take_turn(
     Turn { changes, next: None }
 }
 
-/// Returns the state that reports an exhausted budget to the alarm's owner, unless the alarm is already in it.
+/// Returns the state that reports an exhausted budget to the alarm's owner, or `None` if the alarm is already in that
+/// state.
 fn over_budget(alarm: &Alarm) -> Option<NewState> {
     let next = NewState { value: AlarmState::InsufficientData, reason: OVER_BUDGET.to_owned(), data: None };
     (*alarm.status.reason != *next.reason).then_some(next)

@@ -52,7 +52,7 @@ struct Common {
     name: Option<String>,
     description: Option<String>,
     actions_enabled: Option<bool>,
-    /// The actions of OK, ALARM and INSUFFICIENT_DATA.
+    /// The actions for the OK, ALARM and INSUFFICIENT_DATA states.
     actions: [Option<Vec<String>>; 3],
     tags: Option<Vec<crate::secrets::messages::TagInput>>,
 }
@@ -82,7 +82,7 @@ impl Common {
     }
 }
 
-/// Validates and deduplicates the actions of a state. As on AWS, a topic does not have to exist yet.
+/// Validates and deduplicates the actions for an alarm state. As on AWS, a topic does not have to exist yet.
 fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiError> {
     let is_topic = |action: &String| match action.splitn(6, ':').collect::<Vec<_>>()[..] {
         ["arn", "aws", "sns", region, account, name] => {
@@ -105,7 +105,9 @@ fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiEr
 
 fn metric_alarm(input: PutMetricAlarmInput, home: &Namespace) -> Result<ResourceRequest<AlarmTerms>, ApiError> {
     if input.metrics.is_some_and(|queries| !queries.is_empty()) {
-        return Err(validation_error("Metrics is not supported. Name one metric with Namespace and MetricName."));
+        return Err(validation_error(
+            "The Metrics parameter is not supported. Specify a single metric with Namespace and MetricName.",
+        ));
     }
     let mut constraints = Constraints::default();
     let metric = validate::metric(&mut constraints, "", (input.namespace, input.metric_name), input.dimensions);
@@ -222,7 +224,7 @@ fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<ResourceRequ
 }
 
 fn set_state(request: &ResourceRequest<NewState>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
-    // AWS sends no message.
+    // AWS returns this error without a message.
     let alarm = request.subject.find_alarm(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
     // Update composite alarms in the same command, so that they do not miss a short-lived state.
     let parents = changed_parents(alarm, request.asked.value, ctx);

@@ -1,7 +1,7 @@
 //! Background task that aggregates a node's audit records into metrics and usage.
 //!
-//! Each node counts its own records. The leader also counts its copies of the records of nodes that have left the
-//! cluster. A node that was down catches up when it restarts.
+//! Each node counts its own records. The leader also counts the records of nodes that have left the cluster, using its
+//! own copies. A node that was down catches up when it restarts.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Validation and traversal of composite alarm rules while a write is planned.
 //!
 //! Planning cannot yield, so these traversals get only a small part of the request's budget. [`PLAN_STEPS`] covers the
-//! largest possible region once its rules are cached. A traversal that runs out has cached some rules, so a retry gets
-//! further.
+//! largest possible region once its rules are cached. A traversal that runs out of steps has still cached some rules,
+//! so a retry gets further.
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
@@ -37,13 +37,13 @@ pub(super) fn check_rule(text: &str, name: &str, ctx: &RequestContext<'_>) -> Re
     let is_cyclic =
         walk(ctx, PLAN_STEPS, |rules, steps| AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps));
     if is_cyclic.map_err(loading)? {
-        Err(validation_error("The rule creates a cycle: it depends on its own alarm."))
+        Err(validation_error("The rule creates a cycle: the alarm would depend on itself."))
     } else {
         Ok(())
     }
 }
 
-/// Rejects the deletion of alarms that a remaining rule names.
+/// Rejects the deletion of alarms that are still referenced by another alarm's rule.
 pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let names: HashSet<&str> = deleted.iter().map(|alarm| &*alarm.name).collect();
     walk(ctx, PLAN_STEPS, |rules, steps| {
@@ -62,8 +62,8 @@ pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], ctx: &RequestContext<'
     })
 }
 
-/// Returns composite alarms that change when `child` takes the state `value`. Those beyond the limits are left to the
-/// leader's next evaluation.
+/// Returns the composite alarms that change when `child` enters the state `value`. Any that exceed the limits are left
+/// to the leader's next evaluation.
 pub(super) fn changed_parents(
     child: &Alarm,
     value: AlarmState,
@@ -75,7 +75,7 @@ pub(super) fn changed_parents(
         for found in graph.parents_after(child, (value, ctx.now), steps).take(MAX_PARENT_UPDATES) {
             let Ok((parent, next)) = found else {
                 let account = ctx.namespace.account;
-                tracing::info!(%account, "SetAlarmState is over budget; the leader updates the remaining parents");
+                tracing::info!(%account, "SetAlarmState exceeded its step budget; the leader will update the remaining parents");
                 break;
             };
             parents.push((parent.clone(), next));

@@ -52,13 +52,13 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receiv
     }
 }
 
-/// The deliveries of one Raft term. Dropping it aborts those in flight.
+/// The deliveries during one Raft term. Dropping this aborts any that are in flight.
 struct Dispatcher {
     term: u64,
     workers: Arc<DeliveryWorkers>,
     tasks: JoinSet<Route>,
-    /// The subscriptions that have a worker, and whether a message has arrived since it started. Such a worker is
-    /// started again when it exits, because it may have decided to exit just before.
+    /// The subscriptions that have a worker, and whether a message has arrived since the worker started. If one has,
+    /// the worker is restarted when it exits, because it may have decided to exit just before the message arrived.
     running: HashMap<Arc<str>, bool>,
     /// The lowest message uid that has not been dispatched.
     next_uid: u64,
@@ -132,7 +132,7 @@ impl Dispatcher {
         self.tasks.spawn(self.workers.clone().serve(route));
     }
 
-    /// Records the reports in the state and in metrics. After a failure they are kept for the next call.
+    /// Records the reports in the state and in metrics. On failure, the reports are kept for the next call.
     async fn record(&mut self, pipeline: &Pipeline<Replica>) {
         let deliveries = self.unrecorded.iter().map(|report| report.delivery.clone()).collect();
         let command = NoteDeliveries { deliveries }.for_level(pipeline.replicated.local_state().state.level());
@@ -148,7 +148,7 @@ impl Dispatcher {
         for ((home, counter), count) in counts {
             let account = home.account;
             if counter == Gauge::UnfilteredMessages {
-                tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy is over budget");
+                tracing::warn!(%account, count, "messages were delivered unfiltered: a filter policy exceeded its step budget");
             }
             let data = vec![counter.reading(home, count, pipeline.clock.now())];
             if !propose(pipeline, Command::PutPoints(PutPoints { account, data })).await {

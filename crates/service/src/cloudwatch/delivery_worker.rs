@@ -1,8 +1,8 @@
 //! Message delivery to one SNS subscription.
 //!
 //! A subscription receives one message at a time, in publication order. A message that the receiver rejects permanently
-//! is dropped immediately. One that has failed three times no longer blocks later messages, and is abandoned after a
-//! day.
+//! is dropped immediately. A message that has failed three times no longer blocks later messages, and is abandoned
+//! after a day.
 //!
 //! Connections and worker threads are shared fairly between accounts, so neither dead receivers nor expensive filter
 //! policies delay another account. Receivers that have just failed use a separate pool, so retries do not delay healthy
@@ -24,7 +24,7 @@ use super::receivers::{Failure, Receivers};
 use super::workers::Workers;
 use crate::pipeline::Pipeline;
 
-/// Attempts in flight. The queues need no limit of their own, since each subscription has at most one waiter.
+/// Limits on in-flight attempts. The queues need no limit of their own, since each subscription has at most one waiter.
 const ATTEMPTS: PoolLimits = PoolLimits { capacity: 128, share_percent: 25, waiters: usize::MAX };
 const RETRIES: PoolLimits = PoolLimits { capacity: 64, share_percent: 25, waiters: usize::MAX };
 /// Work budget for applying one filter policy to one message.
@@ -44,7 +44,7 @@ pub(super) struct Route {
     pub(super) subscription: Arc<str>,
 }
 
-/// The outcome of a delivery, or of its first attempt if that failed.
+/// The final outcome of a delivery, or the failure of its first attempt.
 pub(super) struct Report {
     pub(super) delivery: Delivery,
     /// The metric that counts this outcome.
@@ -61,7 +61,7 @@ pub(super) struct DeliveryWorkers {
     reports: mpsc::Sender<Report>,
 }
 
-/// A subscription's delivery progress that is not in the replicated state, by message UID.
+/// The part of a subscription's delivery progress that is not in the replicated state, keyed by message UID.
 #[derive(Default)]
 struct Progress {
     /// The number of failed attempts, and the reason for the last one.
@@ -128,7 +128,7 @@ impl DeliveryWorkers {
     pub(super) async fn serve(self: Arc<Self>, route: Route) -> Route {
         let (mut progress, mut pool) = (Progress::default(), &self.attempts);
         loop {
-            // The state is read after the wait, during which the subscription may have been deleted.
+            // Read the state after waiting, because the subscription may have been deleted in the meantime.
             let permit = pool.acquire(route.home.account).await;
             let next = self.pipeline.upgrade().map(|pipeline| {
                 let now = pipeline.clock.now();
@@ -162,7 +162,7 @@ impl DeliveryWorkers {
             if (1..FIRST_TRIES).contains(&failures) {
                 tokio::time::sleep(SHORT_PAUSE).await;
             } else {
-                // Abandoning never waits, and there may be thousands of such deliveries.
+                // Abandoning a delivery does not await anything, and there may be thousands in a row.
                 tokio::task::yield_now().await;
             }
         }

@@ -19,7 +19,7 @@ use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
 const PAGE: u16 = 100;
-/// Work budget charged for matching an alarm against a query, excluding its rule and metric.
+/// Cost of matching an alarm against a query, excluding its rule and metric.
 const ALARM_STEPS: u64 = 1_024;
 /// Size limit for the alarms in a `DescribeAlarmsForMetric` response, which is not paginated.
 const UNPAGED_BYTES: usize = 4 << 20;
@@ -46,7 +46,7 @@ no_resource!(AlarmsQuery, MetricQuery, HistoryQuery);
 pub(crate) struct AlarmsQuery {
     names: Vec<String>,
     prefix: String,
-    /// The wanted values of [`Alarm::is_composite`].
+    /// The values of [`Alarm::is_composite`] to match.
     types: Vec<bool>,
     children_of: Option<String>,
     parents_of: Option<String>,

@@ -17,7 +17,7 @@ use types::Plaintext;
 
 use super::receivers::{Failure, SEND_TIMEOUT};
 
-/// Bytes of text in one encoded word, which keep a line within the 76 characters of RFC 2047.
+/// Bytes of text per encoded word, chosen to keep lines within RFC 2047's limit of 76 characters.
 const ENCODED_WORD_BYTES: usize = 39;
 
 /// SMTP server settings.
@@ -115,7 +115,7 @@ impl Mailer {
         let sent = tokio::time::timeout(SEND_TIMEOUT, self.transport.send(message)).await;
         let Err(error) = sent.map_err(|_| Failure::transient("the mail server timed out"))? else { return Ok(()) };
         Err(match error.status() {
-            // The server's text is left out, since it may repeat the address.
+            // Omit the server's message, since it may contain the recipient's address.
             Some(code) => Failure {
                 is_permanent: error.is_permanent(),
                 ..Failure::transient(format!("the mail server responded {code}"))
@@ -139,14 +139,15 @@ fn client_id(name: &str) -> Option<ClientId> {
     }
 }
 
-/// Chooses a fully qualified name, since relays reject greetings with a local one.
+/// Chooses a fully qualified name, since relays reject greetings that use a local name.
 fn default_client_id(host_name: Option<&str>, from: &Address) -> ClientId {
     let is_qualified = |name: &&str| name.contains('.') && !name.ends_with(".localdomain") && !name.ends_with(".local");
     let qualified = host_name.map(str::trim).filter(is_qualified).and_then(client_id);
     qualified.or_else(|| client_id(from.domain())).unwrap_or_default()
 }
 
-/// Encodes a subject. Text that looks like an encoded word is encoded itself, or the mail client would decode it.
+/// Encodes a subject. Text that already looks like an encoded word is encoded too; otherwise the mail client would
+/// decode it.
 fn subject(text: &str) -> HeaderValue {
     let name = HeaderName::new_from_ascii_str("Subject");
     if text.is_ascii() && !text.contains("=?") {
@@ -163,7 +164,7 @@ fn subject(text: &str) -> HeaderValue {
 
 fn body(text: String) -> SinglePart {
     let part = SinglePart::builder().header(ContentType::TEXT_PLAIN);
-    // lettre would send these as 7bit, which allows neither (RFC 2045, section 2.7).
+    // lettre would use the 7bit encoding, which allows neither NUL nor a bare CR (RFC 2045, section 2.7).
     if text.contains(['\0', '\r']) { part.header(ContentTransferEncoding::Base64).body(text) } else { part.body(text) }
 }
 

@@ -32,17 +32,17 @@ pub(super) struct Webhook {
 }
 
 impl Endpoint {
-    /// Parses the protocol and the endpoint of a subscription. The error quotes neither.
+    /// Parses a subscription's protocol and endpoint. The error message includes neither of them.
     pub(super) fn parse(protocol: &str, text: &str) -> Result<Self, &'static str> {
         let fitting = Some(text).filter(|text| text.len() <= ENDPOINT_BYTES);
         match protocol {
-            // A URL that was copied from a listing would never authenticate.
+            // A URL copied from a listing has a masked password, and would never authenticate.
             "https" if split_credentials(text).is_some() && masked(text) == text => Err(MASKED),
             "https" => fitting.and_then(Webhook::parse).map(Self::Https).ok_or(INVALID_URL),
             "email" => {
                 fitting.and_then(|text| text.parse().ok()).map(Self::Email).ok_or("Invalid parameter: Email address")
             }
-            _ => Err("Invalid parameter: Protocol Reason: the protocols are https and email"),
+            _ => Err("Invalid parameter: Protocol Reason: the supported protocols are https and email"),
         }
     }
 }
@@ -72,7 +72,7 @@ fn basic_authorization(credentials: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// Splits a URL with credentials into its scheme, the credentials, and everything from the host on.
+/// Splits a URL with credentials into its scheme, the credentials, and the remainder starting at the host.
 fn split_credentials(url: &str) -> Option<(&str, &str, &str)> {
     let (scheme, rest) = url.split_once("://").filter(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))?;
     let (credentials, _) = rest.split(['/', '?', '#']).next()?.rsplit_once('@')?;
@@ -83,7 +83,8 @@ pub(super) fn without_credentials(endpoint: &str) -> String {
     split_credentials(endpoint).map_or_else(|| endpoint.to_owned(), |(scheme, _, rest)| format!("{scheme}://{rest}"))
 }
 
-/// Returns an endpoint as responses show it. A user name without a password is a token, so it is hidden too.
+/// Masks an endpoint's password for use in responses. A user name without a password is treated as a token and masked
+/// too.
 pub(super) fn masked(endpoint: &str) -> String {
     let Some((scheme, credentials, rest)) = split_credentials(endpoint) else { return endpoint.to_owned() };
     match credentials.split_once(':') {

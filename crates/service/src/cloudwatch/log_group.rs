@@ -52,7 +52,7 @@ impl Read for DescribeLogGroups {
     }
 }
 
-/// Returns the cluster's creation time, which is that of its default key.
+/// Returns the creation time of the cluster's default key, which serves as the cluster's creation time.
 fn created(ctx: &RequestContext<'_>) -> u64 {
     let key = ctx.state().cluster().and_then(|cluster| ctx.state().encryption_key(&cluster.default_key));
     key.map_or(0, |key| key.created.as_millis())
@@ -167,7 +167,7 @@ impl Read for FilterLogEvents {
     }
 }
 
-/// A page of events that is being filled.
+/// A page of events under construction.
 struct Scan {
     query: EventsQuery,
     stream: String,
@@ -207,7 +207,7 @@ impl Scan {
 struct Windows {
     from: u64,
     end: u64,
-    /// A time up to which there are too many records for one search.
+    /// An end time known to cover too many records for one search.
     crowded: Option<u64>,
 }
 

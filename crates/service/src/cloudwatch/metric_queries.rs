@@ -25,8 +25,7 @@ const QUERIES: usize = 500;
 const DATA_POINTS: usize = 100_800;
 const STATISTICS_POINTS: u64 = 1_440;
 const METRICS_PAGE: usize = 500;
-/// Work budget charged per statistic in `GetMetricStatistics`, which is not paginated. It limits a response to 32,768
-/// values.
+/// Cost per statistic in `GetMetricStatistics`, which is not paginated. This limits a response to 32,768 values.
 const STATISTIC_STEPS: u64 = 1 << 15;
 const HOUR_SECONDS: u64 = 60 * 60;
 const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
@@ -114,7 +113,7 @@ pub(crate) struct DataQuery {
     range: Range,
     is_ascending: bool,
     size: usize,
-    /// The index of the query at which the page starts, and how many of its data points earlier pages returned.
+    /// The index of the page's first query, and the number of that query's data points returned on earlier pages.
     from: (usize, usize),
 }
 
@@ -160,7 +159,7 @@ fn data_query(input: GetMetricDataInput, _: &Namespace) -> Result<DataQuery, Api
 
 fn query(given: MetricDataQueryInput, number: usize) -> Result<Query, ApiError> {
     let (None, Some(stat)) = (given.expression, given.metric_stat) else {
-        return Err(validation_error("Expression is not supported. Give each query a MetricStat."));
+        return Err(validation_error("Expression is not supported. Specify a MetricStat for each query."));
     };
     let (mut constraints, path) = (Constraints::default(), format!("metricDataQueries.{number}.member"));
     let id = constraints.required(&format!("{path}.id"), given.id, NAME);

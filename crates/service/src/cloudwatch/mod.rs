@@ -80,7 +80,7 @@ pub struct MonitoringSettings {
     pub notify: NotifySettings,
     /// Prices used in usage reports.
     pub prices: Prices,
-    /// Defers counting this node's requests in metrics and usage. The backlog is counted once this is unset.
+    /// Defers counting this node's requests in metrics and usage. The backlog is counted once the option is turned off.
     pub skips_counting: bool,
     /// Ports that this node listens on besides those in its membership entry.
     pub ports: Vec<u16>,
@@ -101,7 +101,7 @@ impl MonitoringSettings {
 
 /// Validated settings for [`Service::monitor`].
 pub struct Monitoring {
-    /// The receivers' reach is a placeholder until the cluster's members are known.
+    /// The receivers' egress policy is a placeholder until the cluster's members are known.
     receivers: Receivers,
     destinations: Destinations,
     prices: Prices,
@@ -125,7 +125,7 @@ pub(crate) struct Monitor {
 
 impl Service {
     /// Starts the monitoring tasks: request counting, and on the leader, alarm evaluation and message delivery.
-    /// `sink_lag` returns how many audit records this node's slowest audit sink is behind.
+    /// `sink_lag` returns the lag of this node's slowest audit sink, in audit records.
     pub fn monitor(&self, settings: Monitoring, sink_lag: impl Fn() -> u64 + Send + 'static) {
         let Monitoring { mut receivers, destinations, prices, skips_counting, ports } = settings;
         receivers.reach = self.reach(destinations, ports);

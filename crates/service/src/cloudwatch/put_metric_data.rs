@@ -145,14 +145,14 @@ fn from_statistic_set(set: &StatisticSetInput, member: &str) -> Result<Point, Ap
     let (count, sum) = (part(set.sample_count, "SampleCount")?, part(set.sum, "Sum")?);
     let (min, max) = (part(set.minimum, "Minimum")?, part(set.maximum, "Maximum")?);
     if count <= Decimal::ZERO || min > max {
-        let rule = "a SampleCount above 0, and a Minimum that is not above its Maximum";
+        let rule = "a SampleCount greater than 0, and a Minimum no greater than its Maximum";
         return Err(invalid(format!("The parameter {member}.StatisticValues must have {rule}.")));
     }
     Ok(Point { count, sum, min, max, ..Point::default() })
 }
 
 fn number(given: f64, member: &str) -> Result<Decimal, ApiError> {
-    decimal(given).ok_or_else(|| invalid(format!("The numbers of {member} must be between -10^20 and 10^20.")))
+    decimal(given).ok_or_else(|| invalid(format!("The numbers in {member} must be between -10^20 and 10^20.")))
 }
 
 fn plan(request: &NewPoints, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {

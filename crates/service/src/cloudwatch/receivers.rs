@@ -49,10 +49,10 @@ impl NotifySettings {
     }
 }
 
-/// A failed delivery attempt. Neither text contains the path or the credentials of the endpoint.
+/// A failed delivery attempt. Neither `reason` nor `detail` contains the endpoint's path or credentials.
 #[derive(Debug)]
 pub(super) struct Failure {
-    /// The cause, as the subscription's owner may see it.
+    /// The cause, in a form that is safe to show to the subscription's owner.
     pub(super) reason: String,
     /// Details for the operator's log.
     pub(super) detail: Option<String>,
@@ -114,7 +114,7 @@ impl Receivers {
         })
     }
 
-    /// Returns whether messages may go to an endpoint. Nothing is sent to it.
+    /// Returns whether messages may be sent to an endpoint. Does not send anything.
     pub(super) async fn allows(&self, endpoint: &Endpoint) -> bool {
         let (host, port) = match endpoint {
             Endpoint::Email(address) => return self.mailer.as_ref().is_some_and(|mailer| mailer.allows(address)),
@@ -130,7 +130,7 @@ impl Receivers {
             .any(|address| self.reach.allows(host, address, &nodes, self.allow_loopback))
     }
 
-    /// Encodes a message, which takes milliseconds for a large one.
+    /// Encodes a message. This can take milliseconds for a large message.
     pub(super) fn prepare(
         &self,
         topic: &Topic,

@@ -28,8 +28,8 @@ const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
 const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL are not supported until the upgrade is finalized. \
      Run `conclave cluster upgrade finalize`.";
-const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not send to this receiver. An operator can allow it in the \
-     [notify] section of the node configuration.";
+const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes are not allowed to send to this receiver. An operator can allow \
+     it in the [notify] section of the node configuration.";
 
 use_case! {
     /// Lists the subscriptions of all topics.
@@ -91,7 +91,8 @@ struct Subscribe<const IS_ALLOWED: bool>;
 struct NewSubscription {
     topic: Subject,
     subscription: Subscription,
-    /// The endpoint for policy conditions. A user name could otherwise pose as an allowed host.
+    /// The endpoint without credentials, for policy conditions. Otherwise the user name in a URL could pose as an
+    /// allowed host.
     bare_endpoint: String,
     has_attributes: bool,
 }
@@ -265,7 +266,7 @@ impl Read for GetSubscriptionAttributes {
     }
 }
 
-/// A `ListSubscriptions` request: the name of the topic at which the page starts.
+/// A `ListSubscriptions` request. Holds the name of the first topic on the page.
 pub(crate) struct Listing(String);
 
 no_resource!(Listing);

@@ -119,7 +119,7 @@ impl Target for Subject {
             return Object::Topic { arn: &self.arn, topic };
         }
         let arn = match self.kind {
-            // AWS policies name a log group together with its streams.
+            // In AWS policies, a log group's ARN also covers its streams.
             Kind::LogGroup => format!("{}:*", self.arn).into(),
             Kind::Alarm | Kind::Topic => self.arn.as_str().into(),
         };

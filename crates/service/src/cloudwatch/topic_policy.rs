@@ -19,7 +19,8 @@ use crate::pipeline::authorize::authorize_alarm;
 
 /// Source: the quotas of Amazon SNS.
 const POLICY_BYTES: usize = 30 << 10;
-/// Work budget for topic policies, after which `SetAlarmState` leaves the remaining composite alarms to the leader.
+/// Work budget for evaluating topic policies. Once it is spent, `SetAlarmState` leaves the remaining composite alarms
+/// to the leader.
 const PLAN_STEPS: u64 = 1 << 22;
 
 /// A policy that the cluster can enforce.
@@ -94,7 +95,8 @@ fn default_policy(topic_arn: &str, owner: AccountId) -> Value {
     json!({ "Version": "2008-10-17", "Id": "__default_policy_ID", "Statement": [statement] })
 }
 
-/// Returns the edit that gives an alarm a new state, with the decisions of its topics' policies.
+/// Returns the edit that moves an alarm to a new state, including each topic policy's decision on whether it may
+/// publish.
 pub(super) fn state_edit(all: &Monitoring, alarm: &Alarm, next: NewState, now: Timestamp, spent: &Steps) -> AlarmEdit {
     let decisions = authorize_alarm(all, alarm, next.value, now, spent);
     next.edit(alarm, new_id(), now, decisions)

@@ -88,8 +88,8 @@ fn display_name(value: &str) -> Result<Arc<str>, ApiError> {
     fits.then(|| value.into()).ok_or_else(unfit)
 }
 
-/// Accepts an attribute of a feature that Conclave lacks only if the value turns the feature off. Terraform sets
-/// several of them on every topic.
+/// Accepts an attribute for an unsupported feature only if its value turns the feature off. Terraform sets several such
+/// attributes on every topic.
 fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
     let feedback = FEEDBACK_PROTOCOLS.iter().find_map(|protocol| name.strip_prefix(protocol));
     let (feature, neutral) = match (name, feedback) {
@@ -134,10 +134,10 @@ fn new_attribute(input: SetTopicAttributesInput, home: &Namespace) -> Result<Res
     Ok(topic.with(settings))
 }
 
-/// Applies the attributes of a request to `before`.
+/// Applies the attributes in a request to `before`.
 ///
-/// A policy grants permissions, so setting one needs `sns:AddPermission`. Otherwise a caller who may only rename a
-/// topic could subscribe to it.
+/// A policy grants permissions, so setting one requires `sns:AddPermission`. Otherwise a caller who may only rename a
+/// topic could grant itself permission to subscribe.
 fn changed_terms(
     request: &ResourceRequest<Settings>,
     before: &TopicTerms,

@@ -49,7 +49,7 @@ fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiErr
     Ok(UsageQuery { month: month.transpose()?, by, scope: Scope::OwnAccount })
 }
 
-/// Returns whether the caller may see other accounts, whose lines name their principals and tags.
+/// Returns whether the caller may see other accounts' usage, which reveals their principals and tags.
 fn sees_all_accounts(query: &UsageQuery, ctx: &RequestContext<'_>) -> Result<bool, ApiError> {
     let of_all = UsageQuery { month: query.month, by: query.by.clone(), scope: Scope::AllAccounts };
     match also_allowed(ctx, Action::DescribeUsage, &of_all) {

@@ -19,7 +19,7 @@ use crate::secrets::messages::TagInput;
 pub(super) const NAME: std::ops::RangeInclusive<usize> = 1..=255;
 /// Maximum number of dimensions per metric.
 pub(super) const DIMENSIONS: usize = 30;
-/// Size of names and rules after which a page ends early, because a response is encoded without yielding.
+/// A page ends early once its names and rules reach this size, because responses are encoded without yielding.
 const PAGE_BYTES: usize = 1 << 20;
 /// Prefix that distinguishes a pagination token from arbitrary text.
 const TOKEN_PREFIX: &str = "from ";
@@ -114,7 +114,7 @@ pub(super) fn page<T>(
     (entries, next)
 }
 
-/// Returns the length of a page of at most `size` entries with the given sizes in bytes. It is at least 1.
+/// Returns how many entries fit on a page, given their sizes in bytes: at least 1 and at most `size`.
 pub(super) fn page_length(entry_bytes: impl Iterator<Item = usize>, size: usize) -> usize {
     let mut total = 0;
     let fitting = entry_bytes.take(size).take_while(|bytes| {
@@ -124,7 +124,7 @@ pub(super) fn page_length(entry_bytes: impl Iterator<Item = usize>, size: usize)
     fitting.count().max(1)
 }
 
-/// Returns the bytes of a metric's names and dimensions.
+/// Returns the size of a metric's names and dimensions, in bytes.
 pub(super) fn metric_bytes(metric: &Metric) -> usize {
     let dimensions: usize = metric.dimensions.iter().map(|one| one.name.len() + one.value.len()).sum();
     metric.namespace.len() + metric.name.len() + dimensions

@@ -1,10 +1,10 @@
 //! HMAC signatures for webhook requests.
 //!
 //! `x-conclave-signature-v2` covers the topic, message ID, time and body. `x-conclave-signature` covers only the body,
-//! which a tenant chooses freely with raw delivery. This has two consequences:
+//! which the tenant fully controls when raw delivery is on. This has two consequences:
 //!
-//! * The v2 signature uses a derived key. Otherwise a tenant could obtain it for any topic by publishing the signed
-//!   text as a raw message.
+//! * The v2 signature uses a derived key. Otherwise a tenant could obtain a v2 signature for any topic by publishing
+//!   the text to be signed as a raw message.
 //! * A raw body that claims to come from another topic or account gets no body signature.
 
 use std::fmt::{self, Write as _};
@@ -14,7 +14,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use state::{Alarm, Topic};
 
-/// The HMAC key that derives the v2 key from the configured one, as the salt does in HKDF-Extract.
+/// The HMAC key used to derive the v2 key from the configured key. It plays the role of the salt in HKDF-Extract.
 const V2_SALT: &[u8] = b"conclave-webhook-v2";
 
 pub(super) struct Signer {
@@ -49,8 +49,8 @@ fn header_value(key: &hmac::Key, text: &str) -> String {
     })
 }
 
-/// Returns whether some JSON parser could read `text` as an envelope of another topic or as an alarm of another account
-/// or region. Parsers differ in duplicate keys, the case of keys, encodings and syntax extensions.
+/// Returns whether some JSON parser could read `text` as an envelope from another topic, or as an alarm from another
+/// account or region. Parsers differ in how they handle duplicate keys, key case, encodings and syntax extensions.
 fn may_claim_other_origin(text: &str, topic: &Topic, may_be_envelope: bool) -> bool {
     let Ok(Fields(fields)) = serde_json::from_str(text) else {
         // A lenient parser skips byte order marks and comments, and may decode NUL bytes as UTF-16 or UTF-32.

@@ -8,12 +8,12 @@ use types::{AccountId, ApiError, ErrorCode, Steps};
 use super::Monitor;
 use crate::pipeline::RequestContext;
 
-/// Jobs that run at once. Each account gets one thread, and accounts take turns when both are busy.
+/// Maximum number of concurrent jobs. Each account gets one thread, and accounts take turns when both threads are busy.
 const THREADS: usize = 2;
-/// Requests that may wait for a thread.
+/// Maximum number of requests waiting for a thread.
 const WAITING_REQUESTS: usize = 1_024;
 
-/// Runs jobs off the runtime's threads.
+/// Runs jobs outside the async runtime's worker threads.
 pub(super) struct Workers(FairPool<AccountId>);
 
 impl Workers {

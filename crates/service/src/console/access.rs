@@ -115,8 +115,8 @@ impl Read for ListAllowedPrincipals {
     }
 }
 
-/// Returns the `AWS` principals in a policy, each as written, with its account and ARN. `*` is represented by an
-/// account ID that does not exist.
+/// Returns the `AWS` principals in a policy. Each entry has the principal as written, its account and its ARN. `*` is
+/// represented by an account ID that does not exist.
 fn policy_principals(text: &str) -> BTreeSet<(String, AccountId, String)> {
     fn each(value: &Value) -> &[Value] {
         value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)

@@ -58,7 +58,7 @@ changes! {
         change = |request, ctx| existing(request, ctx).map(|(user, known)| Some(put(user, known.changed_at, None)));
 }
 
-/// Returns the placeholder that stands in for the hash of a password of invalid length.
+/// Returns the placeholder used instead of a hash when the password's length is invalid.
 fn invalid_password() -> Plaintext {
     Plaintext::new(Vec::new())
 }
@@ -145,7 +145,7 @@ pub(crate) struct Hashing(FairPool<Client>);
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Client {
     Account(AccountId),
-    /// A client that is signing in. The account that it names is unverified.
+    /// A client that is signing in. The account that it claims has not been verified.
     Unauthenticated(Option<Source>),
 }
 
@@ -205,7 +205,7 @@ impl<R: Replicated> Pipeline<R> {
         self.write_hashed::<UpdateLoginProfile>(caller, input, user_name, |input| &mut input.password).await
     }
 
-    /// Runs a write after replacing the password in its input by the hash.
+    /// Replaces the password in a write's input with its hash, then runs the write.
     async fn write_hashed<U: Write>(
         &self,
         caller: &Caller,

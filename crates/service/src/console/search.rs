@@ -35,7 +35,7 @@ const STEPS_PER_SECRET: u64 = 256;
 /// Cost of comparing one tag with the tag filter.
 const STEPS_PER_TAG: u64 = 16;
 
-/// The slots for scans, shared by account.
+/// The slots for scans, shared fairly between accounts.
 pub(crate) struct Searches(pub(crate) FairPool<AccountId>);
 
 impl Default for Searches {
@@ -146,7 +146,7 @@ impl Search {
             (first, total) =
                 (next.take(self.size + 1).map(|secret| ((0, &secret.name), secret)).collect(), index.by_name.len());
         } else {
-            // Scan in creation order, in which secrets are adjacent in the state.
+            // Scan in creation order, which matches the order of secrets in the state.
             for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
                 steps.take(STEPS_PER_SECRET);
                 let is_wanted = self.matches_filters(secret, state, now, steps);

@@ -32,7 +32,8 @@ const RENEWAL: Duration = Duration::from_secs(5 * 60);
 const WRONG_PASSWORD: &str =
     "The account, user name or password is incorrect. After five failed attempts, the user is temporarily locked out.";
 const WRONG_KEY: &str = "The access key ID or secret access key is incorrect.";
-const USED_LINK: &str = "A sign-in link is valid once, for 60 seconds. Run `conclave console` to get a new one.";
+const USED_LINK: &str =
+    "A sign-in link is valid once and expires after 60 seconds. Run `conclave console` to get a new one.";
 const NEEDS_CODE: &str = "Enter the six-digit code from your MFA device.";
 const NEEDS_NEW: &str = "You must choose a new password.";
 const NOT_FINAL: &str =
@@ -86,7 +87,7 @@ pub enum SignIn {
         /// An MFA code. May be empty.
         code: Plaintext,
     },
-    /// Credentials of a role that the caller's session has assumed. The new session inherits that session's user and
+    /// Credentials for a role assumed by the caller's session. The new session inherits the caller's user and session
     /// expiry.
     Role { id: String, secret: Plaintext, token: Plaintext },
     /// The token from a sign-in link.
@@ -229,7 +230,8 @@ impl<R: Replicated> Pipeline<R> {
         Ok(cookie)
     }
 
-    /// Returns the current state, after creating the sign-out list that new tickets refer to if it does not exist yet.
+    /// Returns the current state. First creates the sign-out list if it does not exist yet, because new tickets refer
+    /// to it.
     async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
         let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
@@ -253,8 +255,8 @@ impl<R: Replicated> Pipeline<R> {
         Ok(self.system_view(caller, published, Namespace { account, region: caller.region.clone() }))
     }
 
-    /// Authorizes the sign-in as a request of the new session, so that conditions see its MFA state, and records the
-    /// session's ID.
+    /// Authorizes the sign-in as if the new session had made the request, so that policy conditions see its MFA state.
+    /// Also records the session's ID.
     fn admit(&self, own: &RequestContext<'_>, cookie: &Plaintext, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
         let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, cookie);
         let session = Arc::new(session.ok_or(ErrorCode::InternalService)?);
@@ -344,7 +346,8 @@ impl<R: Replicated> Pipeline<R> {
             claims.mfa = Some(ctx.now);
         }
         if known.password.must_change {
-            // The command succeeds only if the user is unchanged, so no revocation can lie between the two indexes.
+            // The command succeeds only if the user is unchanged, so no revocation can have happened between the two
+            // log indexes.
             claims.begun_on = self.set_password(own, user, known, new_password).await?;
         }
         let origin = Origin { since: claims.begun_on, parents, access_key: None };

@@ -140,8 +140,8 @@ fn of_certificate(name: &CertificateName, holder: &Holder, state: &State) -> Opt
     Some(format!("{holder}, {}", name.text()))
 }
 
-/// Returns whether an identity is an administrator through its own or its groups' policies. For a managed policy,
-/// returns whether it grants administrative access.
+/// Returns whether an identity is an administrator through its own policies or those of its groups. For a managed
+/// policy, returns whether it grants administrative access.
 fn administers(id: &UniqueId, state: &State) -> bool {
     if id.kind() == IdentityKind::Policy {
         let in_force = state.managed_policy(id).and_then(|policy| policy.default_version());
@@ -176,7 +176,7 @@ fn grants_admin(policy: &Policy) -> bool {
     allowing.any(|statement| ADMIN_ACTIONS.iter().any(|power| allows(&statement.actions, power)))
 }
 
-/// Returns whether a pattern matches an action up to its first wildcard.
+/// Returns whether an action matches the part of a pattern before the first wildcard.
 fn may_match(pattern: &ActionPattern, action: &str) -> bool {
     let Some(name) = name_in(pattern, action) else { return false };
     match pattern.name.find(['*', '?']) {

@@ -2,7 +2,7 @@
 //!
 //! Only root may change root's bindings, and the last one cannot be removed, since nobody could administer the cluster
 //! without it. The state also supports bindings for other kinds of names, and bindings pinned to one CA. No frontend
-//! reports that information yet, so such bindings never match.
+//! reports those names or the issuing CA yet, so such bindings never match.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 const ROOT_BINDING_DENIED: &str = "Only the account root user can change its own certificate bindings.";
-const LAST_ROOT_BINDING: &str = "This is the root user's last certificate, without which nobody could administer the cluster. Bind another one \
+const LAST_ROOT_BINDING: &str = "This is the root user's last certificate. Without it, nobody could administer the cluster. Bind another one \
      first.";
 
 const URI_NEEDS_ACCOUNT_ID: &str = "The URI must contain the account ID as a path segment:";

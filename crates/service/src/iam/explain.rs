@@ -12,10 +12,10 @@ use crate::pipeline::authorize::{Action, Authorized, KeyObject, Object, RoleObje
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
-/// The role session name to use if the request specifies none.
+/// The role session name to use if the request does not specify one.
 const SESSION: &str = "explained";
-const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must be a role ARN and the action one of \
-                                   sts:AssumeRoleWithWebIdentity, sts:TagSession and sts:SetSourceIdentity.";
+const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must be a role ARN and the action must be \
+     sts:AssumeRoleWithWebIdentity, sts:TagSession or sts:SetSourceIdentity.";
 
 use_case! {
     /// Explains the decision for a hypothetical request by a principal.

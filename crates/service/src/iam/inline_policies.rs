@@ -50,7 +50,7 @@ fn put(request: &IdentityRequest<PutInlinePolicyParams>, ctx: &RequestContext<'_
 }
 
 fn delete(request: &IdentityRequest<InlinePolicyParams>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
-    // Look the policy up first so that the error names it if it is missing.
+    // Look up the policy first, so that a missing policy yields an error that includes its name.
     get(request, ctx)?;
     let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::DeleteInlinePolicy { of, name: request.name.clone() })

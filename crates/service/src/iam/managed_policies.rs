@@ -207,7 +207,7 @@ fn new_version(request: &IdentityRequest<NewVersion>, ctx: &RequestContext<'_>) 
     Ok(IdentityChange::CreatePolicyVersion { policy, document, set_default })
 }
 
-/// Resolves the policy ID and version number, with an error that names the version if it does not exist.
+/// Resolves the policy ID and version number. If the version does not exist, the error includes its ID.
 fn version_of(
     request: &IdentityRequest<PolicyVersionParams>,
     ctx: &RequestContext<'_>,

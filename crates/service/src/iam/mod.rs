@@ -1,7 +1,7 @@
 //! IAM operations on users, groups, roles and their policies.
 //!
 //! Requests refer to identities by name or ARN, whereas commands use unique IDs. IDs are resolved here, against the
-//! state that the request is authorized on. If an identity has changed or been deleted by the time the command is
+//! same state used to authorize the request. If an identity has changed or been deleted by the time the command is
 //! applied, the request is evaluated again.
 
 mod access_keys;
@@ -163,8 +163,8 @@ fn change<T>(ctx: &RequestContext<'_>, change: IdentityChange) -> Plan<T> {
     Plan::Propose(state::Command::ChangeIdentity(state::ChangeIdentity { account, change }))
 }
 
-/// Logs an applied change if it affects root or an administrator. `ctx` must be the request context that the change
-/// was planned on.
+/// Logs an applied change if it affects root or an administrator. `ctx` must be the request context used to plan the
+/// change.
 fn note(action: Action, change: &IdentityChange, ctx: &RequestContext<'_>) {
     if let Some(subject) = administrators::admin_change_subject(change, ctx.state()) {
         audit::administration(action, ctx, &subject);

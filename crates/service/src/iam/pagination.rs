@@ -33,8 +33,8 @@ pub(super) fn page<T>(
     page_from(ctx, listing, page, |_| entries)
 }
 
-/// Like [`page`], for listings that may be long. `entries` receives the last key of the previous page, so it can skip
-/// ahead. It may also start earlier.
+/// Like [`page`], for listings that may be long. `entries` receives the last key of the previous page so that it can
+/// skip ahead, but it may also return earlier entries.
 pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
     ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
@@ -45,7 +45,7 @@ pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
 }
 
 /// Like [`page_from`], for entries that may be large. Ends the page before the total `size` of its entries exceeds the
-/// page size limit, but never before the first entry.
+/// page size limit, but always includes at least one entry.
 pub(super) fn page_with_byte_limit<T, E: Iterator<Item = (String, T)>>(
     ctx: &RequestContext<'_>,
     listing: &Listing<'_>,

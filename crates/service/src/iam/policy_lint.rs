@@ -7,11 +7,13 @@ use types::limits;
 const TEXT_BYTES: usize = 4 * limits::RESOURCE_POLICY_CHARS;
 /// Maximum number of pattern comparisons per policy. The lint is quadratic in a statement's actions.
 const COMPARISONS: usize = 50_000;
-/// Upper estimate of the known actions that the lint compares each pattern with, once and again for each condition.
+/// Upper estimate of the number of known actions. The lint compares each pattern with them once, plus once per
+/// condition.
 const KNOWN_ACTIONS: usize = 64;
 const TOO_LARGE: &str = "This policy is too large to check here. Run `conclave policy lint` on it.";
 
-/// Returns one sentence for each finding. A malformed policy has none, because saving it reports the error.
+/// Returns one sentence for each finding. A malformed policy yields no findings, because the error is reported when it
+/// is saved.
 pub fn policy_warnings(text: &str, kind: Kind) -> Vec<String> {
     if text.len() > TEXT_BYTES {
         return vec![TOO_LARGE.to_owned()];

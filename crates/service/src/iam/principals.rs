@@ -4,8 +4,8 @@ use policy::{Malformed, Policy};
 
 use crate::pipeline::RequestContext;
 
-/// Finds a nonexistent user or role of this account that the policy names, and its position in `text`. `apply` also
-/// rejects such a policy, but does not say which principal is missing.
+/// Finds a user or role in this account that the policy references but that does not exist, and its position in `text`.
+/// `apply` also rejects such a policy, but does not say which principal is missing.
 pub(crate) fn missing_principal(text: &str, policy: &Policy, ctx: &RequestContext<'_>) -> Option<Malformed> {
     let account = ctx.namespace.account.to_string();
     let named = policy.principals_to_resolve().into_iter();

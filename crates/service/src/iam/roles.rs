@@ -131,7 +131,8 @@ impl Write for UpdateRoleDescription {
         updated(request, ctx)
     }
 
-    /// `ctx` is the state that the change was planned on. `apply` rejects the change if the role has changed since.
+    /// `ctx` holds the state used to plan the change. `apply` rejects the change if the role has been modified since
+    /// then.
     fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         applied(&done)?;
         let described = described(&request.entity, ctx).ok()?;

@@ -26,9 +26,9 @@ use crate::pipeline::{Read, RequestContext};
 const INPUT_POLICY_TYPE: &str = "IAM Policy";
 const INPUT_BOUNDARY_TYPE: &str = "IAM Permissions Boundary Policy";
 const RESOURCE_POLICY_TYPE: &str = "Resource Policy";
-/// Work budget charged per byte of policy parsed.
+/// Cost per byte of policy parsed.
 const STEPS_PER_BYTE_READ: u64 = 64;
-/// Work budget charged for matching one statement against an action and a resource.
+/// Cost of matching one statement against an action and a resource.
 const STEPS_PER_STATEMENT: u64 = 64;
 /// XML overhead of a matched statement and of a missing condition key, respectively.
 const STATEMENT_MARKUP_BYTES: usize = 256;

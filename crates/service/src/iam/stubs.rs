@@ -1,5 +1,5 @@
-//! Compatibility stubs for IAM operations on resources that Conclave never has. One table-driven use case handles them
-//! all.
+//! Compatibility stubs for IAM operations on resources that never exist in Conclave. One table-driven use case handles
+//! them all.
 
 use api::{Absent, AbsentInput, Operation, Output, StubResponse, Value, Writer};
 use futures_util::future::BoxFuture;

@@ -1,6 +1,6 @@
 //! KMS encryption, decryption and data key generation.
 //!
-//! Each operation is a read: the key comes from a state that has passed the read barrier.
+//! Each operation is a read: the key is looked up in the state after the read barrier.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ const KEY_IN_OTHER_REGION: &str = "The ciphertext refers to a customer master ke
 const OTHER_KEY: &str = "The key ID in the request does not identify a CMK that can perform this operation.";
 
 use_case! {
-    /// Encrypts a small plaintext under a key.
+    /// Encrypts a small plaintext with a KMS key.
     Encrypt(EncryptInput => EncryptRequest) -> EncryptOutput = shape::encrypt;
 }
 
@@ -168,8 +168,8 @@ fn decrypt<'a>(
     let is_here = |key: &&Arc<EncryptionKey>| {
         key.account == header.account && key.is_visible_in(&ctx.namespace) && key.manager == KeyManager::Customer
     };
-    // A caller that owns the key in another region may have called the wrong region. Other callers must not learn that
-    // the key exists.
+    // If the caller owns the key in another region, the request may have been sent to the wrong region. Other callers
+    // must not learn that the key exists.
     let is_own =
         |key: &&Arc<EncryptionKey>| key.account == header.account && Some(key.account) == ctx.principal.account();
     let elsewhere = || match named.filter(is_own) {

@@ -90,8 +90,8 @@ impl Read for ListGrants {
     }
 }
 
-/// Converts a page of grants to response entries, and returns the last grant if more follow. Large encryption contexts
-/// can shorten the page.
+/// Converts a page of grants to response entries, and returns the last grant if there are more pages. The page may be
+/// shortened if its encryption contexts are large.
 fn described<'a>(
     (grants, last): (Vec<&'a Arc<Grant>>, Option<&'a Arc<Grant>>),
     ctx: &RequestContext<'_>,
@@ -185,8 +185,8 @@ pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, ctx: &'a RequestCo
     ctx.state().grant(&key, &grant)
 }
 
-/// Rejects a user or role in the caller's account that does not exist, since the grant would not apply even to a
-/// principal created later under that name. Principals in other accounts are not checked, to avoid revealing whether
+/// Rejects a grant to a nonexistent user or role in the caller's account. Such a grant would never apply, even to a
+/// principal created later with the same name. Principals in other accounts are not checked, to avoid revealing whether
 /// they exist.
 ///
 /// # Errors

@@ -66,7 +66,7 @@ impl Write for CreateKey {
     }
 
     fn refused_by_key(what: KeyRefusal, _: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        // Rejections of a new key never name the key.
+        // Errors for a key that was never created do not include its ID.
         refusal(what, KeyId::default(), Self::ACTION, ctx)
     }
 }

@@ -18,7 +18,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
 use crate::pipeline::{Read, RequestContext};
 
-/// Returns one page of `entries`, and its last entry if more follow.
+/// Returns one page of `entries`, and the page's last entry if there are more pages.
 pub(super) fn page<T: Clone>(entries: impl Iterator<Item = T>, limit: usize) -> (Vec<T>, Option<T>) {
     let mut entries = entries.peekable();
     let page: Vec<T> = entries.by_ref().take(limit).collect();

@@ -1,9 +1,9 @@
 //! The lockout safety check for key policies.
 //!
-//! A key policy is the root of authority over its key: an action that it does not allow is denied to everyone,
-//! including the account root. A policy is therefore rejected if its author could not call `PutKeyPolicy` again under
-//! it. Conditions are not evaluated, because their future values are unknown: a conditional statement counts as neither
-//! an Allow nor a Deny.
+//! A key policy controls all access to its key: any action that it does not allow is denied to everyone, including the
+//! account root. A new policy is therefore rejected if it would prevent the caller from calling `PutKeyPolicy` again.
+//! Conditions are not evaluated, because their future values are unknown: a conditional statement counts as neither an
+//! Allow nor a Deny.
 
 use policy::{
     ActionPattern, Actions, Effect, Policy, PrincipalPattern, Principals, ResourcePattern, Resources, Statement,

@@ -1,10 +1,10 @@
-//! The leader's background work on keys: automatic rotation, the data key rewrap that follows each rotation, and
-//! missing data key wraps for replica secrets.
+//! The leader's background key maintenance: rotating keys automatically, rewrapping data keys after each rotation, and
+//! creating missing wrapped data keys for replica secrets.
 //!
 //! A rewrap is a sequence of small commands that the leader plans from the replicated state. Its progress and all
-//! pending work are in that state, and nothing essential is kept in memory between turns, so a new leader resumes where
-//! the previous one stopped. A step planned on stale state fails with `Conflict` and is planned again, so a step
-//! proposed by two leaders is applied once.
+//! pending work are stored in that state, and nothing essential is kept in memory between iterations, so a new leader
+//! resumes where the previous one stopped. A step planned against stale state fails with `Conflict` and is planned
+//! again, so a step proposed by two leaders is applied only once.
 //!
 //! Every node evicts a key's decrypted material as soon as the key becomes unusable.
 
@@ -32,8 +32,8 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of secrets that one rewrap step scans.
 const SECRETS_PER_STEP: usize = limits::LIST_SCAN_ENTRIES;
-/// Maximum number of replicas with missing wraps that one turn scans. Replicas whose keys are unusable stay in that
-/// set.
+/// Maximum number of replicas scanned for missing wrapped keys in one iteration. A replica whose KMS key is unusable
+/// remains in the set to be scanned.
 const REPLICAS_PER_TURN: usize = 256;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,8 +70,8 @@ fn delay_after(turn: Turn, before: Duration) -> Duration {
     }
 }
 
-/// Evicts decrypted key material and access key secrets after each key change. Repeats after the request deadline,
-/// because an in-flight request on an older state may have cached them again.
+/// Evicts decrypted key material and access key secrets after each key change. Evicts them again once the request
+/// deadline has passed, because an in-flight request that uses an older state may have cached them again.
 async fn forget(pipeline: Weak<Pipeline<Replica>>) {
     let Some(mut changes) = pipeline.upgrade().map(|pipeline| pipeline.replicated.access_changes()) else { return };
     loop {
@@ -86,7 +86,7 @@ async fn forget(pipeline: Weak<Pipeline<Replica>>) {
     }
 }
 
-/// State carried between turns, so that blocked replicas do not starve others.
+/// State carried between iterations, so that blocked replicas do not starve others.
 #[derive(Debug, Default)]
 pub(crate) struct KeyMaintenance {
     next_replica: SecretUid,
@@ -95,13 +95,14 @@ pub(crate) struct KeyMaintenance {
 }
 
 impl KeyMaintenance {
-    /// Takes a turn on a node that is not the leader.
+    /// Runs one iteration on a node that is not the leader.
     const fn rest(&mut self) -> Turn {
         self.rewraps = None;
         Turn::Nothing
     }
 
-    /// Takes one step if any is due. Planning runs on a blocking thread because it unwraps and wraps hundreds of keys.
+    /// Performs the next step, if one is due. Planning runs on a blocking thread because it unwraps and wraps hundreds
+    /// of keys.
     async fn turn(&mut self, pipeline: &Arc<Pipeline<Replica>>) -> Turn {
         let published = pipeline.replicated.local_state();
         let (first, planner, planned_on) = (self.next_replica, pipeline.clone(), published.clone());
@@ -153,7 +154,7 @@ impl KeyMaintenance {
 }
 
 impl KeyMaintenance {
-    /// Logs this leader's first step of a rewrap, and the rewrap's completion.
+    /// Logs when this leader starts working on a rewrap, and when the rewrap completes.
     fn note(&mut self, key: &KeyId, state: &State) {
         let Some(job) = state.encryption_key(key).and_then(|key| state.rewrap_job(key)) else { return };
         let RewrapJob { material, secrets, rewrapped, failed, .. } = **job;
@@ -189,7 +190,8 @@ fn due_rotation(state: &State, now: Timestamp, barrier: &Barrier) -> Option<Comm
     Some(Command::ChangeKey(ChangeKey { key: key.id, change }))
 }
 
-/// Plans the missing wraps of the first replica, starting at `first`, whose wraps can be created now.
+/// Finds the first replica, starting at `first`, whose missing wrapped keys can be created now, and plans their
+/// creation.
 fn next_wraps(state: &State, vault: &Vault, first: SecretUid) -> Planned {
     for (looked_at, replica) in state.replicas_without_wraps(first).enumerate() {
         if looked_at >= REPLICAS_PER_TURN {
@@ -202,7 +204,7 @@ fn next_wraps(state: &State, vault: &Vault, first: SecretUid) -> Planned {
     Planned { command: None, next_replica: SecretUid(0) }
 }
 
-/// Plans the next step of the first rewrap that can proceed. A disabled key's rewrap waits.
+/// Plans the next step of the first rewrap that can proceed. A rewrap is paused while its key is disabled.
 fn next_rewrap(state: &State, vault: &Vault) -> Option<Command> {
     state.rewrap_jobs().filter(|job| job.finished.is_none()).find_map(|job| {
         let key = state.encryption_key(&job.key).filter(|key| key.newest_material() == job.material)?;
@@ -260,7 +262,7 @@ fn stale_wraps<'a>(state: &'a State, primary: &'a Secret, to: KeyVersion) -> Vec
         let older = move |entry: &'a VersionEntry| {
             let version = entry.version.as_ref();
             let wrap = state.used_wrap(secret, version)?;
-            // A replica's borrowed wrap belongs to the primary.
+            // A wrapped key that a replica borrows belongs to the primary.
             let is_own = secret.uid == primary.uid || !wrap.is_borrowed;
             let is_older = wrap.by.key == to.key && wrap.by.material < to.material;
             (is_own && is_older).then(|| StaleWrap {

@@ -110,7 +110,7 @@ pub struct GetKeyRotationStatusOutput {
     pub rotation_period_in_days: Option<u16>,
     /// Set only if automatic rotation is enabled.
     pub next_rotation_date: Option<Timestamp>,
-    /// Never set: a rotation is a single command, so it is never observed in progress.
+    /// Never set: a rotation is applied as a single command, so it is never observed in progress.
     pub on_demand_rotation_start_date: Option<Timestamp>,
 }
 
@@ -223,7 +223,7 @@ pub struct ListKeyPoliciesOutput {
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateGrantOutput {
-    /// Identifies the grant in RetireGrant. The grant takes effect without it.
+    /// Identifies the grant in RetireGrant. The token is not needed for the grant to take effect.
     pub grant_token: String,
     /// 64 hexadecimal digits.
     pub grant_id: String,

@@ -1,8 +1,8 @@
 //! KMS operations. Checks run in the same order as in AWS: key existence, key state, then everything else.
 //!
 //! Only `apply` rejects changes to a key, because it owns the key state table; this module translates those rejections
-//! into API errors. Use of a key is checked here, against a state that has passed the read barrier, so no node uses a
-//! key after `DisableKey` has been acknowledged.
+//! into API errors. Whether a key can be used is checked here, after the read barrier, so no node uses a key once
+//! `DisableKey` has been acknowledged.
 
 mod aliases;
 mod crypto;
@@ -73,7 +73,7 @@ fn check_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -
     }
 }
 
-/// Converts a rejected key change into AWS's error.
+/// Converts a rejected key change into the corresponding AWS error.
 fn refusal(rejection: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     let arn = key_arn(&ctx.namespace, key);
     match rejection {

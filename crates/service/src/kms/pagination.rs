@@ -64,7 +64,8 @@ pub(super) fn grant_token(ctx: &RequestContext<'_>, key: KeyId, grant: GrantId) 
     sealed(ctx, &grant_token_binding(ctx), &names)
 }
 
-/// Resolves a grant token, regardless of the caller. Returns `None` unless it was issued in this account and region.
+/// Resolves a grant token, regardless of the caller. Returns `None` unless the token was issued in this account and
+/// region.
 pub(super) fn grant_of_token(ctx: &RequestContext<'_>, token: &str) -> Option<(KeyId, GrantId)> {
     let names = opened(ctx, &grant_token_binding(ctx), token)?;
     let (key, grant) = names.split_first_chunk::<16>()?;

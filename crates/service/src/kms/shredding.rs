@@ -1,8 +1,8 @@
-//! Key shredding: finds and removes residual material of destroyed KMS keys in members' files.
+//! Key shredding: finds and removes residual material of destroyed KMS keys in the files of cluster members.
 //!
-//! Destroying a key removes its material from the state. Older logs and checkpoints still contain it, encrypted under a
-//! barrier key term. They are removed automatically when a barrier key term is retired, or immediately when the members
-//! are compacted.
+//! Destroying a key removes its material from the state. Older logs and checkpoints still contain the material,
+//! encrypted under a barrier key term. These files are removed automatically when a barrier key term is retired, or
+//! immediately when the members are compacted.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ pub enum KeyLifecycle {
     Destroyed {
         /// The log time at which the key was destroyed.
         at: Timestamp,
-        /// The last log index whose entry may contain the material.
+        /// The index of the last log entry that may contain the material.
         index: u64,
     },
 }
@@ -57,14 +57,15 @@ pub struct KeyRemains {
 }
 
 impl KeyRemains {
-    /// Returns whether no file may contain the material.
+    /// Returns `true` if none of the files can contain the material.
     pub const fn is_none(&self) -> bool {
         !self.log && !self.checkpoints && !self.snapshot && self.set_aside == 0
     }
 }
 
 impl ShredStatus {
-    /// Returns the log time of the key's destruction, and the last log index whose entry may contain the material.
+    /// Returns the log time of the key's destruction, and the index of the last log entry that may contain the
+    /// material.
     const fn destroyed(&self) -> Option<(Timestamp, u64)> {
         match self.fate {
             KeyLifecycle::Destroyed { at, index } => Some((at, index)),
@@ -80,8 +81,8 @@ impl ShredStatus {
         }
     }
 
-    /// Returns whether the material is gone from every member's files, or `None` if that depends on members that did
-    /// not respond.
+    /// Returns whether the material is gone from every member's files, or `None` if this is unknown because some
+    /// members did not respond.
     pub fn is_gone(&self) -> Option<bool> {
         if matches!(self.fate, KeyLifecycle::Present { .. }) {
             return Some(false);
@@ -154,8 +155,8 @@ fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
 use_case! {
     /// Reports where a key's material may still be on disk.
     ///
-    /// Returns NotFound for an unknown key, including a destroyed key that has been displaced from the history by more
-    /// recent ones.
+    /// Returns NotFound for an unknown key, including a destroyed key that has since dropped out of the history of
+    /// recently destroyed keys.
     DescribeShredding(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
 }
 

@@ -1,7 +1,7 @@
 //! Resources and condition keys of KMS requests.
 //!
-//! Only the AWS KMS condition keys that are meaningful in Conclave are set. Those for grants and for the policy lockout
-//! safety check come from request parameters.
+//! Only the AWS KMS condition keys that are meaningful in Conclave are set. The condition keys for grants and for the
+//! policy lockout safety check are derived from request parameters.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ use crate::pipeline::authorize::{Conditions, Target};
 use crate::pipeline::macros::no_resource;
 use crate::pipeline::resource_id::{KeyTarget, alias_arn, key_arn};
 
-/// A request that acts on the key that it names.
+/// A request that specifies the key it acts on.
 pub(crate) trait NamesKey {
     fn key(&self) -> &KeyTarget;
 }
@@ -181,12 +181,12 @@ impl Target for Source<'_> {
     }
 }
 
-/// Returns the account of the key in the request, or else of the key in the ciphertext header.
+/// Returns the account that owns the key specified in the request, falling back to the key in the ciphertext header.
 fn owner_of_ciphertext(ciphertext: &[u8], given: Option<&KeyTarget>) -> Option<AccountId> {
     given.map(|key| key.account).or_else(|| BlobHeader::parse(ciphertext).ok().map(|header| header.account))
 }
 
-/// Returns the key in the ciphertext header, or else the key in the request.
+/// Returns the key in the ciphertext header, falling back to the key specified in the request.
 fn of_ciphertext<'v>(
     ciphertext: &[u8],
     given: Option<&'v KeyTarget>,
@@ -269,8 +269,8 @@ impl Target for CreateKeyRequest {
     }
 }
 
-/// The key that a request creates, for authorizing its tags. Policies usually allow tagging on key ARNs, not on all
-/// resources.
+/// The key being created by a request, used to authorize tagging it. Policies usually allow tagging on key ARNs, not on
+/// all resources.
 pub(crate) struct NewKey<'r> {
     pub(crate) request: &'r CreateKeyRequest,
     pub(crate) id: KeyId,

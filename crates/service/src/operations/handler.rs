@@ -1,5 +1,5 @@
-//! Handlers connect a request of any operation to the pipeline: there is one for reads, one for writes, and one for
-//! operations with steps of their own.
+//! Handlers connect requests to the pipeline. There is one handler type for reads, one for writes, and one for
+//! operations with custom steps.
 
 use api::{Input, Output, RequestInput, Writer};
 use futures_util::future::BoxFuture;
@@ -11,7 +11,7 @@ use crate::pipeline::caller::{Caller, ServiceResponse};
 use crate::pipeline::{Call, Read, UseCase, Write};
 use crate::service::Service;
 
-/// One request of any operation. After it has run, it serves as its own response, which saves an allocation.
+/// A type-erased request. After it has run, the same object serves as the response, which saves an allocation.
 pub(super) trait Handler: Output {
     /// The input, for the frontend to fill in.
     fn input(&mut self) -> &mut dyn Input;

@@ -22,7 +22,7 @@ pub(crate) use table::{OPERATIONS, UseCaseVisitor, visit_use_cases};
 
 /// The service as the frontends see it. It is a trait so that a frontend can be tested without a cluster.
 pub trait UseCases: Clone + Send + Sync + 'static {
-    /// Returns the served regions. The first is the default for calls that name none.
+    /// Returns the served regions. The first is the default for calls that do not specify a region.
     fn regions(&self) -> &[Region];
 
     /// Returns this node's time, against which signatures are checked.
@@ -54,8 +54,8 @@ pub trait UseCases: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// Always fails: with `error` if the caller authenticates, and with the authentication error otherwise. A request
-    /// that was modified in transit is therefore reported as a signature mismatch, however the modification corrupted
-    /// it.
+    /// that was modified in transit is therefore always reported as a signature mismatch, no matter how it was
+    /// corrupted.
     fn refuse<T: Send>(
         &self,
         operation: &'static Operation,
@@ -129,7 +129,7 @@ impl Request {
         Self { action: action_of(operation), handler: table::handler_of(operation) }
     }
 
-    /// Returns the action that names the operation in policies and audit records.
+    /// Returns the action that identifies the operation in policies and audit records.
     pub const fn action(&self) -> Action {
         self.action
     }

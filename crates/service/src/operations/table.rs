@@ -78,7 +78,7 @@ use crate::secrets::{
 use crate::sts::messages::AssumeRoleWithWebIdentityInput;
 use crate::sts::operations::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 
-/// Returns the action that names an operation in policies and audit records.
+/// Returns the action that identifies an operation in policies and audit records.
 pub(crate) fn action_of(operation: &Operation) -> Action {
     operation.absent.map_or_else(|| TABLE[operation.place].action, |absent| Action::OnAbsent(absent.action))
 }
@@ -183,7 +183,7 @@ const CUSTOM: &[Entry] = &[
     },
 ];
 
-/// Receives every use case of the table, for tests that cover all operations.
+/// Visits every use case in the table, for tests that cover all operations.
 #[cfg(test)]
 pub(crate) trait UseCaseVisitor {
     fn read<U: crate::pipeline::Read<Input: RequestInput>>(&mut self);
@@ -210,8 +210,8 @@ macro_rules! operations {
     };
 }
 
-// Each operation has a use case that reads, writes or administers nodes. Everything else about it is derived from
-// `proto/`.
+// Each operation maps to a read, write or node administration use case. Everything else about the operation is derived
+// from `proto/`.
 operations! {
     // Secrets Manager
     write CreateSecret;

@@ -13,8 +13,8 @@ use types::{ApiError, ErrorCode, Steps};
 
 use super::authorize::Decision;
 
-const BUDGET_EXCEEDED: &str =
-    "The request exceeds the work limit for one request. Use fewer filters, fewer words in them, or simpler policies.";
+const BUDGET_EXCEEDED: &str = "The request exceeds the work limit for a single request. Use fewer filters, fewer search terms, or simpler \
+     policies.";
 
 /// One request's budget, and the authorization decisions for the secrets of a batch. All contexts of the request share
 /// it.
@@ -27,7 +27,7 @@ pub(crate) struct RequestBudget {
 }
 
 impl RequestBudget {
-    /// Creates the full budget of a request.
+    /// Creates a full request budget with the given deadline.
     pub(crate) fn until(deadline: Instant) -> Arc<Self> {
         Arc::new(Self::new(Steps::default(), deadline))
     }

@@ -107,13 +107,13 @@ pub struct Caller {
     pub request_id: String,
     /// The connection's source address, if the frontend knows it.
     pub peer: Option<IpAddr>,
-    /// Set if the client sent a single textual value. Not trustworthy.
+    /// The client's user agent, if it sent exactly one value and that value is text. Untrusted.
     pub user_agent: Option<String>,
     /// The connection's TLS parameters, if the frontend knows them.
     pub tls: Option<TlsDetails>,
     /// The host that the client addressed. AWS API only.
     pub host: Option<String>,
-    /// The deadline is measured from this time.
+    /// When the request arrived. The deadline is measured from this time.
     pub arrived: Instant,
     /// The client's timeout, if the request specifies one.
     pub patience: Option<Duration>,

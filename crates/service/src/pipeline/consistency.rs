@@ -1,4 +1,4 @@
-//! Stale and lease reads: which ones a node serves, and the permissions they require.
+//! Stale and lease reads: which kinds a node serves, and the permissions they require.
 
 use std::time::Duration;
 

@@ -47,7 +47,7 @@ impl<'a> RequestContext<'a> {
         &self.published.state
     }
 
-    /// The runtime state of a feature.
+    /// Returns the runtime state of a feature.
     pub(crate) fn extension<T: Any>(&self) -> &'a T {
         self.extensions.get()
     }
@@ -64,8 +64,8 @@ impl<'a> RequestContext<'a> {
         Self { namespace: Namespace { region: region.clone(), ..self.namespace }, ..self.clone() }
     }
 
-    /// Returns whether a session policy of the caller depends on the tags of secrets or keys, or on other metadata that
-    /// changes in the same way.
+    /// Returns whether any of the caller's session policies depends on the tags of secrets or keys, or on other
+    /// metadata that can change in the same way as tags.
     pub(crate) fn session_depends_on_tags(&self) -> bool {
         let policies = self.session.as_ref().and_then(|session| session.policies(self.state()));
         policies

@@ -1,9 +1,9 @@
 //! Egress control for connections that a node makes on behalf of others: fetching identity provider keys, and calling
 //! the functions and services that rotate secrets.
 //!
-//! Whoever creates a provider chooses its key URL, and that may be a tenant. The request originates from a node, which
-//! may be on a network that the tenant must not reach (SSRF). Host names are therefore not trusted: each resolved
-//! address is checked, and the connection goes to the address that was checked.
+//! A provider's key URL is chosen by its creator, who may be a tenant. The request originates from a node, which may be
+//! on a network that the tenant must not reach (SSRF). Host names are therefore not trusted: each resolved address is
+//! checked, and the connection goes to the address that was checked.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -32,7 +32,7 @@ impl Destinations {
     /// `*.example.com`. If both are absent, there is no restriction.
     ///
     /// # Errors
-    /// Names the invalid entry.
+    /// Returns a message that identifies the invalid entry.
     pub fn parse(networks: Option<&[String]>, hosts: Option<&[String]>) -> Result<Self, String> {
         if networks.is_none() && hosts.is_none() {
             return Ok(Self::default());
@@ -99,7 +99,7 @@ pub(crate) struct Nodes {
 }
 
 impl EgressPolicy {
-    /// Allows `destinations`, except for the addresses of the cluster's `members` and this node's other `ports`.
+    /// Allows `destinations`, but blocks the addresses of the cluster's `members` and this node's additional `ports`.
     pub(crate) fn outside_cluster(
         destinations: Destinations,
         ports: Vec<u16>,
@@ -108,13 +108,14 @@ impl EgressPolicy {
         Self { destinations, ports, members: Some(members) }
     }
 
-    /// Creates a policy that knows no cluster members.
+    /// Creates a policy without any cluster members.
     #[cfg(test)]
     pub(crate) fn to(destinations: Destinations) -> Self {
         Self { destinations, ..Self::default() }
     }
 
-    /// Resolves the cluster's nodes. A node whose name does not currently resolve is not recognized by its address.
+    /// Resolves the addresses of the cluster's nodes. If a node's name does not currently resolve, its address is not
+    /// recognized as belonging to the cluster.
     pub(crate) async fn nodes(&self) -> Nodes {
         let members = self.members.as_ref().map(|members| members()).unwrap_or_default();
         let of_nodes: Vec<String> =
@@ -166,7 +167,8 @@ mod tests {
         Destinations::parse(Some(&owned(networks)), Some(&owned(hosts)))
     }
 
-    /// Returns whether the address is allowed for a tenant's provider and for the first account's, respectively.
+    /// Returns whether the address is allowed for a tenant's provider and for the first account's provider,
+    /// respectively.
     fn allowed(reach: &EgressPolicy, host: &str, address: &str) -> [bool; 2] {
         let nodes = Nodes { addresses: vec!["10.0.0.1".parse().unwrap()], ports: vec![7400, 7401] };
         [false, true].map(|may_be_here| reach.allows(host, address.parse().unwrap(), &nodes, may_be_here))

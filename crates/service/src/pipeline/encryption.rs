@@ -164,8 +164,8 @@ impl Vault {
     /// Returns an enabled key's material by its 1-based number, or `None` if it is missing or cannot be decrypted.
     ///
     /// # Correctness
-    /// Cached material may outlive the disabling of its key. The caller's state, not the cache, decides whether it may
-    /// be used.
+    /// Material may remain cached after its key is disabled. Whether it may be used is decided by the caller's state
+    /// snapshot, not by the cache.
     pub(crate) fn material(&self, key: &EncryptionKey, number: u32) -> Option<Arc<KeyMaterial>> {
         let by = KeyVersion { key: key.id, material: number };
         self.cached_material(key, number).inspect_err(|unopened| unopened.log(by)).ok()

@@ -10,7 +10,7 @@ use std::any::{Any, type_name};
 pub(crate) struct Extensions(Vec<Box<dyn Any + Send + Sync>>);
 
 impl Extensions {
-    /// Adds a value, replacing any other of its type.
+    /// Adds a value, replacing any existing value of the same type.
     pub(crate) fn insert<T: Any + Send + Sync>(&mut self, value: T) {
         self.0.retain(|other| !other.is::<T>());
         self.0.push(Box::new(value));

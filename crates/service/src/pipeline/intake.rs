@@ -1,8 +1,9 @@
 //! Limits the memory that a node uses for in-flight requests, across all connections.
 //!
-//! A request is charged from its headers until its response. Its body is charged as it arrives, not as announced, so a
-//! client that announces a large body and sends nothing costs others nothing. Large bodies can use only part of the
-//! memory, so they cannot block reads. The sender is not yet authenticated, so each source address has a share.
+//! A request counts against the limit from the time its headers arrive until its response is sent. Its body is charged
+//! as it arrives, not by its declared size, so a client that declares a large body and sends nothing does not affect
+//! other clients. Large bodies can use only part of the memory, so they cannot block reads. The sender is not yet
+//! authenticated, so each source address is limited to a share of the memory.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -31,14 +32,14 @@ impl Default for Intake {
 }
 
 impl Intake {
-    /// Admits a request from `peer` that announces a body of `announced` bytes.
+    /// Admits a request from `peer` that declares a body of `announced` bytes.
     ///
     /// # Errors
     /// `ServiceUnavailable` if the memory or the peer's share is exhausted. The body should not be read in that case.
     pub fn begin(&self, peer: Option<IpAddr>, announced: u64) -> Result<IntakePermit, ApiError> {
         let source = peer.map(Source::from);
         let announced = usize::try_from(announced).unwrap_or(usize::MAX).min(limits::REQUEST_BODY_BYTES);
-        // The announced size is only checked here. Bytes are charged as they arrive.
+        // The declared size is checked here, but not charged. Bytes are charged as they arrive.
         let mut all = self.all.try_acquire(source, limits::REQUEST_OVERHEAD_BYTES + announced).map_err(full)?;
         all.shrink(announced);
         if announced > limits::SMALL_BODY_BYTES {
@@ -63,12 +64,12 @@ struct Charge {
     body_bytes: usize,
     all: Permit<Option<Source>>,
     large_pool: FairPool<Option<Source>>,
-    /// Present once the body is large.
+    /// Set once the body exceeds the small body limit.
     large: Option<Permit<Option<Source>>>,
 }
 
 impl IntakePermit {
-    /// Charges more bytes of the body, before they are stored.
+    /// Charges `more` additional bytes of the body before they are stored.
     ///
     /// # Errors
     /// ServiceUnavailable if the memory or the peer's share is exhausted.
@@ -143,7 +144,7 @@ mod tests {
         let _flood: Vec<_> = (1..=8).map(|host| fill(&intake, host, LARGE)).collect();
         assert!(intake.held() <= limits::INTAKE_BYTES - limits::INTAKE_RESERVE_BYTES);
         let small = receive(&intake, 1, limits::SMALL_BODY_BYTES).unwrap();
-        // The client sends more than it announced.
+        // The client sends more than it declared.
         let before = intake.held();
         assert!(small.grow(LARGE).is_err());
         assert_eq!(intake.held(), before);

@@ -1,9 +1,9 @@
 //! A cache of decrypted keys, so that each request does not have to decrypt them again.
 //!
-//! Cached material can outlive the disabling of its key, so this cache never decides whether a key may be used. The
-//! vault checks the request's state, which has passed the read barrier. Material is evicted when the change that makes
-//! its key unusable is applied, and again after the request deadline, in case an in-flight request cached it in
-//! between.
+//! Material can remain cached after its key is disabled, so this cache never decides whether a key may be used. The
+//! vault checks that against the request's state snapshot, taken after the read barrier. Material is evicted when the
+//! change that makes its key unusable is applied, and again after the request deadline, in case an in-flight request
+//! cached it in between.
 
 use std::borrow::Borrow;
 use std::collections::HashMap;
@@ -12,8 +12,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 /// Decrypted values, keyed by name and by the log index of their last change.
 ///
-/// An entry matches only the index at which it was decrypted, so every state that includes a change sees it. A replaced
-/// or evicted value is dropped, and zeroized by its own type, when the last request releases it.
+/// An entry matches only the index at which it was decrypted, so a request whose state includes a change never gets the
+/// old value. A replaced or evicted value is dropped when the last request releases it. The value's type is responsible
+/// for zeroizing it.
 pub(crate) struct KeyCache<K, V> {
     entries: RwLock<HashMap<K, Entry<V>>>,
     capacity: usize,

@@ -1,6 +1,6 @@
 //! Macros that declare use cases and their authorization targets.
 
-/// Declares use cases: a unit struct that implements [`UseCase`](crate::pipeline::UseCase) for each.
+/// Declares use cases. Each is a unit struct that implements [`UseCase`](crate::pipeline::UseCase).
 ///
 /// ```text
 /// use_case! {
@@ -10,8 +10,8 @@
 /// }
 /// ```
 ///
-/// `parse` validates the input and returns the request. The IAM action has the name of the use case, unless `action`
-/// names another.
+/// `parse` validates the input and returns the request. The IAM action has the same name as the use case, unless
+/// `action` overrides it.
 macro_rules! use_case {
     (@action $name:ident) => { $crate::pipeline::authorize::Action::$name };
     (@action $name:ident $action:ident) => { $crate::pipeline::authorize::Action::$action };

@@ -69,7 +69,7 @@ pub(crate) struct Pipeline<R> {
 }
 
 impl<R> Pipeline<R> {
-    /// The runtime state of a feature.
+    /// Returns the runtime state of a feature.
     pub(crate) fn extension<T: Any>(&self) -> &T {
         self.extensions.get()
     }
@@ -191,7 +191,8 @@ impl<R: Replicated> Pipeline<R> {
         call.into_response(response)
     }
 
-    /// Runs a read on one snapshot taken after the read barrier. Only data covered by a relaxed read may be older.
+    /// Runs a read on one snapshot taken after the read barrier. The data may be older only if the caller requested a
+    /// relaxed read.
     ///
     /// # Correctness
     /// A relaxed read is authenticated and authorized against state that is as fresh as for any other read.
@@ -239,7 +240,7 @@ impl<R: Replicated> Pipeline<R> {
         let mut ctx = ctx.cross_account(action, call.target()?).unwrap_or(ctx);
         let mut age = age;
         if age.is_some() && depends_on_tags(&ctx, call.target()?) {
-            // Tags are normally data that may be stale, but here authorization depends on them.
+            // Tags are normally allowed to be stale, but here authorization depends on them.
             let newer = self.linearizable_view(caller, record).await?;
             (ctx, age) = (newer.cross_account(action, call.target()?).unwrap_or(newer), None);
         }
@@ -253,9 +254,9 @@ impl<R: Replicated> Pipeline<R> {
     /// Runs a write.
     ///
     /// # Correctness
-    /// The write is planned on this node's local state, which may be stale. That is safe because `apply` rejects a
-    /// command whose preconditions have changed since `decided_at`, and because an error, or a response without a
-    /// command, is returned only from a snapshot taken after the read barrier.
+    /// The write is planned against this node's local state, which may be stale. This is safe for two reasons. First,
+    /// `apply` rejects a command whose preconditions have changed since `decided_at`. Second, errors and responses that
+    /// need no command are returned only from a snapshot taken after the read barrier.
     pub(crate) async fn run_write(
         &self,
         caller: &Caller,
@@ -295,12 +296,11 @@ impl<R: Replicated> Pipeline<R> {
         self.record_intent(caller, call, record);
         record.flush_soon().await;
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
-            // `apply` knows which policies depend on tags, except for session policies. It does not know about console
-            // sign-outs either.
+            // `apply` can tell which policies depend on tags, but it cannot see session policies or console sign-outs.
             Ok(ctx) if !ctx.session_depends_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
                 (ctx, false)
             }
-            // Also, the caller may be too new for this node's local state.
+            // The caller may also have been created too recently to appear in this node's local state.
             Ok(_) | Err(_) => (self.linearizable_view(caller, record).await?, true),
         };
         self.throttle.charge(&ctx.principal, caller.arrived)?;
@@ -352,8 +352,8 @@ impl<R: Replicated> Pipeline<R> {
 
     /// Authenticates the caller before any large request body is decoded.
     ///
-    /// The use case authenticates the caller again, on the snapshot that it serves from. A rejection is audited if the
-    /// operation is known.
+    /// The use case authenticates the caller again, against the snapshot used to serve the request. A rejection is
+    /// audited if the operation is known.
     ///
     /// # Errors
     /// Errors from [`Self::enter`] and authentication; ServiceUnavailable if this node does not know the caller and has

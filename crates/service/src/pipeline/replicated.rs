@@ -13,7 +13,7 @@ pub(crate) trait Replicated: Send + Sync {
     /// Returns this node's current state, which may be stale.
     fn local_state(&self) -> Arc<Published>;
 
-    /// Returns the cluster's members. The default implementation knows only nodes whose startup is recorded in the
+    /// Returns the cluster's members. The default implementation returns only nodes whose startup is recorded in the
     /// state.
     fn member_ids(&self) -> Vec<NodeId> {
         self.local_state().state.nodes().collect()

@@ -5,7 +5,8 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// An odd multiplier, which permutes the counter's last two bytes so that an ID does not show how many preceded it.
+/// An odd multiplier, which permutes the counter's last two bytes so that an ID does not reveal how many requests
+/// preceded it.
 const SPREAD: u16 = 40_503;
 
 /// Returns a new request ID: this process's UUID, with a request counter in the last six bytes.

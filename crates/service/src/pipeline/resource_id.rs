@@ -1,4 +1,4 @@
-//! The secret or KMS key that a request names. Authorization resolves these before any use case runs.
+//! Identifiers of the secret or KMS key specified in a request. Authorization resolves these before any use case runs.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use types::{AccountId, AliasName, ApiError, ErrorCode, KeyId, Namespace, Region,
 use super::RequestContext;
 use super::validate::Constraints;
 
-/// The secret that a request names.
+/// The secret specified in a request.
 #[derive(Debug)]
 pub(crate) struct SecretTarget {
     /// The `SecretId` as given in the request.
@@ -53,7 +53,7 @@ pub(crate) fn invalid_name(error: types::names::NameError) -> ApiError {
 /// AWS's alias for the default key.
 pub(crate) const DEFAULT_ALIAS: &str = "alias/aws/secretsmanager";
 
-/// The key that a request names.
+/// The key specified in a request.
 #[derive(Debug)]
 pub(crate) struct KeyTarget {
     /// The `KeyId` as given in the request.
@@ -103,7 +103,7 @@ pub(crate) fn not_found(message: String) -> ApiError {
 
 /// Resolves a key ID or alias, or fails with `NotFound`.
 pub(crate) fn find<'a>(target: &KeyTarget, ctx: &'a RequestContext<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
-    // Another account's key is visible only to a request that was admitted to that account.
+    // Another account's key is visible only to a request that has been granted access to that account.
     let is_here = target.account == ctx.namespace.account;
     let namespace = || target.namespace(&ctx.namespace.region);
     match &target.name {

@@ -11,7 +11,7 @@ use super::{Plan, RequestContext, UseCase, Write};
 pub(crate) trait SimpleWrite: UseCase<Output: Default> {
     type Change: Change<Self::Request>;
 
-    /// Computes the change on one state.
+    /// Computes the change from one state snapshot.
     const CHANGE: ChangeFn<Self::Request, Self::Change>;
 }
 
@@ -25,7 +25,7 @@ pub(crate) trait Change<R>: Sized {
     /// Returns whether `applied` is the result of such a change.
     fn matches(applied: &Applied) -> bool;
 
-    /// Called after the change was applied. `change` computes it again.
+    /// Called after the change has been applied. The `change` closure recomputes the change if it is needed.
     fn on_applied(_: Action, _change: impl FnOnce() -> Result<Self, ApiError>, _: &RequestContext<'_>) {}
 
     /// See [`Write::refused_by_key`].

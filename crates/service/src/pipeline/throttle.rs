@@ -4,15 +4,15 @@
 //!   throttled. Above that, all active principals get an equal share of the node's actual throughput. Each principal
 //!   has a token bucket that is refilled by the node's progress instead of a clock: each time the node admits as many
 //!   requests as there are active principals, every principal gains one token. A principal that exceeds its share is
-//!   throttled until the queue is short again, and one that stays within it never is. A lone principal gets the whole
-//!   node. A fixed rate would have to be guessed, and would be wrong on most machines.
+//!   throttled until the queue is short again, and one that stays within its share is never throttled. A lone principal
+//!   gets the node's full capacity. A fixed rate would have to be guessed, and would be wrong on most machines.
 //! * **An optional ceiling** on requests per second, per principal and node. It is off by default.
-//! * **Failed authentications** are counted in two buckets: one per address, and one per address and credential. An
-//!   empty bucket rejects requests before their signatures are verified, including valid ones, which makes guessing
-//!   slow. Counting by credential alone would let anyone lock out its owner. Counting by address alone would let one
-//!   broken pod lock out its neighbours, so an address with many failures is rejected only for credentials that this
-//!   node does not know. The claims of a web identity token count as a credential, which is known once a token with
-//!   those claims has been verified.
+//! * **Failed authentications** are counted in two buckets: one per address, and one per address and credential. While
+//!   a bucket is empty, requests are rejected before their signatures are verified, even valid requests, which slows
+//!   down guessing. Counting by credential alone would let anyone lock out the credential's owner. Counting by address
+//!   alone would let one broken pod lock out its neighbours, so an address with many failures is rejected only for
+//!   credentials that this node does not know. The claims of a web identity token count as a credential, and are
+//!   considered known once a token with those claims has been verified.
 //! * **Requests in flight** are bounded across all principals.
 //!
 //! Buckets are indexed by a keyed hash, and their number is bounded. The fullest bucket is evicted first, since it
@@ -134,7 +134,8 @@ impl Throttle {
         Ok(())
     }
 
-    /// Admits a web identity token for verification, which costs the node more than sending the token costs the caller.
+    /// Admits a web identity token for verification. Verifying a token is more expensive for the node than sending one
+    /// is for the caller.
     ///
     /// # Errors
     /// Throttling after too many failures.
@@ -226,7 +227,7 @@ impl Throttle {
     }
 }
 
-/// The cost of one token and the capacity of a bucket, both in units of the time that refills it.
+/// The cost of one token and the capacity of a bucket, both measured in refill time.
 #[derive(Clone, Copy)]
 struct Meter {
     cost: u64,
@@ -315,7 +316,7 @@ impl ActivePrincipals {
     }
 }
 
-/// Orders entries for eviction: the entry with the lowest value is evicted first.
+/// Orders entries for eviction: the entry with the lowest rank is evicted first.
 trait EvictionRank {
     fn eviction_rank(&self) -> u64;
 }
@@ -487,7 +488,8 @@ mod tests {
             to_modest += admitted(&throttle, &modest, 1);
         }
         assert_eq!(to_modest, 1_000);
-        // The greedy principal gets its burst, a second one because it started alone, and then half of the throughput.
+        // The greedy principal gets its burst, a second burst because it started alone, and then half of the
+        // throughput.
         let ahead = 2 * usize::try_from(limits::SHARE_BURST).unwrap() + 100;
         assert!((1_000..=1_000 + ahead).contains(&to_greedy), "{to_greedy}");
         // Once the queue is short, any caller can use the spare capacity.

@@ -26,7 +26,8 @@ pub(crate) trait UseCase: 'static {
 
 /// A read-only use case.
 pub(crate) trait Read: UseCase {
-    /// True if the caller may opt in to relaxed consistency. Other use cases return fresher data than requested.
+    /// True if the caller may opt in to relaxed consistency. Other use cases return fresh data even if relaxed
+    /// consistency is requested.
     const MAY_BE_RELAXED: bool = false;
 
     /// Computes the response from one snapshot.
@@ -112,7 +113,8 @@ pub(crate) trait DynUseCase: Send {
         None
     }
 
-    /// Adds the input's auditable parameters to the audit record. Already done if an intent record was written.
+    /// Adds the input's auditable parameters to the audit record. If an intent record was written, the parameters have
+    /// already been added.
     fn show(&mut self, _record: &mut OpenRecord<'_>) {}
 
     /// Adds the input's auditable parameters to the audit record, then parses the input.

@@ -1,8 +1,8 @@
 //! The leader's rotation loop: it tracks the state, consults the planner and starts runs.
 //!
-//! Rotation windows are measured from the timestamps that leaders put on changes, not from log time, which a single
-//! wrong clock can advance permanently. A timestamp more than a day in the future is treated as long past. A scheduled
-//! rotation starts only when the clocks of a quorum agree that it is due.
+//! Rotation windows are measured from the timestamps that leaders attach to changes. They are not measured in log time,
+//! because a single wrong clock can advance log time permanently. A timestamp more than a day in the future is treated
+//! as being in the distant past. A scheduled rotation starts only when the clocks of a quorum agree that it is due.
 //!
 //! The leader processes only the differences between states, so a million secrets without rotation cost nothing.
 
@@ -122,7 +122,7 @@ impl Leadership {
         }
 
         let at_once = |arn: &str| {
-            // Without a function, the run only has to record a failure.
+            // If the function does not exist, the run only has to record a failure.
             namespace_of(arn)
                 .and_then(|at| pipeline.extension::<RotationState>().functions.function(state, &at, arn))
                 .map_or(1, |found| found.at_once)
@@ -251,15 +251,15 @@ fn entry<R>(
         Some((job, Some((at, RotationResult::Failed)))) if job.task != RotationTask::Test => {
             Progress::Failed(at.min(now))
         }
-        // The current window does not restart a rotation that a user has just rolled back. A rollback caused by a newer
-        // value does not count.
+        // If a user has just rolled back a rotation, do not restart it in the current window. This does not apply to a
+        // rollback caused by a newer value.
         Some((job, Some((at, RotationResult::RolledBack)))) if !secret.is_newer_than(&job.token) => {
             Progress::Failed(at.min(now))
         }
         _ => Progress::Idle,
     };
-    // A leader whose clock was far ahead wrote this timestamp. Treat it as long past, or nothing would be due until
-    // then.
+    // This timestamp was written by a leader whose clock was far ahead. Treat it as being in the distant past;
+    // otherwise no rotation would be due until that time.
     let is_wrong = rotation.counted_from.since(now) > MAX_CLOCK_LEAD;
     let counted_from = if is_wrong { Timestamp::ZERO } else { rotation.counted_from };
     let rules = rotations.configured(uid).and_then(|rotation| rotation.rules.as_ref());
@@ -270,7 +270,7 @@ fn entry<R>(
     Some(Entry { schedule, counted_from, progress, rotator: rotation.function.clone() })
 }
 
-/// Records the events of a secret's rotation between two checks.
+/// Records the rotation events that occurred for a secret between two checks.
 fn record_events<R: Replicated>(
     pipeline: &Pipeline<R>,
     state: &State,
@@ -287,8 +287,8 @@ fn record_events<R: Replicated>(
     let is_same = before
         .is_some_and(|before| (&before.token, before.task, before.began) == (&after.token, after.task, after.began));
     if !is_same {
-        // A rotation has succeeded once its value is AWSCURRENT, even if another one replaced it before it reported
-        // success. A rotation that continues with the same version took it over before that point.
+        // A rotation has succeeded once its value is AWSCURRENT, even if another rotation replaced it before it
+        // reported success. If the new rotation has the same version, it took over before the value became AWSCURRENT.
         let is_finishing = |job: &&Arc<RotationJob>| {
             job.is_in_progress()
                 && (job.task, job.step) == (RotationTask::Rotate, Step::FinishSecret)

@@ -18,7 +18,8 @@ pub(crate) trait RotationFunctions: Debug + Send + Sync {
     /// Runs built-in rotators in subprocesses of the given binary. Call this once, before any rotator runs.
     fn use_subprocess(&self, _: &ChildCommand) {}
 
-    /// Restricts the addresses at which functions and services are called. Call this once, before any is invoked.
+    /// Restricts the addresses that rotation functions and services may use. Call this once, before any of them is
+    /// invoked.
     fn restrict_callees(&self, _: Arc<dyn RotatorEgress>) {}
 }
 
@@ -30,11 +31,11 @@ pub(crate) struct Function {
     /// True for a built-in rotator. It accesses the secret only through the engine, so it can be invoked again after
     /// the last step and supports rollback.
     pub(crate) is_built_in: bool,
-    /// ARNs of the secrets that it may read besides the one being rotated.
+    /// ARNs of the secrets that the function may read in addition to the one being rotated.
     pub(crate) master_secrets: Vec<Arc<str>>,
     /// Timeout for one step.
     pub(crate) timeout: Duration,
-    /// Maximum number of secrets that it rotates concurrently.
+    /// Maximum number of secrets that the function rotates concurrently.
     pub(crate) at_once: usize,
 }
 
@@ -71,7 +72,7 @@ impl RotationFunctions for RegisteredFunctions {
             }
         };
         if created.len() >= types::limits::ROTATORS {
-            // Most of the cached rotators have been deleted by now.
+            // The cache can only be this large if most of the cached rotators have been deleted.
             created.clear();
         }
         created.insert(registered.uid, function.clone());

@@ -3,13 +3,12 @@
 //! # A value that may be in use is never discarded
 //! Once `setSecret` has started, AWSPENDING survives failures and cancellations, because the target service may already
 //! have the new value. A rotation that fails after that point could lock applications out, so it does not simply stop:
-//! it resumes automatically after the longest retry delay, unless a user rolls it back. A rollback is the same
-//! `setSecret` with the two values swapped. A rotation is also rolled back if the secret has since received another
-//! value, which the rotation would overwrite. A failed rollback is retried until it succeeds or another rotation is
-//! requested.
+//! it resumes automatically after the longest retry delay, unless a user rolls it back. A rollback runs `setSecret`
+//! with the two values swapped. A rotation is also rolled back if it would overwrite a value that the secret has
+//! received in the meantime. A failed rollback is retried until it succeeds or another rotation is requested.
 //!
-//! After the last step, the run logs in with AWSCURRENT once more and sets the value again if that fails, because a
-//! previous leader may have written last (see the `rotators` crate).
+//! After the last step, the run logs in with AWSCURRENT once more. If the login fails, the run sets the value again,
+//! because a previous leader's write may have landed last (see the `rotators` crate).
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -31,7 +30,7 @@ use crate::pipeline::replicated::Replicated;
 
 /// Delay before restarting a run that found no quorum.
 const RESTART_DELAY: Duration = Duration::from_millis(500);
-/// Extra time beyond the step timeout, because the rotator's own error is more informative than a timeout.
+/// Extra time allowed beyond the step timeout, so that the rotator can report its own, more informative error.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The run stopped before its rotation finished. Nothing is recorded, and the rotation is resumed later.
@@ -44,7 +43,7 @@ pub(super) struct Run<R> {
     pub(super) settings: Arc<RotationSettings>,
     /// The Raft term in which this node is the leader.
     pub(super) term: u64,
-    /// Since this time, no other node or earlier run has started a step.
+    /// No other node or earlier run has started a step since this time.
     pub(super) alone_since: Instant,
     pub(super) secret: SecretUid,
     /// True if no other node or run can have started the next step.
@@ -52,8 +51,8 @@ pub(super) struct Run<R> {
 }
 
 impl<R: Replicated + 'static> Run<R> {
-    /// Executes steps until the rotation finishes or has to wait. If given a window and the time that it was computed
-    /// from, starts a new rotation first.
+    /// Executes steps until the rotation finishes or has to wait. If `window` is set, starts a new rotation first. It
+    /// holds the rotation window and the timestamp used to compute it.
     pub(super) async fn execute(mut self, window: Option<(Window, Timestamp)>) {
         let started = match window {
             Some((window, counted_from)) => self.begin(window, counted_from).await,
@@ -149,7 +148,8 @@ impl<R: Replicated + 'static> Run<R> {
 
     fn failed(&self, job: &RotationJob, failure: &Failure) -> RotationChange {
         let now = self.pipeline.clock.now();
-        // Retry the step within this window, or else all steps in the next one. Tests are not retried.
+        // Retry the step within this window if possible; otherwise retry all steps in the next window. Tests are not
+        // retried.
         let is_test = job.task == RotationTask::Test;
         let retry_at = self.settings.retries().next_retry(job.failures, now, job.until).filter(|_| !is_test);
         let shown = |character: char| if character.is_control() { ' ' } else { character };

@@ -30,7 +30,7 @@ pub struct RotationDescription {
     pub enabled: bool,
     /// The ARN of the rotation function.
     pub lambda_arn: String,
-    /// The rotation schedule. `None` if the secret is only rotated on demand.
+    /// The rotation schedule. `None` if the secret is rotated only on demand.
     pub rules: Option<RotationRulesDescription>,
     /// Time of the last successful rotation. Set only if rotation is enabled.
     pub last_rotated_date: Option<Timestamp>,
@@ -145,11 +145,11 @@ pub struct BuiltInDescription {
     pub database: &'static str,
     /// Allowed host names.
     pub allow_hosts: Vec<Arc<str>>,
-    /// Allowed address ranges.
+    /// Allowed address ranges, in CIDR notation.
     pub allow_cidrs: Vec<Arc<str>>,
     /// Allowed user name patterns.
     pub allow_users: Vec<Arc<str>>,
-    /// ARNs of the secrets that the rotator may log in with to change other users' passwords.
+    /// ARNs of the secrets whose credentials the rotator may use to change other users' passwords.
     pub master_secrets: Vec<Arc<str>>,
 }
 

@@ -6,10 +6,10 @@
 //!
 //! # Correctness
 //! Nothing essential is kept in memory: a rotation's progress is in the replicated state. A new leader resumes with the
-//! same step and the same version, and only a rotator's own response counts as a failure. A step can therefore run
-//! twice, and on two nodes at once until the previous leader learns that it was deposed. The previous leader's database
-//! statements cannot take effect after [`::rotators::FENCE`], and no step that could change a database starts before
-//! then.
+//! same step and the same version, and a step counts as failed only if the rotator itself reports a failure. A step can
+//! therefore run twice, and can even run on two nodes at once until the previous leader learns that it was deposed. The
+//! previous leader's database statements cannot take effect after [`::rotators::FENCE`], and no step that could change
+//! a database starts before then.
 
 mod engine;
 pub(crate) mod functions;
@@ -51,14 +51,14 @@ pub struct RotationSettings {
     pub at_once: usize,
     /// Number of rotations started per second. A persistent backlog raises the rate.
     pub per_second: u32,
-    /// For development: a built-in rotator with no hosts may connect to loopback addresses, and one with no users may
-    /// change any user.
+    /// For development only: a built-in rotator without a host allowlist may connect to loopback addresses, and one
+    /// without a user allowlist may change any user.
     pub allow_loopback: bool,
     /// The binary that runs built-in rotators. If `None`, they run in this process, which holds the keys.
     pub helper: Option<ChildCommand>,
     /// Networks and hosts allowed for rotation functions and services.
     pub destinations: Destinations,
-    /// Ports that this node listens on besides those in its membership entry. They are never called.
+    /// Ports that this node listens on besides those in its membership entry. Rotation never connects to them.
     pub ports: Vec<u16>,
 }
 
@@ -78,7 +78,7 @@ impl Default for RotationSettings {
 
 impl RotationSettings {
     /// Returns the time at which an in-progress rotation may be retried, if that is in the future. A time too far ahead
-    /// came from a wrong clock and is ignored.
+    /// is assumed to come from a wrong clock and is ignored.
     fn waits_until(&self, job: &RotationJob, now: Timestamp) -> Option<Timestamp> {
         job.retry_at.filter(|at| *at > now && at.since(now) <= self.longest_pause())
     }

@@ -119,8 +119,8 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
     Some(ResumedRotationOutput { arn, version_id })
 }
 
-/// Returns the command that resumes an interrupted rotation, if there is one. A cancelled rotation needs none, because
-/// the next RotateSecret resumes it, unless it must be rolled back first.
+/// Returns the command that resumes an interrupted rotation, if there is one. A cancelled rotation needs no command
+/// unless it must be rolled back first, because the next RotateSecret resumes it.
 pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
     let (token, rotation) = (secret.pending_rotation()?, secret.rotation.as_ref()?);
     let job = ctx.state().rotation_job(secret.uid);
@@ -130,8 +130,8 @@ pub(super) fn resume_command(secret: &Secret, ctx: &RequestContext<'_>) -> Optio
     (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
 }
 
-/// Decides how to resume an unfinished rotation. One that would undo a newer AWSCURRENT value is rolled back, if
-/// possible.
+/// Decides how to resume an unfinished rotation. If resuming would overwrite a newer AWSCURRENT value, the rotation is
+/// rolled back where possible.
 fn resumption(secret: &Secret, ctx: &RequestContext<'_>) -> RotationChange {
     let can_go_back = function_of(secret, ctx).is_some_and(|function| function.is_built_in);
     let was_overtaken = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.was_superseded_after_set(secret));
@@ -156,8 +156,8 @@ fn unfinished(secret: &Secret, ctx: &RequestContext<'_>) -> Result<VersionId, Ap
     token.cloned().ok_or_else(|| no_unfinished_rotation(secret, ctx))
 }
 
-/// Builds the error for when there is no rotation to resume. It names any version that lost AWSPENDING but whose value
-/// may be active in the target service.
+/// Builds the error returned when there is no rotation to resume. The message mentions any version that lost AWSPENDING
+/// but whose value may be active in the target service.
 fn no_unfinished_rotation(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
     let is_lost = |job: &&Arc<RotationJob>| job.may_be_set_on_target(secret);
     let lost = ctx.state().rotation_job(secret.uid).filter(is_lost).map(|job| {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Limits the rate at which rotations start. Each makes about seven proposals, so starts are staggered: rotations that
-/// started together would also make every proposal together.
+/// Limits the rate at which rotations start. Each rotation makes about seven proposals, and rotations that start
+/// together would make all their proposals at the same time, so starts are staggered.
 #[derive(Debug)]
 pub(super) struct StartRateLimiter {
     /// Base interval between starts.
@@ -16,13 +16,13 @@ pub(super) struct StartRateLimiter {
     next: Instant,
     /// Time of the last check for due rotations.
     looked: Instant,
-    /// Time spent with a backlog, minus the time since spent without one.
+    /// Time spent with a backlog, reduced by any later time spent without one.
     behind: Duration,
 }
 
 impl StartRateLimiter {
-    /// A backlog of this duration halves the interval, one twice as long cuts it to a third, and so on. If 100,000
-    /// rotations are due at once at five per second, the last starts after just over two hours.
+    /// A backlog that lasts this long halves the interval, a backlog that lasts twice as long cuts it to a third, and
+    /// so on. If 100,000 rotations are due at once at five per second, the last starts after just over two hours.
     const SPEEDUP_INTERVAL: Duration = Duration::from_mins(30);
     /// Maximum speedup factor.
     const MAX_SPEEDUP: u32 = 10;
@@ -84,12 +84,12 @@ mod tests {
         assert_eq!(begins(&mut pace, 1_000).await.as_secs(), 199);
         let took = begins(&mut pace, 100_000).await;
         assert!((110..140).contains(&(took.as_secs() / 60)), "{took:?}");
-        // An idle night clears the speedup.
+        // A night without a backlog resets the speedup.
         tokio::time::sleep(Duration::from_hours(6)).await;
         pace.record_starts(0, false);
         assert_eq!(pace.interval(), pace.usual);
 
-        // Interrupted rotations resume immediately, and delay others no longer than new ones do.
+        // Interrupted rotations resume immediately, and do not delay other rotations any longer than new ones would.
         (0..10).for_each(|_| pace.record_starts(64, false));
         tokio::time::sleep(pace.usual).await;
         assert_eq!(pace.available_starts(), 1);

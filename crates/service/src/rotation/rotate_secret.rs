@@ -54,7 +54,7 @@ impl Write for RotateSecret {
                 authorize_rotation(&**request, secret, &request.token, ctx)?;
             }
         }
-        // The rejection promises "That rotation will be reattempted", so resume that rotation first.
+        // The error message promises "That rotation will be reattempted", so resume that rotation first.
         Ok(resume_command(secret, ctx).map_or(Plan::Propose(command), Plan::Prepare))
     }
 

@@ -30,7 +30,7 @@ use crate::secrets::targets::CurrentValue;
 use crate::service::Service;
 
 impl Service {
-    /// Handles `CreateRotator`, applying the default allowlists of a development cluster if this is one.
+    /// Handles `CreateRotator`. In a development cluster, applies the default allowlists.
     pub(crate) async fn create_rotator(
         &self,
         caller: &Caller,
@@ -109,8 +109,8 @@ impl Write for CreateRotator {
         // Building the rotator validates its configuration.
         rotators::rotator(&request.config, None).map_err(invalid)?;
         if let Kind::BuiltIn { reach, .. } = &request.config.kind {
-            // Otherwise a caller could use master secrets that it may not read. A tenant's master secrets are exempt:
-            // they serve the tenant's own rotators and are never revealed.
+            // Without this check, a caller could use master secrets that it may not read. A tenant's master secrets are
+            // exempt: they are used by the tenant's own rotators and are never revealed.
             let owner = format!(":{}:secret:", namespace.account);
             let is_tenants = |arn: &&String| namespace.account != ctx.namespace.account && arn.contains(&owner);
             let others = reach.master_secrets.iter().filter(|arn| !is_tenants(arn));
@@ -220,8 +220,8 @@ fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<
     is_seen.then_some(Namespace { account, region }).ok_or_else(none)
 }
 
-/// Checks that the caller may read a secret's value, since making a rotator log in with it exercises the secret's
-/// privileges.
+/// Checks that the caller may read a secret's value. This is required because a rotator that logs in with the value
+/// uses the secret's privileges.
 pub(crate) fn may_read(target: &SecretTarget, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let value = CurrentValue::Named(target);
     let abroad = ctx.cross_account(Action::GetSecretValue, &value);

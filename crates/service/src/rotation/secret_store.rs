@@ -1,7 +1,8 @@
-//! A rotator's view of the store: the secret being rotated, and the master secrets named in the rotator's registration.
+//! A rotator's view of the store: the secret being rotated, and the master secrets listed in the rotator's
+//! registration.
 //!
-//! No externally supplied name can reach any other secret. `apply` rejects the rotator's writes once the rotation is
-//! over.
+//! No other secret can be reached through an externally supplied name. `apply` rejects the rotator's writes once the
+//! rotation is over.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -201,7 +202,8 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             self.may_change()?;
             let published = self.published().await?;
             let secret = self.secret_in(&published.state)?;
-            // Use the same value kind as AWSCURRENT, or applications would not find it in the field they read.
+            // Use the same value kind as AWSCURRENT. Otherwise applications would not find the value in the field that
+            // they read.
             let current = secret.version_with_label(&StagingLabel::Current).and_then(|id| secret.version(id));
             let kind =
                 current.and_then(|entry| entry.version.value.as_ref()).map_or(ValueKind::String, |value| value.kind);
@@ -241,7 +243,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         Box::pin(async move {
             let term = self.may_change()?;
             let published = self.published().await?;
-            // Whoever cancelled the rotation has already been told that it is over.
+            // If the rotation was cancelled, the caller has already been notified that it is over.
             let is_it = |job: &Arc<RotationJob>| {
                 job.is_in_progress()
                     && job.token == self.token

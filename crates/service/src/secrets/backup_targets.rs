@@ -15,13 +15,13 @@ use crate::pipeline::authorize::{Conditions, Object, SecretObject, Target};
 pub(crate) struct SavedSecret {
     given: String,
     secret: Arc<Secret>,
-    /// Always set, because a decision would otherwise look up the policy in the state.
+    /// Always set, because authorization would otherwise look up the policy in the live state.
     policy: Arc<Policy>,
     current: Option<Arc<Version>>,
 }
 
 impl SavedSecret {
-    /// `given` is the name that the caller used, for denial messages.
+    /// Creates a target for a secret from a backup. `given` is the name that the caller used, for denial messages.
     ///
     /// # Errors
     /// See [`no_policy`].

@@ -16,7 +16,7 @@ use crate::pipeline::authorize::{Action, Authorized, Target, authorize};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
-/// Work budget charged per value, sized for decrypting the largest one.
+/// Work budget charged per value, based on the cost of decrypting the largest possible value.
 const STEPS_PER_VALUE: u64 = 1 << 16;
 
 use_case! {
@@ -80,7 +80,7 @@ fn cross_account_context<'a>(secret: &NamedSecret, ctx: &RequestContext<'a>) -> 
     ctx.cross_account(Action::GetSecretValue, &CurrentValue::Named(secret.target.as_ref().ok()?))
 }
 
-/// Authorizes and resolves a secret that the caller named.
+/// Authorizes and resolves a secret that the caller specified.
 fn named<'a>(secret: &NamedSecret, ctx: &'a RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
     let target = secret.target.as_ref().map_err(ApiError::clone)?;
     may_read(&CurrentValue::Named(target), ctx)?;

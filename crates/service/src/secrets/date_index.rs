@@ -27,7 +27,8 @@ impl DateOrders {
     /// Any error from [`RequestBudget::yield_if_needed`](crate::pipeline::budget::RequestBudget::yield_if_needed).
     pub(super) async fn order(&self, ctx: &RequestContext<'_>, date: SecretDate) -> Result<DateOrder, ApiError> {
         let followed = match self.known(&ctx.namespace, date) {
-            // Rebuild if there are more changes than secrets, since those come from other accounts and regions.
+            // Rebuild the index if there are more changes than it has secrets. The extra changes come from other
+            // accounts and regions.
             Some(known) => {
                 let most = known.len().max(MIN_INCREMENTAL_STEPS);
                 finished(known.update_to(ctx.state()), most, ctx).await?

@@ -1,4 +1,4 @@
-//! Resolves the KMS key of a secret, including the default key, and names keys in responses.
+//! Resolves the KMS key of a secret, including the default key, and formats key names for responses.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(super) enum SecretKmsKey<'a> {
 }
 
 impl<'a> SecretKmsKey<'a> {
-    /// Resolves the key that a request names, or the default key if it names none.
+    /// Resolves the key specified in a request, or the default key if none is specified.
     ///
     /// # Errors
     /// `InvalidParameter` if the key does not exist or is disabled, or `PreconditionNotMet` if it is pending deletion.
@@ -73,7 +73,7 @@ impl<'a> SecretKmsKey<'a> {
         Ok(default_key(namespace, ctx.state()).map_or(Self::Missing, Self::Default))
     }
 
-    /// Returns the key, or as `Err` the command that creates it.
+    /// Returns the key. If it does not exist yet, returns `Err` with the command that creates it.
     pub(super) fn or_create_command(
         self,
         namespace: &Namespace,
@@ -86,7 +86,7 @@ impl<'a> SecretKmsKey<'a> {
     }
 }
 
-/// Returns the keys that encrypt a new version of a secret, or the command that creates the first missing one. Replicas
+/// Returns the keys that encrypt a new version of a secret, or the command that creates the first missing key. Replicas
 /// with unusable keys are skipped, because they must not block the write.
 pub(super) fn sealing_keys<'a>(
     own: &'a EncryptionKey,
@@ -110,7 +110,7 @@ fn own_key(given: &str, namespace: &Namespace) -> Option<KeyName> {
     Some(target.name).filter(|_| target.account == namespace.account)
 }
 
-/// Returns the customer alias by which a request named the key, if any.
+/// Returns the customer alias that a request used to specify the key, if any.
 pub(super) fn given_alias(given: Option<&str>, namespace: &Namespace) -> Option<AliasName> {
     match own_key(given?, namespace)? {
         // AWS managed aliases always point to the same key.
@@ -120,7 +120,7 @@ pub(super) fn given_alias(given: Option<&str>, namespace: &Namespace) -> Option<
 }
 
 /// Builds a secret's `KmsKeyId` from its key and the name given in the request. Returns `None` for the default key,
-/// however it was named.
+/// regardless of how it was specified.
 pub(super) fn kms_key_id(key: &EncryptionKey, given: Option<&str>, namespace: &Namespace) -> Option<KmsKeyId> {
     let arn = key_arn(namespace, key.id);
     let given = given.filter(|given| *given != arn).map(Into::into);
@@ -148,8 +148,8 @@ pub(super) fn customer_key<'a>(key: &KmsKeyId, state: &'a State) -> Option<&'a A
     state.encryption_key(&id.parse::<KeyId>().ok()?)
 }
 
-/// Returns the name that listings show for the key that decrypts a version in this region. The name remains after the
-/// key is deleted.
+/// Returns the display name of the key that decrypts a version in this region, for use in listings. The name remains
+/// after the key is deleted.
 pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Option<String> {
     let id = state.used_wrap(secret, version)?.by.key;
     let region = match state.encryption_key(&id) {
@@ -157,7 +157,7 @@ pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Op
         Some(key) => key.region.clone(),
         None => state.destroyed_key(&id).and_then(|key| key.region.clone()),
     };
-    // A borrowed wrap belongs to another region.
+    // A borrowed wrapped key belongs to another region.
     let namespace = Namespace { region: region.unwrap_or_else(|| secret.namespace.region.clone()), ..secret.namespace };
     Some(key_arn(&namespace, id))
 }

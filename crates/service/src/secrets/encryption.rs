@@ -1,9 +1,9 @@
-//! KMS permission checks for secrets. A caller needs permission on the key to read a value, to write one, or to let the
-//! cluster use one on its behalf.
+//! KMS permission checks for secrets. A caller needs permission on the key to read or write a value, or to let the
+//! cluster use a value on its behalf.
 //!
 //! The cluster rotates secrets under its own identity, without evaluating any policy. The caller that configures the
 //! rotation is therefore checked instead, against both the secret and its key ([`authorize_delegated_use`]). A
-//! user-supplied rotation function calls with its own credentials, like any other client.
+//! user-supplied rotation function makes requests with its own credentials, like any other client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -170,8 +170,8 @@ pub(crate) fn may_encrypt(
     may_use_key(ctx, Action::GenerateDataKey, key, || context(arn, version.as_str()))
 }
 
-/// Rewraps a version's data key under `key`, or returns `None` if the version has no value. The wrapped key is
-/// unchanged if it is already under the key's newest material, and absent if it cannot be unwrapped.
+/// Rewraps a version's data key under `key`, or returns `None` if the version has no value. The wrapped key is left
+/// unchanged if it already uses the key's newest material, and is omitted if it cannot be unwrapped.
 pub(super) fn rewrap_version(
     secret: &Secret,
     version: &Version,
@@ -218,8 +218,8 @@ pub(super) fn may_decrypt(
     may_use_key(ctx, Action::Decrypt, key, || context(arn, version.as_str()))
 }
 
-/// Checks that the caller may decrypt with the secret's configured key, so that a value decrypted through another
-/// region's wrapped key cannot bypass it.
+/// Checks that the caller may decrypt with the secret's configured key. This prevents bypassing that key by decrypting
+/// a value through another region's wrapped key.
 ///
 /// # Errors
 /// AccessDenied, DecryptionFailure.

@@ -2,8 +2,8 @@
 //! value, if there are any, and no negated value.
 //!
 //! Filters are compiled once per request. A secret's attributes are tokenized once for all filters, and each word is
-//! looked up in the sorted search terms. The cost per secret therefore grows with the size of the secret, and barely
-//! with the size of the filters.
+//! looked up in the sorted search terms. The cost per secret therefore grows with the size of the secret, but barely
+//! depends on the size of the filters.
 
 use state::Secret;
 use types::{ApiError, Region, limits};

@@ -12,7 +12,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Reads the value of a version selected by ID or staging label, or else of the current version.
+    /// Reads the value of a version selected by ID or staging label. Defaults to the current version.
     GetSecretValue(GetSecretValueInput => GetSecretValueRequest) -> GetSecretValueOutput = validate::get_secret_value;
 }
 

@@ -1,14 +1,14 @@
 //! Maintains LastAccessedDate. The first read of a version on each UTC day is recorded, batched into one command with
 //! all other waiting reads.
 //!
-//! A read waits at most [`limits::TOUCH_WAIT`] for the update and succeeds either way. Whether it is the first of the
-//! day is determined from the state that serves it, so later reads cost nothing. The update does not affect
+//! A read waits at most [`limits::TOUCH_WAIT`] for the update and succeeds either way. Whether a read is the first of
+//! the day is determined from the snapshot used to serve it, so later reads cost nothing. The update does not affect
 //! LastChangedDate.
 //!
 //! The day comes from the reading node's clock, and `apply` never writes a day later than log time. If a node's clock
-//! has passed midnight and log time has not, the node requests a day that `apply` will not write yet, so each of its
-//! reads waits for a round until log time catches up. The node proposes one command per round, however many reads there
-//! are.
+//! has passed midnight but log time has not, the node requests a day that `apply` will not write yet. Until log time
+//! catches up, every read on that node waits for one round of updates. The node proposes one command per round, no
+//! matter how many reads there are.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,7 +27,7 @@ use crate::pipeline::replicated::{Propose, Replicated, proposer};
 pub(crate) struct FirstRead {
     pub(crate) access: Access,
     pub(crate) day: Timestamp,
-    /// Log index of the state in which it was the first.
+    /// Log index of the state in which this read was the first of the day.
     pub(crate) decided_at: u64,
 }
 
@@ -45,7 +45,7 @@ struct Rounds {
 }
 
 struct Batch {
-    /// The latest day of any read in the batch. A read just before midnight may count for the next day.
+    /// The latest day of any read in the batch. A read just before midnight may be attributed to the next day.
     day: Timestamp,
     decided_at: u64,
     accesses: BTreeSet<Access>,

@@ -29,10 +29,10 @@ const STEPS_PER_SECRET: u64 = 512;
 /// Cost in steps of counting one name.
 const STEPS_PER_NAME: u64 = 16;
 
-/// Up to this many secrets in a region, a listing sorted by date scans them all instead of building an index.
+/// If a region has at most this many secrets, a listing sorted by date scans them all instead of building an index.
 const FULL_SCAN_MAX_SECRETS: usize = 1_000;
 
-/// A page that can be resumed ends once it has spent 1/N of the request's remaining step budget.
+/// A resumable page ends once it has used 1/N of the request's remaining step budget, where N is this value.
 const PAGE_BUDGET_DIVISOR: u64 = 4;
 
 use_case! {
@@ -195,7 +195,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Returns whether so few names have the filters' prefix that scanning them all is cheaper than filling a page in
+/// Returns whether the filters' prefix matches so few names that scanning them all is cheaper than filling a page in
 /// creation order.
 fn are_few(index: &NamespaceIndex, request: &ListSecretsRequest, ctx: &RequestContext<'_>) -> bool {
     if name_prefix(&request.filters).is_none() {

@@ -9,7 +9,8 @@ use zeroize::Zeroizing;
 
 use super::validate::{ListSecretsRequest, SortBy};
 
-/// The first byte of a token's binding. It keeps a token for one kind of listing from being valid for another.
+/// The first byte of a token's associated data. It prevents a token for one kind of listing from being valid for
+/// another.
 const LIST_VERSIONS: u8 = 2;
 
 /// The operations that list secrets.
@@ -97,7 +98,7 @@ impl Listing<'_> {
             .ok_or_else(invalid_next_token)
     }
 
-    /// Encodes the listing as the token's binding. The encoding is deterministic and unambiguous.
+    /// Encodes the listing as the token's associated data. The encoding is deterministic and unambiguous.
     fn bytes(&self) -> Vec<u8> {
         let ListSecretsRequest { filters, sort_by, descending, include_planned_deletion, .. } = self.request;
         let mut bytes =

@@ -52,8 +52,8 @@ pub(super) fn with_quota_hint(rejection: ApiError, target: &SecretTarget, ctx: &
     let from = Timestamp::from_second(from.as_second().saturating_add(1)).unwrap_or(from);
     let quota = Quota::VersionsPerSecret;
     let message = format!(
-        "{} The next version is accepted starting at {from}. To keep more versions, an operator can raise the \
-         quota: conclave cluster set-quota {} NUMBER (up to {}).",
+        "{} A new version can be added starting at {from}. To keep more versions, an operator can raise the quota: \
+         conclave cluster set-quota {} NUMBER (up to {}).",
         rejection.message,
         quota.name(),
         quota.bounds().end()
@@ -64,7 +64,8 @@ pub(super) fn with_quota_hint(rejection: ApiError, target: &SecretTarget, ctx: &
 use_case! {
     /// Creates a version.
     ///
-    /// `apply` decides whether the client request token was already used, and whether with the same value.
+    /// `apply` checks whether the client request token was already used and, if so, whether it was used with the same
+    /// value.
     PutSecretValue(PutSecretValueInput => PutSecretValueRequest) -> PutSecretValueOutput = validate::put_secret_value;
 }
 

@@ -29,7 +29,8 @@ pub(crate) fn random_password(input: GetRandomPasswordInput) -> Result<Plaintext
     Ok(password(&validate::get_random_password(input)?, &mut RandomSource::default()))
 }
 
-/// Picks one character of each required type, fills up from all allowed characters, and shuffles the result.
+/// Picks one character of each required type, fills the remaining length from all allowed characters, and shuffles the
+/// result.
 fn password(request: &GetRandomPasswordRequest, draws: &mut RandomSource) -> Plaintext {
     let any = request.types.concat();
     let mut characters = Zeroizing::new(Vec::with_capacity(request.length));

@@ -57,7 +57,7 @@ impl Write for ReplicateSecretToRegions {
         may_wrap_for(&keys, secret, ctx)?;
         let in_sync: Vec<_> = ctx.state().materialized_replicas(secret).collect();
         let there = |to: &NewReplica<'_>| in_sync.iter().find(|replica| replica.namespace.region == to.region);
-        // Leave an existing replica unchanged unless the request names a key for it.
+        // Leave an existing replica unchanged unless the request specifies a key for it.
         replicas.replicas.retain(|to| to.given.is_some() || there(to).is_none());
         let leaves = |to: &NewReplica<'_>| there(to).filter(|replica| replica.kms_key_id != to.kms_key_id());
         let add = replicas.into_command(|to| match (to.key, leaves(to)) {
@@ -131,10 +131,11 @@ impl Write for StopReplicationToReplica {
 }
 
 use_case! {
-    /// Always fails: the other account would be in this same cluster, and it is not known how AWS links the two.
+    /// Always fails: the other account would be in this same cluster, and it is not known how AWS links the two
+    /// accounts.
     AssociateCrossAccountReplica(AssociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
         = validate::associate_cross_account_replica;
-    /// Fails for the same reason.
+    /// Always fails, for the same reason as AssociateCrossAccountReplica.
     DisassociateCrossAccountReplica(DisassociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
         = validate::disassociate_cross_account_replica;
 }
@@ -198,8 +199,8 @@ impl NewReplica<'_> {
 /// Resolves the requested replicas of the secret `name` in the request's region.
 ///
 /// # Errors
-/// InvalidParameter if a replica's region is the request's own or is not served by the cluster. AccessDenied if a
-/// replica would overwrite a secret that the caller may not delete.
+/// InvalidParameter if a replica's region is the same as the request's region or is not served by the cluster.
+/// AccessDenied if a replica would overwrite a secret that the caller may not delete.
 pub(super) fn new_replicas<'a>(
     asked: &'a RequestedReplicas,
     name: &SecretName,
@@ -246,7 +247,8 @@ fn replaced(
     Ok(replaced)
 }
 
-/// Audits the deletion of secrets that forced replication overwrote. `ctx` holds the state from before the write.
+/// Audits the deletion of secrets that were overwritten by forced replication. `ctx` holds the state from before the
+/// write.
 pub(super) fn record_overwritten(applied: &Applied, asked: &RequestedReplicas, ctx: &RequestContext<'_>) {
     let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
     for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {
@@ -311,7 +313,7 @@ fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &Reques
     Ok(())
 }
 
-/// Rewraps the data key of every version that has a value under a new replica's key.
+/// Rewraps each version's data key under a new replica's key, skipping versions that have no value.
 fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
     let wrap = |entry: &VersionEntry| rewrap_version(secret, &entry.version, key, ctx);
     VersionWraps { by: newest_key_version(key), versions: secret.versions.iter().filter_map(wrap).collect() }
@@ -381,7 +383,7 @@ pub(super) fn plan_replica_key_change<T>(
     Ok(Plan::Propose(Command::ReplicateSecretToRegions(state::ReplicateSecretToRegions { target, add })))
 }
 
-/// Rewraps as many of a replica's missing data keys as is currently possible. Returns `None` if none can be rewrapped.
+/// Rewraps as many of a replica's missing data keys as it currently can. Returns `None` if none can be rewrapped.
 pub(crate) fn missing_wraps(replica: &Secret, state: &State, vault: &Vault) -> Option<WrapForReplica> {
     if !state.lacks_wraps(replica) {
         return None;

@@ -66,8 +66,8 @@ secret_targets! {
 
     GetSecretValueRequest: |request, keys, _ctx| {
         keys.set_some("secretsmanager:VersionId", request.version_id.as_ref().map(|id| id.as_str()));
-        // The default stage counts as if it were specified, so that an "AWSCURRENT only" policy also matches requests
-        // that name no label.
+        // Treat the default stage as if it were specified, so that an "AWSCURRENT only" policy also matches requests
+        // that do not specify a label.
         let stage = request.version_stage.as_ref();
         let stage = stage.or(request.version_id.is_none().then_some(&StagingLabel::Current));
         keys.set_some(VERSION_STAGE, stage.map(StagingLabel::as_str));
@@ -115,7 +115,7 @@ impl Target for CreateSecretRequest {
         keys.set_some("secretsmanager:Description", self.description.as_deref());
         key(self.kms_key_id.as_deref(), keys, ctx);
         keys.request_tags(&self.tags);
-        // A caller with full access to secrets with a given tag may also create them.
+        // A caller that has full access to secrets with a given tag may also create such secrets.
         keys.tags("secretsmanager:ResourceTag/", &self.tags);
         keys.tags("aws:ResourceTag/", &self.tags);
         replicas(&self.replicas, keys);
@@ -156,7 +156,7 @@ impl Target for ValidateResourcePolicyRequest {
 
 /// The current value of a secret, read for BatchGetSecretValue.
 pub(crate) enum CurrentValue<'r> {
-    /// A secret that the request names.
+    /// A secret specified in the request.
     Named(&'r SecretTarget),
     /// A secret that the request's filters selected.
     Found(&'r SecretArn),

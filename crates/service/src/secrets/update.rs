@@ -19,7 +19,8 @@ use crate::pipeline::{Plan, RequestContext, Write, not_on_a_replica};
 use_case! {
     /// Updates metadata, creates a version, or does both in one command.
     ///
-    /// `apply` decides whether the client request token was already used, and whether with the same value.
+    /// `apply` checks whether the client request token was already used and, if so, whether it was used with the same
+    /// value.
     UpdateSecret(UpdateSecretInput => UpdateSecretRequest) -> UpdateSecretOutput = validate::update_secret;
 }
 
@@ -40,7 +41,7 @@ impl Write for UpdateSecret {
         let key = match (asked, value) {
             (Some(_), _) => Some(SecretKmsKey::from_request(asked, &secret.namespace, ctx)?),
             (None, Some(_)) => Some(SecretKmsKey::of(secret, ctx)?),
-            // A change that involves no key does not need a usable one.
+            // A change that does not involve the key does not require a usable key.
             (None, None) => None,
         };
         let key = match key.map(|key| key.or_create_command(&secret.namespace, ctx)).transpose() {
@@ -68,7 +69,8 @@ impl Write for UpdateSecret {
             token: request.token.clone(),
             description: request.description.clone(),
             kms_key_id: key.filter(|_| asked.is_some()).map(|key| {
-                // An empty ID means the default key, which responses omit regardless of how the request named it.
+                // An empty ID means the default key. Responses omit that key, regardless of how the request specified
+                // it.
                 kms_key_id(key, asked, &secret.namespace).unwrap_or_else(|| "".into())
             }),
             key_alias: given_alias(asked, &secret.namespace),

@@ -12,7 +12,7 @@ use crate::pipeline::{Plan, RequestContext, Write};
 use_case! {
     /// Moves a staging label.
     ///
-    /// `apply` checks which version holds the label, and so whether it may move.
+    /// `apply` checks which version holds the label, which determines whether the move is allowed.
     UpdateSecretVersionStage(UpdateSecretVersionStageInput => UpdateSecretVersionStageRequest) -> SecretOutput
         = validate::update_secret_version_stage;
 }

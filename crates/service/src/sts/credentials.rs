@@ -32,7 +32,7 @@ pub(crate) struct IssueContext<'a> {
     pub(crate) barrier: &'a Barrier,
     /// The caller's credential.
     pub(crate) credential: &'a Credential,
-    /// The log index of the state against which the request was authorized.
+    /// The log index of the state used to authorize the request.
     pub(crate) index: u64,
     /// The cluster epoch of that state.
     pub(crate) lineage: Option<Lineage>,

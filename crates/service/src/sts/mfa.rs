@@ -15,7 +15,7 @@ const DIGITS: usize = 6;
 const STEP_SECS: u64 = 30;
 /// Allowed skew in time steps, relative to the device's known clock drift.
 const SKEW: i64 = 1;
-/// The largest clock drift, in time steps, that two consecutive codes can resynchronize.
+/// The largest clock drift, in time steps, that can be corrected by resynchronizing with two consecutive codes.
 const MAX_DRIFT_STEPS: i64 = 20;
 
 const WRONG_CODE: &str = "MultiFactorAuthentication failed with invalid MFA one time pass code. ";
@@ -57,7 +57,7 @@ pub(crate) fn seal_seed(barrier: &Barrier, serial: &str, seed: &Plaintext) -> st
 pub(crate) struct Codes(TOTP);
 
 impl Codes {
-    /// Decrypts a device's seed. Fails with InternalService if that is impossible.
+    /// Decrypts a device's seed. Fails with InternalService if decryption fails.
     pub(crate) fn of(device: &MfaDevice, barrier: &Barrier) -> Result<Self, ApiError> {
         let seed = barrier.open(SealedKind::MfaSeed, device.serial.as_bytes(), &device.seed).map_err(|error| {
             tracing::error!(%error, device = device.uid, "failed to decrypt MFA device seed");
@@ -83,8 +83,8 @@ impl Codes {
         steps.filter(|step| self.at(*step) == Some(code)).fold(None, |_, step| Some(step))
     }
 
-    /// Finds how far a device's clock is ahead from two consecutive codes. Returns the drift in time steps and the step
-    /// of the second code.
+    /// Uses two consecutive codes to determine how far a device's clock is ahead. Returns the drift in time steps and
+    /// the step of the second code.
     pub(crate) fn resync(&self, first: u32, second: u32, now: Timestamp) -> Option<(i64, u64)> {
         let nearest_first = (0..=MAX_DRIFT_STEPS).flat_map(|away| [away, -away]);
         let found = nearest_first.map(|away| (away, step_at(now).saturating_add_signed(away))).find(|(_, step)| {
@@ -100,7 +100,7 @@ fn step_at(now: Timestamp) -> u64 {
     now.as_millis() / 1_000 / STEP_SECS
 }
 
-/// Consumes the caller's MFA code, for a role session or for a session of its own.
+/// Consumes the caller's MFA code, for either a role session or a session for the caller itself.
 ///
 /// # Errors
 /// AccessDenied if the device does not belong to the caller.

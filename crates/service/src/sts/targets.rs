@@ -26,7 +26,8 @@ impl Target for AssumeRoleRequest {
         keys.request_tags(&self.tags);
         keys.set_many("sts:TransitiveTagKeys", self.transitive.iter().map(|key| &**key));
         if self.code.is_some() {
-            // The code is verified later, once it is known that the request would be allowed with it.
+            // The code is verified later, after authorization has shown that the request would be allowed with a valid
+            // code.
             keys.flag("aws:MultiFactorAuthPresent", true);
             keys.set("aws:MultiFactorAuthAge", "0");
         }

@@ -63,7 +63,7 @@ pub(crate) struct SessionTokenRequest {
 #[derive(Debug)]
 pub(crate) struct SessionLimits {
     pub(crate) seconds: Option<u32>,
-    /// The inline session policy, with valid syntax.
+    /// The inline session policy. Its syntax has been validated.
     pub(crate) policy: Option<Arc<str>>,
     /// The managed session policies.
     pub(crate) policy_arns: Vec<String>,
@@ -87,7 +87,7 @@ pub(crate) struct AssumeRoleRequest {
 #[derive(Debug)]
 pub(crate) struct WebIdentityRequest {
     pub(crate) role_arn: String,
-    /// Optional, because the token may name the session.
+    /// Optional, because the token may supply the session name.
     session: Option<SessionName>,
     pub(crate) limits: SessionLimits,
     pub(crate) token: Plaintext,
@@ -123,7 +123,7 @@ pub(crate) struct SessionAttributes {
 }
 
 impl SessionAttributes {
-    /// Validates the attributes by the rules of AssumeRole.
+    /// Validates the attributes using the same rules as AssumeRole.
     ///
     /// # Errors
     /// Validation, InvalidParameter.
@@ -315,8 +315,8 @@ pub(super) fn session_name(name: &str) -> Result<SessionName, ApiError> {
     SessionName::parse(name).map_err(|_| ApiError::validation("The specified value for roleSessionName is invalid."))
 }
 
-/// Extracts an MFA serial number and code. The caller must report the returned error only after the constraints have
-/// passed.
+/// Extracts an MFA serial number and code. The caller must check the constraints first, and report the returned error
+/// only if they pass.
 fn take_code(
     constraints: &mut Constraints,
     serial: Option<String>,

@@ -31,7 +31,7 @@ pub struct Alarm {
     pub changed_at: u64,
 }
 
-/// An alarm's configuration: what it evaluates, and its actions.
+/// An alarm's configuration: its condition and its actions.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AlarmTerms {
     pub description: Option<Arc<str>>,
@@ -65,7 +65,7 @@ pub struct MetricWatch {
     pub period_seconds: u32,
     /// The number of periods to evaluate.
     pub evaluation_periods: u32,
-    /// The number of evaluated periods that must breach. `None` means all of them.
+    /// The number of evaluated periods that must breach the threshold. If `None`, all of them must.
     pub datapoints_to_alarm: Option<u32>,
     /// The threshold, as text that round-trips to the same float.
     pub threshold: Arc<str>,
@@ -198,7 +198,7 @@ pub struct NewAlarm {
     pub tags: Vec<Tag>,
 }
 
-/// A new alarm state, with the history entry and notification to emit if it differs from the current one.
+/// A new alarm state. If it differs from the current state, the included history entry and notification are emitted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAlarmState {
     pub value: AlarmState,
@@ -210,7 +210,7 @@ pub struct NewAlarmState {
     pub history_data: Arc<str>,
     /// The message for the topics that are configured for this state.
     pub text: NoticeText,
-    /// One decision for each of [`Monitoring::topics_to_authorize`].
+    /// One decision for each topic returned by [`Monitoring::topics_to_authorize`].
     pub decisions: Vec<PublishDecision>,
 }
 

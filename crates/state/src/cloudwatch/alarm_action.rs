@@ -27,9 +27,9 @@ const RETRYING: &str = r#","willRetry":true"#;
 #[derive(Clone, Copy)]
 pub(super) enum ActionOutcome<'a> {
     Succeeded,
-    /// A delivery is delayed for this reason.
+    /// A delivery is delayed. Holds the reason.
     Retrying(&'a str),
-    /// A delivery has failed permanently for this reason.
+    /// A delivery has failed permanently. Holds the reason.
     Failed(&'a str),
 }
 
@@ -52,7 +52,7 @@ impl ActionOutcome<'_> {
 }
 
 impl State {
-    /// Publishes the message of an alarm to a topic, and adds the history entry.
+    /// Publishes an alarm's message to a topic, and adds a history entry.
     pub(super) fn execute_action(&mut self, alarm: &Alarm, arn: &str, text: &NoticeText) {
         let topic = self.monitoring.topic_by_arn(&alarm.home, arn).cloned();
         let is_tracked = self.level() >= OUTCOMES_SINCE;
@@ -72,7 +72,7 @@ impl State {
         self.record_alarm_event(alarm, AlarmEventKind::Action, summary, data);
     }
 
-    /// Records in an alarm's history that the policy of a topic rejected its message.
+    /// Records in an alarm's history that a topic policy denied its message.
     pub(super) fn note_denied_action(&mut self, alarm: &Alarm, topic_arn: &str) {
         let (summary, data) = ActionOutcome::Failed(DENIED).describe(topic_arn, self.time, None);
         self.record_alarm_event(alarm, AlarmEventKind::Action, summary, data);
@@ -116,7 +116,7 @@ impl State {
 }
 
 impl Monitoring {
-    /// Finds the entry of an action by bisection. It is the first entry that was created after the action's message.
+    /// Finds an action's history entry by binary search. It is the first entry created after the action's message.
     fn action_of(&self, notice: &Notice) -> Option<&Arc<AlarmEvent>> {
         let event = |sequence: u64| self.events.get(&(notice.home.clone(), sequence));
         let mut low = self.alarm_events(&notice.home).next()?.sequence;

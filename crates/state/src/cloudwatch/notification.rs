@@ -1,7 +1,7 @@
 //! The queue of topic messages that are waiting for delivery.
 //!
-//! A message is stored from publication until the leader has recorded delivery to its last subscriber, and a new leader
-//! sends whatever is left. Delivery is therefore at least once, and a duplicate has the same message ID.
+//! A message is stored until the leader has recorded delivery to its last subscriber, and a new leader sends any
+//! remaining messages. Delivery is therefore at-least-once, and a duplicate has the same message ID.
 
 use std::sync::Arc;
 

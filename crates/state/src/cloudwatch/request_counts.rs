@@ -1,7 +1,7 @@
 //! Request metering, aggregated from the audit trail.
 //!
-//! Each report names the node's last audit record that was already counted, and is rejected unless the state agrees. A
-//! crash, retry or leader change therefore neither loses a request nor counts it twice.
+//! Each report specifies the last of the node's audit records that has already been counted, and is rejected if that
+//! does not match the state. A crash, retry or leader change therefore neither loses a request nor counts it twice.
 
 use std::sync::Arc;
 

@@ -15,7 +15,7 @@ const BATCH_SIZE: usize = 1_000;
 /// Downsamples or removes one batch of monitoring data that is past its retention period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TidyMonitoring {
-    /// The time that a quorum of nodes agreed on when this was proposed.
+    /// The time that a quorum of nodes agreed on when the command was proposed.
     pub not_after: Timestamp,
 }
 

@@ -21,15 +21,16 @@ const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// The level from which metric filters have capacity that PutMetricData cannot use.
+/// The first level that reserves capacity for metric filters, which PutMetricData cannot use.
 const FILTER_RESERVE_SINCE: Level = Level(3);
-/// The size of an account's custom metrics at which PutMetricData is rejected.
+/// PutMetricData is rejected once an account's custom metrics reach this size.
 const PUT_LIMIT: MetricFootprint =
     MetricFootprint { series: limits::CUSTOM_SERIES_PER_ACCOUNT, weight: 2 * limits::POINTS_PER_ACCOUNT };
-/// The size at which nodes drop and report metric filter points instead of proposing them.
+/// At this size, nodes drop metric filter points and report the loss instead of proposing them.
 const FILTER_LIMIT: MetricFootprint =
     MetricFootprint { series: 2 * PUT_LIMIT.series, weight: 3 * limits::POINTS_PER_ACCOUNT };
-/// The size at which `apply` drops them. Nodes count concurrently and can overshoot [`FILTER_LIMIT`] together.
+/// At this size, `apply` drops metric filter points. Nodes count concurrently, so together they can overshoot
+/// [`FILTER_LIMIT`].
 const FILTER_BACKSTOP: MetricFootprint =
     MetricFootprint { series: 2 * FILTER_LIMIT.series, weight: 4 * limits::POINTS_PER_ACCOUNT };
 
@@ -279,10 +280,10 @@ impl State {
         }
     }
 
-    /// Frees space by downsampling the oldest record of the fullest tier early.
+    /// Frees space by downsampling the oldest record of the fullest tier ahead of schedule.
     fn downsample_early(&mut self, series: &mut Series) {
         let counted = |place: usize| (self.monitoring.records_of(series.uid, TIERS[place].grain).count(), place);
-        // Spare the last two records of a tier, which alarms evaluate.
+        // Keep the last two records of a tier, because alarms evaluate them.
         if let Some((3.., place)) = (0..TIERS.len()).map(counted).max() {
             self.downsample_oldest(series, place);
         }
@@ -300,7 +301,7 @@ impl State {
 
     fn add_points(&mut self, series: &mut Series, tier: Tier, points: impl IntoIterator<Item = Point>) {
         let mut points = points.into_iter().peekable();
-        // Each record is rewritten and weighed once for all consecutive points that belong to it.
+        // Rewrite each record and recompute its size only once for a run of consecutive points.
         while let Some(start) = points.peek().map(|point| floor(point.at, tier.span)) {
             let mut record = match self.monitoring.points.remove(&(series.uid, tier.grain, start)) {
                 Some(record) => Arc::unwrap_or_clone(record),

@@ -82,7 +82,8 @@ impl Topic {
 }
 
 impl Subscription {
-    /// Returns the level that the subscription needs. Older nodes would list the password in a URL and fail to deliver.
+    /// Returns the level that the subscription requires. If the URL contains a password, older nodes would expose it in
+    /// listings and fail to deliver.
     pub fn level(&self) -> Level {
         let authority = self.endpoint.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
         if &*self.protocol == "https" && authority.is_some_and(|text| text.contains('@')) { Level(3) } else { SINCE }

@@ -1,8 +1,8 @@
-//! Topic policies, and the decisions that they make about alarms.
+//! Topic policies, which control whether an alarm may publish to a topic.
 //!
 //! `apply` never evaluates a policy: that could be slow, and two releases could disagree. The proposer of an alarm's
-//! new state evaluates the policies of its topics and attaches the results. If one of those topics has changed by the
-//! time the command is applied, the result is a Conflict and the proposer decides again.
+//! new state evaluates the policies of the alarm's topics and attaches the results. If one of those topics has changed
+//! by the time the command is applied, the result is a Conflict and the proposer evaluates the policies again.
 
 use std::sync::Arc;
 
@@ -20,17 +20,17 @@ const POLICIES_SINCE: Level = Level(3);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishDecision {
     pub topic_arn: Arc<str>,
-    /// The [`Topic::changed_at`] on which the decision was made.
+    /// The topic's [`Topic::changed_at`] when the policy was evaluated.
     pub decided_on: u64,
     /// True if the alarm may publish.
     pub is_allowed: bool,
 }
 
 impl State {
-    /// Binds the principals that a new topic policy names to their current IDs.
+    /// Binds the principals in a new topic policy to their current IDs.
     ///
     /// # Errors
-    /// MalformedPolicyDocument if a user or role of the account does not exist.
+    /// Returns MalformedPolicyDocument if the policy refers to a user or role that does not exist in the account.
     pub fn topic_policy_document(&self, account: AccountId, text: Arc<str>) -> Result<Document, ApiError> {
         self.resource_document(account, text)
     }
@@ -42,7 +42,7 @@ impl Monitoring {
         self.topic(home, arn.strip_prefix(&Topic::arn_of(home, ""))?)
     }
 
-    /// Returns the topics with a policy to which an alarm publishes when it enters the state `next`.
+    /// Returns the topics that an alarm notifies on entering the state `next`, excluding those without a policy.
     pub fn topics_to_authorize(&self, alarm: &Alarm, next: AlarmState) -> Vec<&Arc<Topic>> {
         let publishes = alarm.terms.actions_enabled && alarm.status.value != next;
         let actions = alarm.terms.actions(next).iter().filter(|_| publishes);

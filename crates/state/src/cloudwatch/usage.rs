@@ -1,10 +1,11 @@
 //! Monthly usage accounting: secret storage time and API calls.
 //!
-//! No timer drives this. A secret's storage time is divided into *stretches*. A stretch ends when the secret is
-//! scheduled for deletion, removed or retagged, and is then added to the totals. Reports also add the stretches that
-//! are still open.
+//! Accounting does not use a timer. Instead, a secret's storage time is divided into billing intervals. An interval
+//! ends when the secret is scheduled for deletion, removed or retagged, and is then added to the totals. Reports also
+//! include the intervals that are still open.
 //!
-//! Prices and the type of free trial are not part of the state, so the totals track the time after each type of trial.
+//! Prices and the type of free trial are not part of the state, so the totals track the billable time separately for
+//! each type of trial.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ pub enum UsageGroup {
     All,
     /// Calls, by the ARN of the user or role.
     Principal,
-    /// The secrets that have this tag key and the calls on them, by tag value.
+    /// Secrets with this tag key, and the calls on those secrets, grouped by tag value.
     Tag(Arc<str>),
 }
 
@@ -58,7 +59,7 @@ pub struct UsageAmounts {
     pub calls: u64,
 }
 
-/// The start of a secret's open stretch, if that differs from its creation time.
+/// The start of a secret's open billing interval. Stored only if it differs from the secret's creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
     /// The secret or replica.
@@ -102,7 +103,7 @@ impl UsageAmounts {
 }
 
 impl Monitoring {
-    /// Returns a month's totals in account order, excluding open stretches.
+    /// Returns a month's totals in account order, excluding open billing intervals.
     pub fn usage_of(&self, month: Month) -> impl Iterator<Item = &Arc<Usage>> {
         let first = AccountId::from_number(0).map(|account| (month, account, UsageGroup::All));
         let behind = first.into_iter().flat_map(|first| self.usage.range(first..));
@@ -128,7 +129,7 @@ impl State {
         regions.filter_map(|(_, index)| self.secret(*index.by_creation.get_min()?)).map(|first| first.created).min()
     }
 
-    /// Returns the part of a secret's open stretch that falls in `month`, as if the stretch ended at `until`.
+    /// Returns the part of a secret's open billing interval that falls in `month`, as if the interval ended at `until`.
     /// `trial_began` is the start of the account's free trial.
     pub fn open_stretch(
         &self,
@@ -150,7 +151,7 @@ impl State {
         }
     }
 
-    /// Closes the stretches of a secret and its replicas if `next` is billed differently.
+    /// Closes the billing intervals of a secret and its replicas if `next` is billed differently.
     pub(crate) fn track_usage_change(&mut self, next: &Secret) {
         let is_changed = |before: &&Arc<Secret>| {
             before.tags != next.tags || before.is_scheduled_for_deletion() != next.is_scheduled_for_deletion()
@@ -165,14 +166,14 @@ impl State {
         }
     }
 
-    /// Opens a stretch for the secret at the current log time.
+    /// Opens a billing interval for the secret at the current log time.
     pub(crate) fn begin_stretch(&mut self, secret: SecretUid) {
         if self.is_monitored() {
             self.monitoring.stretches.put(Stretch { secret, since: self.time });
         }
     }
 
-    /// Closes the secret's open stretch and adds it to the totals.
+    /// Closes the secret's open billing interval and adds it to the totals.
     pub(crate) fn end_stretch(&mut self, secret: &Secret) {
         if !self.is_monitored() || secret.is_scheduled_for_deletion() {
             return;

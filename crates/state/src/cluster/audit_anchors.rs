@@ -26,7 +26,7 @@ pub struct TrailAnchor {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailAnchors {
     pub node: NodeId,
-    /// The last anchor of each day, including the latest, oldest first.
+    /// The last anchor of each day, oldest first. Includes the most recent anchor.
     pub anchors: Vec<TrailAnchor>,
 }
 

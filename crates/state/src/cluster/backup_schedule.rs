@@ -49,8 +49,8 @@ pub struct BackupTerms {
     pub every_seconds: Option<u64>,
     /// The retention period.
     pub keep_seconds: u64,
-    /// True if `full` is a cron expression that rotation schedules do not allow. A leader of level 2 could not parse
-    /// it, and would silently stop making backups.
+    /// True if `full` is a cron expression that rotation schedules do not allow. A leader that only supports level 2
+    /// could not parse it, and would silently stop taking backups.
     pub extended_cron: bool,
 }
 

@@ -1,13 +1,13 @@
-//! Boot tracking, which detects a data directory that was rolled back to an older copy.
+//! Boot tracking, which detects a data directory that was replaced with a stale copy.
 //!
-//! On every start, a data directory increments a counter and generates a nonce. The state stores the latest pair that
-//! each node reported. A rolled-back directory continues from the point at which it was copied, so its counters are
-//! either stale or have different nonces from the one in the state.
+//! On every start, a node increments a counter in its data directory and generates a nonce. The state stores the latest
+//! pair that each node reported. A rolled-back directory resumes counting from the time of the copy, so its counter is
+//! either stale or paired with a different nonce than the one in the state.
 //!
 //! # Correctness
-//! A directory reports all its boots since one that it knows to be in the state. The boot that the state stores for a
-//! node therefore either appears in the reports from that node's directory, or was superseded by an earlier report from
-//! it. Only a diverged boot history can contradict the state, and it keeps doing so after any number of restarts.
+//! Each report lists all of a directory's boots, starting from one that is known to be in the state. The boot stored
+//! for a node therefore either appears in that directory's report, or was superseded by one of its earlier reports.
+//! Only a diverged boot history can contradict the state, and the contradiction persists across any number of restarts.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub struct Boots {
 }
 
 impl Boots {
-    /// The maximum number of boots that a directory retains until it knows that one of them is in the state.
+    /// The maximum number of boots that a directory retains while waiting for one of them to be recorded in the state.
     pub const MAX: usize = 64;
 
     /// Creates a sequence that starts at the counter `first`. Returns `None` if `nonces` is empty or too long, or if
@@ -65,8 +65,8 @@ impl Boots {
         &self.nonces
     }
 
-    /// Appends a boot. Does nothing if the sequence is full: a directory that has restarted this often without getting
-    /// a report through is still identified by its last recorded boot.
+    /// Appends a boot. Does nothing if the sequence is full: a directory that has restarted this many times without a
+    /// successful report is still identified by its last recorded boot.
     pub fn push_boot(&mut self, nonce: u64) {
         if self.nonces.len() < Self::MAX && self.last().counter < u64::MAX {
             self.nonces.push(nonce);
@@ -83,7 +83,7 @@ impl Boots {
         true
     }
 
-    /// Returns `true` if `known` cannot have been reported by the directory that has this boot history.
+    /// Returns `true` if `known` is inconsistent with this boot history, so the same directory cannot have reported it.
     pub fn contradicts(&self, known: Boot) -> bool {
         match self.position(known.counter) {
             Some(at) => self.nonces[at] != known.nonce,
@@ -128,7 +128,7 @@ impl State {
         self.boots.get(&node)
     }
 
-    /// Returns the members that have reported at least once.
+    /// Returns the members that have reported at least one boot.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.boots.keys().copied()
     }

@@ -1,5 +1,5 @@
-//! The cluster's certificate authorities (CAs): one signs node certificates, the other server certificates for the
-//! client port.
+//! The cluster's certificate authorities (CAs): one signs node certificates, and the other signs server certificates
+//! for the client port.
 //!
 //! Their private keys are in the state, encrypted under the encryption barrier, so every unsealed node can renew its
 //! own certificates. The client CA is not stored here: operators keep its key, and no key in the cluster can issue a
@@ -51,7 +51,7 @@ pub struct Authority {
     /// The CA certificate in PEM, optionally followed by certificates for the same key from other CAs. Those are
     /// appended to the chain of every certificate that this CA issues.
     pub certificate: Arc<str>,
-    /// The private key in PEM, encrypted under the encryption barrier for the name [`Authority::key_name`].
+    /// The private key in PEM, encrypted under the encryption barrier and bound to [`Authority::key_name`].
     pub key: Arc<[u8]>,
     /// When the CA was installed.
     pub since: Timestamp,
@@ -111,7 +111,7 @@ impl State {
         self.authorities.get(&role)
     }
 
-    /// Replaces the CA for `role` with a first-generation one, in a state that is being restored.
+    /// Replaces the CA for `role` with a first-generation CA. Used during a restore.
     pub fn reset_authority(&mut self, role: AuthorityRole, certificate: Arc<str>, key: Arc<[u8]>) {
         self.authorities.put(Authority { role, number: 1, certificate, key, since: self.time, former: None });
     }

@@ -66,7 +66,7 @@ pub struct NoteCertificates {
     pub certificates: NodeCertificates,
 }
 
-/// Cluster-wide changes to the client CAs in each member's local file.
+/// Cluster-wide overrides of the client CAs listed in each member's local file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientAuthorities {
     /// CAs that every member trusts, in PEM.
@@ -93,7 +93,7 @@ impl State {
         self.certificates.get(&node)
     }
 
-    /// Returns the client CAs that a member trusts, given those in its local file.
+    /// Returns the client CAs that a member trusts, given the CAs in its local file.
     pub fn client_authorities(&self, of_file: impl IntoIterator<Item = Arc<str>>) -> BTreeSet<Arc<str>> {
         let mut trusted: BTreeSet<Arc<str>> = of_file.into_iter().collect();
         if let Some(changed) = &self.client_authorities {

@@ -3,12 +3,13 @@
 //!
 //! The keyring is encrypted under the root key, which no running node has. A command that introduces a new barrier key
 //! term therefore also carries that term encrypted under the previous one. This forms a chain that starts at the
-//! operator's keyring, so a node that holds any term can reach the newest. A snapshot sends the chain before its
-//! chunks. A node first writes the file and then adds the term to its encryption barrier, both before the entry counts
-//! as applied, so it never encrypts anything that it could not decrypt after a restart.
+//! operator's keyring, so a node that holds any term can decrypt the newest one. A snapshot transfer sends the chain
+//! before the data chunks. A node first writes the file and then adds the term to its encryption barrier. Both steps
+//! complete before the entry counts as applied, so the node never encrypts anything that it could not decrypt after a
+//! restart.
 //!
-//! Some records contain keys that are individually encrypted under a barrier key term. They outlive every log segment
-//! and checkpoint, so they are re-encrypted under a newer term before the old one is retired.
+//! Some records contain keys that are individually encrypted under a barrier key term. These keys outlive every log
+//! segment and checkpoint, so they are re-encrypted under a newer term before the old one is retired.
 
 use std::sync::Arc;
 
@@ -51,8 +52,8 @@ pub struct SetKeyring {
     pub sealed: Arc<[u8]>,
     /// See [`Keyring::terms`].
     pub terms: Arc<[u8]>,
-    /// True if this keyring drops terms that the previous one had. Commands that carry encrypted keys and were prepared
-    /// before this one then fail with `Conflict`.
+    /// True if this keyring drops terms that the previous one had. Any command that was prepared earlier and carries
+    /// encrypted keys then fails with `Conflict`.
     pub retires: bool,
 }
 

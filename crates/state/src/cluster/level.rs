@@ -56,7 +56,7 @@ impl fmt::Display for Level {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Levels {
     pub oldest: Level,
-    /// The level that the binary's own release introduced.
+    /// The level introduced by this binary's release.
     pub newest: Level,
 }
 
@@ -153,7 +153,7 @@ impl fmt::Display for Release {
     }
 }
 
-/// The level record of a cluster that is above the first level.
+/// The level record. It exists only in a cluster above the first level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Upgrade {
     pub level: Level,
@@ -197,10 +197,10 @@ impl State {
         Err(ApiError::new(ErrorCode::InvalidRequest, message).into())
     }
 
-    /// Checks before a downgrade is proposed that no record needs a level above `to`.
+    /// Checks that no record requires a level above `to`. Called before a downgrade is proposed.
     ///
     /// # Errors
-    /// Lists the objects to remove, by the names that users know.
+    /// The error lists the objects that must be removed, using their user-facing names.
     pub fn check_downgrade(&self, to: Level) -> Result<(), ApiError> {
         let above = self.records_above(to);
         let describe = |key: &RecordKey| self.describe(key).unwrap_or_else(|| record_name(key));
@@ -270,7 +270,7 @@ impl State {
     }
 }
 
-/// Builds the error for a downgrade that `records` block.
+/// Builds the error for a downgrade that is blocked by `records`.
 fn downgrade_blocked(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> String) -> ApiError {
     let mut names: Vec<String> = records.iter().take(MAX_LISTED_RECORDS).map(name).collect();
     if records.len() > MAX_LISTED_RECORDS {
@@ -293,7 +293,7 @@ fn record_name(key: &RecordKey) -> String {
     if key.id == 0 { name } else { format!("{name} {}", key.id) }
 }
 
-/// A downgrade to the first level removes this record, so it requires no level itself.
+/// This record never blocks a downgrade: downgrading to the first level removes it.
 impl Stored for Upgrade {
     type Key = ();
 

@@ -2,9 +2,9 @@
 //!
 //! The first account is stored in [`crate::Cluster`] and cannot be closed. Closing an account disables all its
 //! credentials: its access keys and certificates still exist but no longer map to a principal. `apply` returns Conflict
-//! for every command that was authorized before the closure, including commands of other accounts on its resources. The
-//! data is kept until the recovery window expires, and is then purged in steps. The ID is never reused, because other
-//! accounts' policies may still refer to it.
+//! for every command that was authorized before the closure, including commands from other accounts that target its
+//! resources. The data is kept until the recovery window expires, and is then purged in batches. The ID is never
+//! reused, because other accounts' policies may still refer to it.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -176,7 +176,8 @@ impl State {
         owner.is_none_or(|owner| self.is_open(owner))
     }
 
-    /// Records that a root credential of the account was revoked, so that commands authorized earlier conflict.
+    /// Records that one of the account's root credentials was revoked, so that commands authorized earlier fail with
+    /// Conflict.
     pub(crate) fn mark_root_changed(&mut self, index: u64, id: AccountId) {
         match (&mut self.cluster, self.accounts.get(&id)) {
             (Some(cluster), _) if cluster.account == id => Arc::make_mut(cluster).root_changed_at = index,

@@ -1,7 +1,7 @@
 //! Applies IAM changes.
 //!
-//! `apply` has already checked against `decided_at` that the affected identities exist and are as the proposer saw
-//! them. Each change validates first, and only then replaces records.
+//! `apply` has already checked that the affected identities exist and are unchanged since `decided_at`. Each change is
+//! validated before any record is replaced.
 
 use std::sync::Arc;
 
@@ -497,7 +497,7 @@ impl State {
     /// Returns `true` if the cluster-wide or per-tenant limit on certificate bindings is reached.
     fn is_binding_quota_reached(&self, account: AccountId, spares_roots: bool) -> bool {
         let index = &self.identities.index.bindings;
-        // Every account starts with a root certificate, and there can be as many accounts as the limit allows bindings.
+        // Every account starts with a root certificate, so root certificates alone could exhaust the binding limit.
         let spared = if spares_roots { index.count() } else { 0 };
         let bound = self.identities.bindings.len().saturating_sub(spared);
         if self.is_first_account(account) {
@@ -520,8 +520,8 @@ impl State {
     /// Revokes all sessions of a user or role.
     ///
     /// # Correctness
-    /// Revocation compares the log index of the state on which a session was issued, not clocks. No node can have
-    /// issued a session on this state yet.
+    /// Revocation is based on the log index at which a session was issued, not on clocks. No node can have issued a
+    /// session at this index yet.
     fn revoke_sessions(&mut self, index: u64, of: &UniqueId) -> ChangeResult {
         match of.kind() {
             IdentityKind::User => {

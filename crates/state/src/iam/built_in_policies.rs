@@ -132,7 +132,7 @@ impl Statement {
     }
 }
 
-/// Allows the actions and scopes of `services` up to a tier, and the `named` actions.
+/// Builds statements that allow the actions and scopes of `services` up to `tier`, plus the `named` actions.
 fn up_to(tier: Tier, services: &[&str], named: &[&'static str]) -> Vec<Statement> {
     let all = Action::ALL.iter().copied().chain(Action::absent());
     let allowed = all.filter(|action| services.contains(&action.service()) && action.tier() <= tier);

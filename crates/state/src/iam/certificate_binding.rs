@@ -56,8 +56,8 @@ pub struct Binding {
     /// A name can have only one binding.
     pub name: CertificateName,
     pub holder: Holder,
-    /// The SHA-256 digest of the DER certificate of the only CA that is accepted for this name. `None` accepts every CA
-    /// that the node trusts.
+    /// If set, only this CA is accepted for the name. It is identified by the SHA-256 digest of its DER certificate. If
+    /// `None`, every CA that the node trusts is accepted.
     pub pinned_ca: Option<[u8; 32]>,
     pub created: Timestamp,
     /// The log index of the last change.

@@ -1,16 +1,17 @@
 //! The credential model: every kind of credential, what it can be derived from, and what revokes it.
 //!
-//! *Stored* credentials are records of the state. *Derived* credentials are sealed tokens that no node stores; each
-//! names its [`Parent`]s, and is valid only while [`State::is_unrevoked`] holds for all of them.
+//! *Stored* credentials are state records. *Derived* credentials are encrypted tokens that no node stores; each lists
+//! its [`Parent`]s, and is valid only while [`State::is_unrevoked`] holds for all of them.
 //!
-//! Every match in this module is exhaustive, so a new kind does not compile until it says how it is revoked, and what
-//! a restore and a downgrade do with it. `tests/it/security/credential_revocation/mod.rs` generates its cases from
+//! Every match in this module is exhaustive, so a new kind does not compile until its behavior on revocation, restore
+//! and downgrade is defined. `tests/it/security/credential_revocation/mod.rs` generates its cases from
 //! [`CredentialKind::ALL`] and [`Revocation::ALL`], and checks a running cluster against [`Revocation::revokes`].
 //!
 //! # Credentials that outlive their parent
-//! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that it was requested
-//! with. Programs rely on that when they rotate keys. Only a client certificate, which AWS does not have, takes its STS
-//! sessions with it. Console links and sessions never outlive the credential that was presented at sign-in.
+//! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that was used to request
+//! it. Programs rely on that when they rotate keys. The only exception is a client certificate, which AWS does not
+//! have: revoking it also revokes its STS sessions. Console links and sessions never outlive the credential that was
+//! presented at sign-in.
 
 use std::sync::Arc;
 
@@ -86,7 +87,7 @@ listed_enum! {
         RevokeUserSessions,
         /// `RevokeRoleSessions`.
         RevokeRoleSessions,
-        /// `DeleteUser`, after the deletion of the user's stored credentials that it requires.
+        /// `DeleteUser`, which requires the user's stored credentials to be deleted first.
         DeleteUser,
         /// `DeleteRole`.
         DeleteRole,
@@ -123,19 +124,19 @@ impl CredentialKind {
         }
     }
 
-    /// Returns whether the state holds a record of each such credential. Only stored credentials survive a restore.
+    /// Returns whether credentials of this kind are stored in the state. Only stored credentials survive a restore.
     pub const fn is_stored(self) -> bool {
         self.sources().is_empty()
     }
 
-    /// Returns whether such a credential is revoked when `revocation` revokes its source.
+    /// Returns whether a credential of this kind is also revoked when `revocation` revokes its source.
     const fn inherits(self, revocation: Revocation) -> bool {
         match self {
             Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => false,
             Self::UserSession | Self::RoleSession | Self::WebIdentitySession => {
                 matches!(revocation, Revocation::UnbindCertificate)
             }
-            // Signing in uses up the link, and a role switch signs out of the previous session.
+            // Signing in consumes the link, and a role switch signs out of the previous session.
             Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole => !matches!(revocation, Revocation::SignOut),
         }
     }
@@ -167,12 +168,12 @@ impl Revocation {
         }
     }
 
-    /// Returns whether this revokes the last credential of `chain`, in which each credential is derived from the one
-    /// before it. The chain starts with a stored credential of a user, or with a web identity token.
+    /// Returns whether this revokes the last credential in `chain`. Each credential in the chain is derived from the
+    /// previous one, starting with a user's stored credential or a web identity token.
     pub fn revokes(self, chain: &[CredentialKind]) -> bool {
         let Some((last, ancestors)) = chain.split_last() else { return false };
         let is_direct = match self {
-            // Signing in with a stored credential starts a session of its user.
+            // Signing in with a stored credential starts a session for the user who owns it.
             Self::RevokeUserSessions => last.is_console_ticket() && ancestors.len() == 1,
             Self::DeleteUser => Self::UnbindCertificate.revokes(chain),
             _ => false,
@@ -181,17 +182,17 @@ impl Revocation {
     }
 }
 
-/// Something whose revocation also revokes a derived credential.
+/// A dependency of a derived credential. Revoking the parent also revokes the credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Parent {
-    /// An access key. Reactivating it does not bring its sessions back.
+    /// An access key. Reactivating it does not restore its sessions.
     AccessKey(AccessKeyId),
-    /// An unidentified access key of a user: tickets issued by release 0.2.0 do not name theirs. Any change of the user
-    /// counts as its revocation.
+    /// An unspecified access key of a user. Tickets issued by release 0.2.0 do not record which key was used, so any
+    /// change to the user counts as a revocation.
     UnknownAccessKey(UniqueId),
     /// The password of a user.
     Password(UniqueId),
-    /// The binding of a certificate URI. Binding the URI again does not bring its sessions back.
+    /// The binding of a certificate URI. Binding the URI again does not restore its sessions.
     Certificate(Arc<str>),
     /// An MFA device.
     MfaDevice {
@@ -200,16 +201,16 @@ pub enum Parent {
         /// Time at which the device was enabled for the user.
         enabled_at: Timestamp,
     },
-    /// A user, and the revocation of all its sessions.
+    /// A user. Revoking all of the user's sessions also revokes the credential.
     User(UniqueId),
-    /// A role, and the revocation of all its sessions.
+    /// A role. Revoking all of the role's sessions also revokes the credential.
     Role(UniqueId),
-    /// The list that would record a sign-out. See [`State::sign_out_list`].
+    /// The list in which a sign-out would be recorded. See [`State::sign_out_list`].
     SignOutList(u64),
 }
 
 impl State {
-    /// Returns whether `parent` is valid, and has been ever since the log index `since`.
+    /// Returns whether `parent` has been continuously valid since the log index `since`.
     pub fn is_unrevoked(&self, parent: &Parent, since: u64) -> bool {
         match parent {
             Parent::AccessKey(id) => self
@@ -235,12 +236,12 @@ impl State {
         }
     }
 
-    /// Drops the revocation records that level `to` cannot store. A record may only be dropped together with the
-    /// validity of every credential that it could have revoked.
+    /// Drops the revocation records that level `to` cannot store. Dropping a record must also invalidate every
+    /// credential that it could have revoked.
     pub(crate) fn downgrade_credentials(&mut self, to: Level) {
         for kind in CredentialKind::ALL {
             match kind {
-                // Every level stores these, and the indexes at which sessions were revoked.
+                // Every level stores these credentials, and the log indexes at which sessions were revoked.
                 CredentialKind::AccessKey
                 | CredentialKind::Certificate
                 | CredentialKind::MfaDevice
@@ -250,7 +251,7 @@ impl State {
                 | CredentialKind::WebIdentitySession => {}
                 // A password blocks the downgrade to level 1.
                 CredentialKind::Password => {}
-                // Tickets name the sign-out list as a parent, so they are revoked with it.
+                // The sign-out list is a parent of every ticket, so dropping it revokes them all.
                 CredentialKind::ConsoleLink | CredentialKind::ConsoleSession | CredentialKind::SwitchedRole => {
                     if to == Level::FIRST {
                         self.drop_sign_out_list();

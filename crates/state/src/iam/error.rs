@@ -1,4 +1,4 @@
-//! The reasons for which an IAM change is rejected.
+//! The reasons why an IAM change can be rejected.
 
 macro_rules! refusals {
     ($($(#[$doc:meta])* $name:ident;)+) => {

@@ -228,7 +228,7 @@ impl State {
         role.filter(|role| role.path.as_str() == path && self.is_open(account))
     }
 
-    /// Returns the ID of the user or role that `arn` names. A session ARN resolves to its role.
+    /// Returns the ID of the user or role identified by `arn`. A session ARN resolves to its role.
     pub fn id_of_arn(&self, arn: &str) -> Option<UniqueId> {
         if let Some((account, tail)) = split_global_arn(arn, "sts") {
             let (role, session) = tail.strip_prefix("assumed-role/")?.split_once('/')?;

@@ -41,7 +41,7 @@ pub struct MfaDevice {
     pub changed_at: u64,
 }
 
-/// The user that a device is enabled for, and since when.
+/// The user that a device is enabled for, and when it was enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EnabledFor {
     pub user: UniqueId,
@@ -91,8 +91,8 @@ pub enum MfaChange {
 debug_as_name!(MfaDevice, NewMfaDevice);
 
 impl MfaDevice {
-    /// Returns the device after one more failed attempt. From the fifth failure on it is locked out, for twice as long
-    /// each time.
+    /// Returns the device with one more failed attempt recorded. The fifth failure locks it out, and each further
+    /// failure doubles the lockout.
     fn after_failure(&self, now: Timestamp) -> Self {
         let failures = self.failures.saturating_add(1);
         Self { failures, rests_until: now.plus(lockout_duration(failures)), ..self.clone() }

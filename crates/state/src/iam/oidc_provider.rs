@@ -38,22 +38,22 @@ pub struct ProviderFacts {
     pub thumbprints: Vec<Arc<str>>,
     /// The provider's signing keys as a JWKS. `None` if the nodes fetch them.
     pub keys: Option<Arc<str>>,
-    /// The JWKS URL. `None` uses the one that the issuer advertises.
+    /// The JWKS URL. If `None`, the issuer's advertised URL is used.
     pub keys_url: Option<Arc<str>>,
-    /// The only CAs to trust when fetching keys, in PEM. `None` uses the system's trust store.
+    /// The only CAs to trust when fetching keys, in PEM. If `None`, the system trust store is used.
     pub authorities: Option<Arc<str>>,
     /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
 }
 
-/// A Kubernetes API server that reviews tokens, which detects deleted service accounts.
+/// A Kubernetes API server that reviews tokens, so that tokens of deleted service accounts are detected.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenReview {
     /// The server's URL, as `https://host:port`.
     pub server: Arc<str>,
     /// The credential that nodes present to the server, encrypted under the encryption barrier.
     pub credential: Arc<[u8]>,
-    /// The only CAs to trust for the server, in PEM. `None` uses the system's trust store.
+    /// The only CAs to trust for the server, in PEM. If `None`, the system trust store is used.
     pub authorities: Option<Arc<str>>,
 }
 

@@ -66,7 +66,8 @@ impl Permissions {
     }
 }
 
-/// A parsed policy with the name that authorization decisions report. Keeps the policy in memory while it is evaluated.
+/// A parsed policy and the name used for it in authorization decisions. Keeps the policy in memory while it is
+/// evaluated.
 #[derive(Clone, Debug)]
 pub struct LoadedPolicy<'a> {
     /// The policy's name or ARN.

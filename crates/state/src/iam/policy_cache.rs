@@ -16,7 +16,7 @@ use types::{UniqueId, limits};
 
 static CACHE: LazyLock<Cache> = LazyLock::new(|| Cache::new(limits::PARSED_POLICY_BYTES));
 
-/// The fixed size charged for each policy in addition to its text.
+/// The fixed overhead counted for each policy in addition to its text.
 const OVERHEAD_BYTES: usize = 256;
 
 /// A weak reference to a document's parsed policy.

@@ -1,4 +1,4 @@
-//! Stored policy documents: the text, and the IDs of the principals that it names.
+//! Stored policy documents: the text, and the IDs of the principals that it refers to.
 //!
 //! The text is stored verbatim because AWS returns it that way, except for principals that were renamed or deleted.
 //! Principals are compared by ID, so a user or role created later with the same name is a different principal. A
@@ -18,11 +18,11 @@ use crate::state::State;
 
 /// A policy's text and the context needed to parse it.
 ///
-/// Principals named by ARN are bound to the IDs that they had when the policy was stored, so a later principal with the
-/// same name does not match.
+/// Principals specified by ARN are bound to the IDs that they had when the policy was stored, so a later principal with
+/// the same name does not match.
 ///
-/// A text that fails to parse denies everything. No request can store such a text, but another release may have been
-/// less strict, and the node must still start.
+/// A policy that fails to parse denies everything. No request can store such a policy, but another release may have
+/// been less strict, and the node must still start.
 #[derive(Clone)]
 pub struct Document {
     text: Arc<str>,
@@ -139,8 +139,8 @@ impl State {
 
     /// Resolves the principal ARNs in `policy` to IDs. Returns `None` if a principal in `account` does not exist.
     ///
-    /// An account must not learn whether a principal exists in another account, so missing ones there are skipped and
-    /// never match.
+    /// An account must not learn whether a principal exists in another account, so missing cross-account principals are
+    /// skipped and never match.
     fn resolve_principals(&self, policy: &Policy, account: AccountId) -> Option<Vec<(Arc<str>, UniqueId)>> {
         let mut principals = Vec::new();
         for arn in policy.principals_to_resolve() {
@@ -154,8 +154,8 @@ impl State {
     }
 }
 
-/// Returns `true` if a policy names principals outside `account`. Storing the same text twice may then give different
-/// results, which the account must not be able to observe.
+/// Returns `true` if a policy refers to principals outside `account`. If so, storing the same text twice may resolve
+/// them differently, and the account must not be able to observe that.
 pub(crate) fn names_cross_account_principals(text: &str, account: AccountId) -> bool {
     let policy = Policy::parse(text, Kind::Resource);
     policy.is_ok_and(|policy| policy.principals_to_resolve().into_iter().any(|arn| is_cross_account(arn, account)))

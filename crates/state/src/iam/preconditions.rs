@@ -1,4 +1,4 @@
-//! The state that authorizing a principal depends on, and checks that it has not changed.
+//! The state used to authorize a principal, and checks that it has not changed.
 //!
 //! A command does not carry a copy of that state. Instead, `apply` compares the index at which the command was
 //! authorized with the last change to the user or role, its groups, their managed policies and its permissions
@@ -15,8 +15,8 @@ use super::permissions::{LoadedPolicy, Permissions, PolicyRef};
 use crate::command::Command;
 use crate::state::State;
 
-/// A principal's policies, with the names that authorization decisions report: the policy name for inline policies, the
-/// ARN for managed ones.
+/// A principal's policies, with the names used in authorization decisions: the policy name for inline policies, and the
+/// ARN for managed policies.
 #[derive(Clone, Debug, Default)]
 pub struct PrincipalPolicies<'a> {
     /// The principal's own policies and those of its groups.
@@ -54,8 +54,9 @@ impl State {
         Some(PrincipalPolicies { identity, boundary })
     }
 
-    /// Returns `true` if nothing that authorizing `principal` depends on has changed since `index`: the principal with
-    /// its access keys and certificates, its groups, their managed policies, its permissions boundary, and its account.
+    /// Returns `true` if the state used to authorize `principal` is unchanged since `index`. This covers the principal
+    /// with its access keys and certificates, its groups, their managed policies, its permissions boundary, and its
+    /// account.
     ///
     /// An account's root depends only on its credentials. A session also depends on its managed session policies.
     pub fn principal_unchanged_since(&self, principal: &Principal, index: u64) -> bool {

@@ -30,8 +30,8 @@ impl State {
         replace_principals(document.text(), other).into()
     }
 
-    /// Returns the display form of the principal that `grant` names as `arn`. A grant does not follow a rename: it
-    /// becomes unusable, and shows the principal's unique ID instead.
+    /// Returns the display form of the principal `arn` in `grant`. If the principal is renamed, the grant becomes
+    /// unusable and shows the principal's unique ID instead.
     pub fn render_grant_principal<'g>(&self, grant: &'g Grant, arn: &'g str) -> &'g str {
         let named = grant.principals.iter().find(|(known, _)| **known == *arn);
         let is_known = self.uid_of_arn(arn).is_some_and(|number| number < grant.uid);

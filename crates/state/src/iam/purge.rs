@@ -7,7 +7,7 @@ use crate::state::State;
 
 impl State {
     /// Removes up to `at_most` of an account's identities, with their access keys and certificate bindings, and returns
-    /// how many were removed. An identity is removed before those that it refers to.
+    /// the number removed. Each identity is removed before any identities that it refers to.
     pub(crate) fn purge_identities_of(&mut self, account: AccountId, at_most: usize) -> usize {
         let mut room = at_most;
         let devices: Vec<_> = self.mfa_devices(account, None).take(room).map(|device| device.serial.clone()).collect();

@@ -1,7 +1,7 @@
 //! Revocation of all stored credentials in a restored state.
 //!
-//! A backup cannot know what was revoked after it was taken. These functions run offline, before the first node of the
-//! restored cluster starts; they are not commands.
+//! A backup has no record of revocations that happened after it was taken. These functions run offline, before the
+//! first node of the restored cluster starts; they are not commands.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ pub struct RevokedCredential {
     pub kind: CredentialKind,
     /// The access key ID, certificate name, device ARN or client ID. Absent for a password.
     pub name: Option<Arc<str>>,
-    /// The ARN of the principal or identity provider that it belonged to; absent if the account is closed.
+    /// The ARN of the principal or identity provider that owned the credential. Absent if the account is closed.
     pub owner: Option<String>,
 }
 
 impl State {
-    /// Selects one root certificate binding per account, through which the account can issue new credentials: the one
-    /// whose URI is in `preferred`, or else the oldest.
+    /// Selects one root certificate binding per account, so that the account can still issue new credentials. Picks the
+    /// binding whose URI is in `preferred`, or else the oldest.
     pub fn recovery_bindings(&self, preferred: &[String]) -> Vec<Arc<Binding>> {
         let rank = |binding: &Binding| (!preferred.iter().any(|uri| **uri == **binding.name.text()), binding.uid);
         let mut best: BTreeMap<AccountId, &Arc<Binding>> = BTreeMap::new();
@@ -98,7 +98,7 @@ impl State {
         devices.values().filter_map(deactivate).collect()
     }
 
-    /// A provider without client IDs accepts no token, and keeps the rest of its configuration.
+    /// Removes all client IDs. Each provider then accepts no tokens, but keeps the rest of its configuration.
     fn remove_client_ids(&mut self) -> Vec<RevokedCredential> {
         let (providers, changed_at) = (self.identities.oidc_providers.clone(), self.last_index());
         let mut revoked = Vec::new();

@@ -34,7 +34,7 @@ pub struct Role {
     pub tags: Vec<Tag>,
     /// The log index of the last change to the role, including the removal of a certificate binding.
     pub changed_at: u64,
-    /// The log index of the last session revocation. Sessions issued on an earlier state are invalid.
+    /// The log index of the last session revocation. Sessions issued before this index are invalid.
     pub sessions_revoked_at: u64,
 }
 

@@ -15,11 +15,11 @@ use crate::store::table::{Stored, Table};
 const TOO_MANY_SIGN_OUTS: &str = "This principal or its account has used too many links and sign-outs in the last day. Sign in \
                              with a password or a key; `conclave iam revoke-sessions` ends all sessions of a user.";
 
-/// The session ID of the entry that identifies the sign-out list. Real session IDs start with `ASIA`.
+/// The session ID of the marker entry that identifies the sign-out list. Real session IDs start with `ASIA`.
 const LIST_MARKER_ID: &str = "SIGNOUTLIST";
-/// The account whose limit that entry counts against. The account does not have to exist.
+/// The marker entry counts against this account's limit. The account does not have to exist.
 const LIST_MARKER_ACCOUNT: u64 = 999_999_999_999;
-/// The end of the year 9999, so that the entry never expires.
+/// The end of the year 9999, so that the marker entry never expires.
 const LIST_MARKER_UNTIL: Timestamp = Timestamp::from_millis(253_402_300_799_000);
 
 /// A user's console password and lockout state.
@@ -64,7 +64,8 @@ pub struct PutLoginProfile {
 /// password has changed since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotePassword {
-    /// `None` if the name has no password. The command is still proposed, so that the attempt takes the same time.
+    /// `None` if no user with this name has a password. The command is still proposed, so that the attempt takes the
+    /// same amount of time.
     pub user: Option<UniqueId>,
     /// The [`LoginProfile::changed_at`] of the password that was checked.
     pub decided_on: u64,
@@ -85,7 +86,7 @@ pub struct EndedSession {
     pub holder: Option<UniqueId>,
 }
 
-/// Revokes a console session. Revoking it twice conflicts, which makes sign-in links single-use.
+/// Revokes a console session. A second revocation fails with Conflict, which makes sign-in links single-use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndSession {
     pub account: AccountId,
@@ -100,8 +101,8 @@ pub struct EndSession {
 }
 
 impl EndSession {
-    /// Returns the command that creates the sign-out list. It conflicts if the list exists. See
-    /// [`State::sign_out_list`].
+    /// Returns the command that creates the sign-out list. The command fails with Conflict if the list already exists.
+    /// See [`State::sign_out_list`].
     pub fn create_list() -> Self {
         Self {
             account: AccountId::from_number(LIST_MARKER_ACCOUNT).expect("the marker account is a valid account ID"),
@@ -133,11 +134,12 @@ impl State {
         self.level() == Level::FIRST || self.sign_ins.ended.contains_key(id)
     }
 
-    /// Identifies the list of signed-out sessions and used links; `None` until [`EndSession::create_list`] is applied.
+    /// Returns the ID of the list of signed-out sessions and used links, or `None` until [`EndSession::create_list`] is
+    /// applied.
     ///
-    /// A downgrade to level 1 drops the list. Tickets name the list that they were issued under, so none is accepted
-    /// once its sign-out could have been forgotten. The identifier is the record number of a marker entry, which is
-    /// never reused. To release 0.2.0 the marker is an ordinary entry, so this needs no level of its own.
+    /// A downgrade to level 1 drops the list. Each ticket records the ID of the list at the time it was issued, so a
+    /// ticket is rejected if its sign-out could have been lost. The ID is the record number of a marker entry, and is
+    /// never reused. Release 0.2.0 treats the marker as an ordinary entry, so it does not require a new level.
     pub fn sign_out_list(&self) -> Option<u64> {
         self.sign_ins.ended.get(&list_marker_id()).map(|marker| marker.uid)
     }

@@ -6,7 +6,7 @@ use types::{Tag, limits};
 
 use super::error::IdentityRefusal;
 
-/// Returns `tags` merged with `new`. An existing key keeps its position and takes the new spelling and value.
+/// Returns `tags` merged with `new`. An existing key keeps its position, but its case and value are updated.
 ///
 /// # Errors
 /// `TagQuota` if the result has too many tags.

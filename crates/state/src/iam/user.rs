@@ -11,8 +11,8 @@ use crate::store::table::{Check, Stored, ensure};
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
-    /// The record's UID. It changes on every rename or path change, which identifies grants that were made to the ARN
-    /// before this user had it.
+    /// The record's UID. It changes on every rename or path change, so that grants made to a previous owner of the ARN
+    /// can be detected.
     pub uid: u64,
     pub account: AccountId,
     /// Never reused.
@@ -31,7 +31,7 @@ pub struct User {
     pub tags: Vec<Tag>,
     /// The log index of the last change to the user or its credentials.
     pub changed_at: u64,
-    /// The log index of the last session revocation. Sessions issued on an earlier state are invalid.
+    /// The log index of the last session revocation. Sessions issued before this index are invalid.
     pub sessions_revoked_at: u64,
 }
 

@@ -235,7 +235,7 @@ impl State {
         Ok(())
     }
 
-    /// Checks that `name` is not reserved and that `key` can take another alias.
+    /// Checks that `name` is not reserved and that `key` is below its alias quota.
     fn check_new_alias(&self, namespace: &Namespace, name: &AliasName, key: KeyId) -> Result<(), Refusal> {
         if name.is_reserved() {
             return Err(KeyRefusal::AliasReserved.into());

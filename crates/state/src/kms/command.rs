@@ -1,5 +1,5 @@
-//! Commands on encryption keys. Key material always arrives encrypted under a barrier key term, bound to the version
-//! number that it will have.
+//! Commands on encryption keys. Key material always arrives encrypted under a barrier key term and bound to its
+//! intended version number.
 
 use std::fmt;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ pub enum KeyChange {
     Revoke(GrantId),
     /// `RetireGrant`. Fails with `Conflict` if the grant no longer exists.
     Retire(GrantId),
-    /// Starts rewrapping all data keys that are under older key material, from the first secret.
+    /// Starts a job that rewraps all data keys wrapped with older key material, beginning with the first secret.
     Rewrap,
 }
 

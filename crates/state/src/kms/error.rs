@@ -1,4 +1,4 @@
-//! The reasons for which a change to an encryption key is rejected.
+//! The reasons why a change to an encryption key can be rejected.
 
 /// Why a key operation was rejected. The service turns this into an error message that names the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -1,7 +1,8 @@
-//! KMS grants, which allow use of a key in addition to its key policy. Grants are immutable.
+//! KMS grants, which allow access to a key in addition to what its key policy allows. Grants are immutable.
 //!
-//! A grant names its grantee by ARN. A user or role gets a new UID whenever it gets a new name, so a grant with a lower
-//! UID than its grantee was made for a previous owner of that name. Grants do not follow a rename.
+//! A grant identifies its grantee by ARN. A user or role gets a new UID whenever it gets a new name, so a grant with a
+//! lower UID than its grantee was made for a previous owner of that name. Grants do not carry over when a principal is
+//! renamed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -181,7 +182,7 @@ struct KeyGrants {
     by_id: OrdMap<GrantId, u64>,
     in_order: OrdSet<u64>,
     by_grantee: OrdSet<(Arc<str>, u64)>,
-    /// Named grants by their parameters, which makes creating them idempotent.
+    /// Named grants, keyed by their parameters. Used to make grant creation idempotent.
     named: OrdMap<Arc<GrantTerms>, u64>,
     uses: GrantUses,
 }
@@ -387,7 +388,7 @@ impl State {
         self.uid_of_arn(&grant.terms.grantee).is_some_and(|uid| uid > grant.uid)
     }
 
-    /// Returns the UID of the user or role that `arn` names. A rename changes the UID.
+    /// Returns the UID of the user or role identified by `arn`. A rename changes the UID.
     pub(crate) fn uid_of_arn(&self, arn: &str) -> Option<u64> {
         let id = self.id_of_arn(arn)?;
         self.user(&id).map(|user| user.uid).or_else(|| self.role(&id).map(|role| role.uid))
@@ -400,8 +401,8 @@ impl State {
         Some(grant)
     }
 
-    /// Removes up to `at_most` grants of a destroyed key and returns how many were removed. Records whether the key has
-    /// any left.
+    /// Removes up to `at_most` grants of a destroyed key and returns the number removed. Also records whether the key
+    /// has any grants left.
     pub(super) fn drop_grants_of(&mut self, key: &KeyId, at_most: usize) -> usize {
         let grants: Vec<_> = self.grants_of(key, None).take(at_most).cloned().collect();
         grants.iter().for_each(|grant| self.keys.grants.remove(grant));

@@ -219,8 +219,8 @@ impl<'s> Search<'s, '_> {
 }
 
 impl State {
-    /// Finds a grant on `key` that permits `grantee` the `wanted` use, considering only UIDs greater than `after`. Also
-    /// returns `None` if the step budget runs out first.
+    /// Finds a grant on `key` that allows `grantee` to perform the `wanted` use, considering only UIDs greater than
+    /// `after`. Returns `None` if there is no such grant or the step budget runs out first.
     pub fn permitting_grant(
         &self,
         key: &KeyId,

@@ -39,7 +39,7 @@ pub enum KeyState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRotation {
     pub period_days: u32,
-    /// The time of the last automatic rotation or, before the first one, when automatic rotation was enabled.
+    /// The time of the last automatic rotation. Before the first one, the time at which automatic rotation was enabled.
     pub counted_from: Timestamp,
 }
 
@@ -165,8 +165,8 @@ impl EncryptionKey {
 
     /// Returns `true` if `principal` cannot have lost any access to the key since `decided_at`.
     ///
-    /// Changes that only add access or only affect metadata do not require authorizing again, and neither does the
-    /// removal of another principal's grant. Otherwise a stream of such changes could starve writes under the key.
+    /// Changes that only add access or only affect metadata do not require reauthorization, and neither does the
+    /// removal of another principal's grant. Otherwise a stream of such changes could starve writes that use the key.
     pub(crate) fn is_still_usable_by(&self, principal: &Principal, decided_at: u64) -> bool {
         let tags_hold = match principal {
             // Only the key policy applies to root, and `narrowed_at` already covers the tags that it references.
@@ -191,7 +191,7 @@ impl EncryptionKey {
     pub(super) fn policy_uses_tags_or_aliases(&self) -> bool {
         let looks = |policy: &str| {
             let policy = policy.to_ascii_lowercase();
-            // A JSON escape could spell the condition key differently.
+            // A JSON escape sequence could disguise the condition key.
             policy.contains('\\') || policy.contains("resourcetag") || policy.contains("resourcealiases")
         };
         self.policy.as_ref().is_some_and(|policy| looks(policy.text()))

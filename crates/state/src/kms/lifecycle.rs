@@ -207,7 +207,7 @@ const fn allowed_states(change: &KeyChange) -> AllowedStates {
 /// Returns `true` if the change may revoke access from any principal that uses the key.
 const fn may_revoke_access(change: &KeyChange) -> bool {
     match change {
-        // Rotation counts because the rewrap job that it starts would miss a data key written later under the old
+        // Rotation counts because its rewrap job would miss a data key that is later written under the old key
         // material.
         KeyChange::Disable | KeyChange::ScheduleDeletion { .. } | KeyChange::Rotate(_) | KeyChange::Policy(_) => true,
         KeyChange::Description(_)
@@ -223,7 +223,8 @@ const fn may_revoke_access(change: &KeyChange) -> bool {
     }
 }
 
-/// Returns `true` if the change is allowed on a service-managed key: only the service's own maintenance and grants are.
+/// Returns `true` if the change is allowed on a service-managed key. Only grants and the service's own maintenance are
+/// allowed.
 const fn is_allowed_on_service_key(change: &KeyChange) -> bool {
     matches!(
         change,

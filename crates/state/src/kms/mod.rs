@@ -1,8 +1,8 @@
 //! KMS state: encryption keys, their aliases and grants, and the rewrapping of their data keys.
 //!
 //! This module manages the key lifecycle. Key material arrives encrypted under a barrier key term and is stored as is.
-//! A change to a key is treated as a change of access: `apply` returns `Conflict` for commands that were authorized
-//! against the old key, including writes whose data key it wrapped.
+//! A change to a key is treated as an access change: `apply` returns `Conflict` for commands that were authorized
+//! before the change, including writes whose data key is wrapped with that key.
 
 mod alias;
 mod command;

@@ -1,14 +1,16 @@
 //! The encryption keys that a command depends on, and checks that they have not changed since it was authorized.
 //!
 //! Revoking access to a key invalidates every write that was authorized earlier. `apply` returns `Conflict` if the key
-//! wrapped the write's data key, or unwrapped one for a secret that is moving to another key, and the service then
-//! authorizes the request again. So once disabling a key has been acknowledged, nothing is written under it and no data
-//! key is moved away from it. An alias that the request used for a key is checked in the same way.
+//! was used to wrap the write's data key, or to unwrap a data key of a secret that is moving to another key. The
+//! service then reauthorizes the request. As a result, once disabling a key has been acknowledged, nothing is written
+//! under it and no data key is migrated from it. If the request referred to a key by alias, the alias is checked in the
+//! same way.
 //!
 //! Changes that only grant access or only affect metadata do not invalidate a write, and neither does revoking another
-//! principal's grant (a key retains its most recent revocations for this). Otherwise a stream of such changes could
-//! starve writes. Tag and alias changes count for users and roles, and for root if the key policy references them. A
-//! command that changes the key itself is invalidated by any other change to the key.
+//! principal's grant (a key retains its most recent revocations for this purpose). Otherwise a stream of such changes
+//! could starve writes. Tag and alias changes do invalidate writes by users and roles, and writes by root if the key
+//! policy references tags or aliases. A command that changes the key itself is invalidated by any other change to the
+//! key.
 
 use std::iter;
 
@@ -49,7 +51,8 @@ impl State {
             })
     }
 
-    /// Returns `true` if the aliases that `command` modifies, or that its request used to refer to keys, are unchanged.
+    /// Returns `true` if the relevant aliases are unchanged: those that `command` modifies, and those that its request
+    /// used to refer to keys.
     fn aliases_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
         let holds = |namespace: &Namespace, name: Option<&AliasName>| {
             name.is_none_or(|name| self.alias_unchanged_since(namespace, name, decided_at))
@@ -84,8 +87,8 @@ impl State {
             })
     }
 
-    /// Returns `true` if the secret has the same key as at `decided_at`, so that a value encrypted then is still valid
-    /// for it.
+    /// Returns `true` if the secret's key is unchanged since `decided_at`, so a value encrypted at that point is still
+    /// valid.
     fn key_of_secret_unchanged_since(&self, secret: &SecretArn, decided_at: u64) -> bool {
         self.secret_by_arn(secret).is_none_or(|secret| secret.key_changed_at <= decided_at)
     }

@@ -1,7 +1,7 @@
-//! Key destruction, which deletes the key material and so makes everything that only it can decrypt unreadable.
+//! Key destruction. Deleting the key material makes all data that depends solely on the key unreadable.
 //!
-//! A destroyed key leaves a tombstone with its ID, date and log index, up to a bounded number of keys. The log index
-//! shows from which point logs and backups no longer contain the material, and the ID prevents reuse.
+//! A destroyed key leaves a tombstone with its ID, date and log index. The number of tombstones is bounded. The log
+//! index marks the point after which logs and backups no longer contain the material, and the stored ID prevents reuse.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ pub struct PurgeKeys {
     /// A key whose deletion was cancelled is skipped. For a key that is already destroyed, the next batch of its
     /// remaining grants is removed.
     pub keys: Vec<KeyId>,
-    /// The time that a quorum of nodes agreed on when this was proposed. Only windows that end before this time count
-    /// as expired.
+    /// The time that a quorum of nodes agreed on when the command was proposed. Only windows that end before this time
+    /// count as expired.
     pub not_after: Timestamp,
 }
 
@@ -37,9 +37,9 @@ pub struct DestroyedKey {
     pub region: Option<Region>,
     /// The log time at which the key was destroyed.
     pub at: Timestamp,
-    /// The last log index whose entry may contain the material. This is the index of the destroying command, or of a
-    /// later command that was prepared before it and had no effect. No state at or after the destroying command has the
-    /// material.
+    /// The last log index whose entry may contain the material. This is the index of the command that destroyed the
+    /// key, or of a later command that was prepared before the destruction and had no effect. The state itself no
+    /// longer contains the material once the key is destroyed.
     pub index: u64,
 }
 
@@ -103,10 +103,10 @@ impl State {
 
     /// Destroys the listed keys whose deletion windows have expired, and skips the others.
     ///
-    /// As with secrets, both the leader that appended the command and the quorum behind `not_after` must agree that a
-    /// window has expired. Secrets under the key remain, but become unreadable. The key material is deleted
-    /// immediately. To keep the command short, it removes a limited number of grants and leaves the rest to later
-    /// commands.
+    /// As with secrets, a window must have expired according to both the leader that appended the command and the
+    /// quorum that agreed on `not_after`. Secrets under the key remain, but become unreadable. The key material is
+    /// deleted immediately. To bound its running time, the command removes a limited number of grants and leaves the
+    /// rest to later commands.
     pub(crate) fn purge_keys(&mut self, index: u64, command: &PurgeKeys) -> Applied {
         if self.is_paused_after_restore() {
             return Applied::Purged;
@@ -125,8 +125,8 @@ impl State {
         Applied::Purged
     }
 
-    /// Destroys up to `at_most` keys of a closed account and returns how many. Their grants are removed later, as for
-    /// any destroyed key.
+    /// Destroys up to `at_most` keys of a closed account and returns the number destroyed. Their grants are removed
+    /// later, as for any destroyed key.
     pub(crate) fn destroy_keys_of(&mut self, index: u64, account: AccountId, at_most: usize) -> usize {
         let keys: Vec<_> = self.keys_of(account).take(at_most).cloned().collect();
         for key in &keys {

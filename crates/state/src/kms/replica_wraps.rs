@@ -1,13 +1,14 @@
-//! Data keys wrapped for replica regions. Each version has one *wrap* (a wrapped copy of its data key) per replica,
-//! under that replica's own key.
+//! Data keys wrapped for replica regions. Each version has one wrapped copy of its data key per replica, under that
+//! replica's own key.
 //!
-//! The wraps are stored in the primary's version, so a put writes one record, and changing the primary's key does not
-//! affect other regions. The proposer derives them from the primary's wrap. If a replica's key is unusable, the put
-//! succeeds without that wrap, because one region must not block another. Until the leader adds the missing wrap in the
-//! background, that region decrypts the version with the primary's wrap, and only while both keys are usable.
+//! The wrapped keys are stored in the primary's version, so a put writes one record, and changing the primary's key
+//! does not affect other regions. The proposer derives them from the primary's wrapped key. If a replica's key is
+//! unusable, the put succeeds without a wrapped key for that region, because one region must not block another. The
+//! leader adds the missing one in the background. Until then, that region decrypts the version with the primary's
+//! wrapped key, and only while both encryption keys are usable.
 //!
-//! Adding or removing a replica invalidates values that were encrypted but not yet applied, as changing the secret's
-//! key does.
+//! Adding or removing a replica invalidates values that were encrypted but not yet applied, just as changing the
+//! secret's key does.
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ pub struct RegionWrap {
     pub wrapped_key: Arc<[u8]>,
 }
 
-/// The wraps of one data key for replica regions: at most one per region, sorted by region. Almost always empty.
+/// The wrapped copies of one data key for replica regions: at most one per region, sorted by region. Almost always
+/// empty.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct RegionWraps(Option<Arc<Vec<RegionWrap>>>);
 
@@ -59,7 +61,7 @@ impl RegionWraps {
         self.iter().find(|wrap| wrap.region == *region)
     }
 
-    /// Returns a copy with `wrap` added, replacing any existing wrap for its region.
+    /// Returns a copy with `wrap` added, replacing any existing wrapped key for its region.
     fn with(&self, wrap: RegionWrap) -> Self {
         let mut wraps: Vec<_> = self.iter().filter(|known| known.region != wrap.region).cloned().collect();
         let place = wraps.partition_point(|known| known.region < wrap.region);
@@ -93,7 +95,8 @@ pub struct VersionWrap {
     pub wrapped_key: Option<Arc<[u8]>>,
 }
 
-/// Adds the wraps that a replica is missing, once both its key and the primary's are usable.
+/// Adds the wrapped keys that a replica is missing, once both the replica's and the primary's encryption keys are
+/// usable.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WrapForReplica {
     /// The command fails with `Conflict` if the replica no longer exists.
@@ -106,21 +109,23 @@ pub struct WrapForReplica {
 /// The data key of one of the primary's versions, wrapped for a replica.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ReplicaWrap {
-    /// The version's part number. Skipped if the version no longer exists or already has a wrap for the region.
+    /// The version's part number. The entry is skipped if the version no longer exists or already has a wrapped key for
+    /// the region.
     pub part: u64,
-    /// The key material that wraps the data key in the primary's region. Skipped if it has since changed.
+    /// The key material that wraps the data key in the primary's region. The entry is skipped if this has since
+    /// changed.
     pub from: KeyVersion,
     pub wrapped_key: Arc<[u8]>,
 }
 
-/// The wrap with which a version of a secret or replica is decrypted.
+/// The wrapped key used to decrypt a version of a secret or replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct UsedWrap<'a> {
     /// The wrapping key material.
     pub by: KeyVersion,
     pub wrapped_key: &'a [u8],
-    /// True if this is the primary's wrap, because the replica has none of its own yet. Both the replica's key and the
-    /// wrapping key must then be usable.
+    /// True if this is the primary's wrapped key, because the replica does not have its own yet. Both the replica's key
+    /// and the wrapping key must then be usable.
     pub is_borrowed: bool,
 }
 
@@ -133,8 +138,8 @@ impl fmt::Debug for UsedWrap<'_> {
 }
 
 impl State {
-    /// Returns the wrap that decrypts `version` in the region of `secret`, which may be a replica. Returns `None` if
-    /// the version has no value.
+    /// Returns the wrapped key used to decrypt `version` in the region of `secret`, which may be a replica. Returns
+    /// `None` if the version has no value.
     pub fn used_wrap<'a>(&'a self, secret: &Secret, version: &'a Version) -> Option<UsedWrap<'a>> {
         let value = version.value.as_ref()?;
         let is_replica = self.is_replica(secret);
@@ -145,19 +150,20 @@ impl State {
         Some(UsedWrap { by: value.wrapped_by(), wrapped_key: &value.wrapped_key, is_borrowed: is_replica })
     }
 
-    /// Returns the versions that `replica` decrypts with the primary's wrap, where the wrapping key still exists. A
-    /// standalone secret must not have such versions, because they would stay readable even with its own key disabled.
+    /// Returns the versions that `replica` decrypts with the primary's wrapped key, excluding those whose wrapping key
+    /// was destroyed. A standalone secret must not have such versions, because they would stay readable even with its
+    /// own key disabled.
     pub fn borrowed_versions<'a>(&'a self, replica: &'a Secret) -> impl Iterator<Item = &'a VersionEntry> {
         let is_borrowed = |wrap: UsedWrap<'_>| wrap.is_borrowed && self.encryption_key(&wrap.by.key).is_some();
         replica.versions.iter().filter(move |entry| self.used_wrap(replica, &entry.version).is_some_and(is_borrowed))
     }
 
-    /// Returns `true` if `secret` is a replica that is missing the wrap for some version.
+    /// Returns `true` if `secret` is a replica that is missing the wrapped key for at least one version.
     pub fn lacks_wraps(&self, secret: &Secret) -> bool {
         self.replicas.unwrapped.contains(&secret.uid)
     }
 
-    /// Returns the replicas that are missing a wrap, starting at the UID `first`.
+    /// Returns the replicas that are missing a wrapped key, starting at the UID `first`.
     pub fn replicas_without_wraps(&self, first: SecretUid) -> impl Iterator<Item = &Arc<Secret>> {
         self.replicas.unwrapped.range(first..).filter_map(|uid| self.replicas.shown.get(uid))
     }
@@ -179,13 +185,13 @@ impl State {
             }
         }
         if count > 0 {
-            // Wraps are invisible to callers, so `LastChangedDate` is not updated.
+            // Wrapped keys are invisible to callers, so `LastChangedDate` is not updated.
             self.replace(next);
         }
         Ok(Applied::Rewrapped { count })
     }
 
-    /// Returns `true` if the keys of all versions that could not be unwrapped are unchanged since `decided_at`.
+    /// Returns `true` if every key that failed to unwrap a version's data key is unchanged since `decided_at`.
     pub(super) fn unusable_keys_unchanged_since(&self, wraps: &VersionWraps, decided_at: u64) -> bool {
         let mut unopened = wraps.versions.iter().filter(|wrap| wrap.wrapped_key.is_none());
         let is_same = |key: &EncryptionKey| key.changed_at.max(key.tagged_at) <= decided_at;
@@ -193,7 +199,7 @@ impl State {
         unopened.all(|wrap| self.encryption_key(&wrap.from.key).is_none_or(|key| is_same(key)))
     }
 
-    /// Updates the index of replicas that are missing a wrap.
+    /// Updates the index of replicas that are missing a wrapped key.
     pub(crate) fn track_missing_wraps(&mut self, replica: &Replica, primary: &Secret) {
         if replica.lacks_wraps(primary) {
             self.replicas.unwrapped.insert(replica.uid);
@@ -204,7 +210,7 @@ impl State {
 }
 
 impl Replica {
-    /// Returns `true` if a version of the primary has no wrap for this replica.
+    /// Returns `true` if any version of the primary has no wrapped key for this replica.
     pub(crate) fn lacks_wraps(&self, primary: &Secret) -> bool {
         let is_missing = |entry: &VersionEntry| {
             entry.version.value.as_ref().is_some_and(|value| value.replica_wraps.of(&self.region).is_none())
@@ -214,8 +220,8 @@ impl Replica {
 }
 
 impl Secret {
-    /// Checks that the wraps for a new replica cover exactly the versions that have values, under their current keys.
-    /// Fails with `Conflict` otherwise.
+    /// Checks that the wrapped keys for a new replica cover exactly the versions that have values, and were derived
+    /// from those versions' current keys. Fails with `Conflict` otherwise.
     pub(crate) fn check_wraps_match(&self, wraps: &VersionWraps) -> Result<(), Refusal> {
         let mut wrapped = wraps.versions.iter();
         let with_values =
@@ -229,11 +235,11 @@ impl Secret {
         if wrapped.next().is_some() { Err(Refusal::Conflict) } else { Ok(()) }
     }
 
-    /// Adds the wraps for a new replica, or for a replica whose key is changing.
+    /// Adds the wrapped keys for a new replica, or for a replica whose key is changing.
     ///
-    /// A version without a new wrap loses its old one, which would keep it readable even with the new key disabled. The
-    /// missing wrap is added once the data key can be unwrapped. The old wrap is retained only if `is_there` reports
-    /// that the key needed for that has been destroyed.
+    /// A version without a new wrapped key loses its old one, which would otherwise keep it readable even with the new
+    /// key disabled. The missing wrapped key is added once the data key can be unwrapped. The old one is retained only
+    /// if `is_there` reports that the key needed for unwrapping has been destroyed.
     pub(crate) fn add_wraps(&mut self, region: &Region, wraps: &VersionWraps, is_there: impl Fn(&KeyId) -> bool) {
         for wrap in &wraps.versions {
             let Some(entry) = self.versions.find_by_id(&wrap.version) else { continue };
@@ -250,7 +256,7 @@ impl Secret {
         }
     }
 
-    /// Drops the wraps for regions that `keep` rejects. Returns whether any were dropped.
+    /// Retains only the wrapped keys for regions that match `keep`. Returns whether any were dropped.
     pub(crate) fn retain_wraps(&mut self, keep: impl Fn(&Region) -> bool) -> bool {
         let goes = |wrap: &RegionWrap| !keep(&wrap.region);
         let has_others = |entry: &&VersionEntry| {
@@ -264,7 +270,7 @@ impl Secret {
         !changed.is_empty()
     }
 
-    /// Returns `true` if any version has a wrap for another region.
+    /// Returns `true` if any version has a wrapped key for another region.
     pub(crate) fn has_region_wraps(&self) -> bool {
         let has =
             |entry: &VersionEntry| entry.version.value.as_ref().is_some_and(|value| !value.replica_wraps.is_empty());
@@ -273,7 +279,8 @@ impl Secret {
 }
 
 impl SealedValue {
-    /// Returns the value for a replica promoted in `region`, which keeps only that region's wrap if there is one.
+    /// Returns the value for a replica that is promoted in `region`. It keeps only that region's wrapped key, if there
+    /// is one.
     pub(crate) fn of_region(&self, region: &Region) -> Self {
         let mut value = Self { replica_wraps: RegionWraps::default(), ..self.clone() };
         if let Some(wrap) = self.replica_wraps.of(region) {
@@ -282,7 +289,7 @@ impl SealedValue {
         value
     }
 
-    /// Replaces the wrap for the secret's own region.
+    /// Replaces the wrapped key for the secret's own region.
     pub(super) fn with_wrapped_key(self, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         let KeyVersion { key, material } = by;
         Self { key, material, wrapped_key, ..self }
@@ -296,7 +303,7 @@ impl SealedValue {
         }
     }
 
-    /// Replaces the wrap for a replica's region, or for the secret's own region if `region` is `None`.
+    /// Replaces the wrapped key for a replica's region, or for the secret's own region if `region` is `None`.
     pub(super) fn rewrapped_in(&self, region: Option<&Region>, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         match region {
             None => self.clone().with_wrapped_key(by, wrapped_key),
@@ -308,7 +315,7 @@ impl SealedValue {
     }
 }
 
-/// Returns a copy of the version with its replica wraps replaced.
+/// Returns a copy of the version with its wrapped keys for replicas replaced.
 fn with_wraps(entry: &VersionEntry, replica_wraps: RegionWraps) -> VersionEntry {
     let version = entry.version.as_ref();
     let value = version.value.clone().map(|value| SealedValue { replica_wraps, ..value });

@@ -1,12 +1,12 @@
-//! Rewrapping of data keys: for one secret when its key changes, or in all regions for everything under a key's older
-//! material.
+//! Rewrapping of data keys. When a secret's key changes, that secret's data keys are rewrapped. When a key is rotated,
+//! all data keys under its older material are rewrapped, in all regions.
 //!
 //! The encrypted values do not change. The new wrapped key replaces the old one in the same command, so a key that is
 //! no longer in use can no longer decrypt anything.
 //!
 //! Rotating a key starts its rewrap job in the same command, so the job cannot be lost. Each step carries the cursor
 //! that it started from, so a step from a former leader fails with `Conflict`. A version is skipped if its wrapping key
-//! is not the one that the step expects. Secrets are not indexed by key, so the job scans all of them in UID order.
+//! differs from the one the step expects. Secrets are not indexed by key, so the job scans all of them in UID order.
 
 use std::sync::Arc;
 
@@ -72,7 +72,7 @@ pub struct Rewrap {
     pub secret: SecretUid,
     /// The version's part number. Skipped if the version no longer exists.
     pub part: u64,
-    /// The key material version that wrapped the data key before. Skipped if that has since changed.
+    /// The key material version that previously wrapped the data key. The entry is skipped if this has since changed.
     pub from: u32,
     /// The rewrapped data key.
     pub wrapped_key: Arc<[u8]>,

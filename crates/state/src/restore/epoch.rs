@@ -23,8 +23,8 @@ use crate::secrets::change_history::ChangeHistory;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// The number of log indexes reserved for an epoch. The next epoch starts at a multiple of this. No cluster writes this
-/// many entries after its last backup.
+/// The number of log indexes reserved for an epoch. The next epoch starts at a multiple of this number. No cluster
+/// writes this many entries after its last backup.
 const INDEXES_PER_EPOCH: u64 = 1 << 40;
 /// The level that introduced restores.
 const SINCE: Level = Level(2);
@@ -56,9 +56,10 @@ pub struct Founding {
     pub at: Timestamp,
     /// True until an operator resumes rotations and scheduled deletions.
     pub held: bool,
-    /// The members of the previous epoch, which are notified that it is over.
+    /// The members of the previous epoch. They are notified that it has been superseded.
     pub former: Vec<FormerMember>,
-    /// The epochs before the parent, the most recent first. Incomplete if the cluster has been at level 2 since.
+    /// The epochs before the parent, most recent first. Incomplete if the cluster has since run at level 2, which
+    /// cannot store them.
     pub ancestors: Vec<Ancestor>,
 }
 
@@ -79,8 +80,8 @@ pub struct FormerMember {
     pub peer_address: Arc<str>,
 }
 
-/// The parameters of a restore. They take into account everything that is left of the cluster, including backups newer
-/// than the restored one.
+/// The parameters of a restore. They are derived from all surviving data of the cluster, including backups newer than
+/// the restored one.
 #[derive(Clone, Debug)]
 pub struct RestoreParams {
     /// Generated for the new epoch.
@@ -94,7 +95,7 @@ pub struct RestoreParams {
     pub last_index: u64,
     /// The highest known level.
     pub level: Level,
-    /// The members of the previous epoch. Empty if the new cluster must leave them alone.
+    /// The members of the previous epoch. Empty if the new cluster must not contact them.
     pub former: Vec<FormerMember>,
     /// The keyring encrypted under the root key, and its barrier key terms for nodes that have an older keyring. See
     /// [`Keyring`].
@@ -215,7 +216,7 @@ impl Stored for Founding {
         ensure(self.epoch > 1, "belongs to the first epoch, which has no restore record")?;
         ensure(
             self.index <= state.proposals.forgotten_through,
-            "has a log index above the floor of the proposal results",
+            "has a log index above the eviction threshold for proposal results",
         )
     }
 }

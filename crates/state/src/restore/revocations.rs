@@ -230,7 +230,7 @@ impl<'a> RestoreMerge<'a> {
         policies
     }
 
-    /// Returns the records of an earlier table that belong to restored secrets.
+    /// Returns the records from one of the earlier state's tables that belong to restored secrets.
     fn records_of_restored_secrets<R: Stored>(
         &self,
         table: &Table<R>,

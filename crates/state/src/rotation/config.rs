@@ -1,8 +1,8 @@
 //! Rotation configuration of a secret: the function, the schedule and the version that starts a rotation.
 //!
-//! The rules are stored as given, along with the time they count from: the last rotation, or a later change to the
-//! value or the rules. The `rotation` crate computes the next rotation date from these, so `apply` needs no calendar.
-//! [`RotationJob`] tracks the progress of the steps.
+//! The rules are stored as given, along with the schedule's start time: the last rotation, or a later change to the
+//! value or the rules. The `rotation` crate computes the next rotation date from these, so `apply` needs no calendar
+//! logic. [`RotationJob`] tracks the progress of the steps.
 //!
 //! A rotation is in progress while AWSPENDING is on a version other than AWSCURRENT, and completes when AWSCURRENT
 //! moves to that version. As on AWS, a new secret value removes AWSPENDING. The exception is a version whose value may
@@ -36,7 +36,7 @@ pub struct Rotation {
     pub last_rotated: Option<Timestamp>,
 }
 
-/// A rotation schedule. The proposer has parsed it.
+/// A rotation schedule, already validated by the proposer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationRules {
     /// As given in the request.
@@ -56,7 +56,7 @@ pub enum RotationSchedule {
 /// Configures a secret's rotation function and schedule, and optionally starts a rotation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RotateSecret {
-    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The secret, resolved by the proposer. The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
     /// The ClientRequestToken, which becomes the ID of the new version.
     pub token: VersionId,
@@ -71,21 +71,21 @@ pub struct RotateSecret {
 /// Disables rotation for a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CancelRotateSecret {
-    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The secret, resolved by the proposer. The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
 }
 
 debug_as_name!(RotateSecret, CancelRotateSecret);
 
 impl Secret {
-    /// Returns the version of an incomplete rotation.
+    /// Returns the version created by an incomplete rotation, if any.
     pub fn pending_rotation(&self) -> Option<&VersionId> {
         self.version_with_label(&StagingLabel::Pending)
             .filter(|pending| self.version_with_label(&StagingLabel::Current) != Some(pending))
     }
 
-    /// Returns whether AWSCURRENT is newer than the version of an incomplete rotation. If so, the secret has since been
-    /// given a new value, which may point to a different server.
+    /// Returns whether AWSCURRENT is newer than the pending version of an incomplete rotation. If so, the secret has
+    /// since been given a new value, which may point to a different server.
     pub fn has_outdated_rotation(&self) -> bool {
         self.pending_rotation().is_some_and(|pending| self.is_newer_than(pending))
     }
@@ -99,8 +99,8 @@ impl Secret {
 }
 
 impl State {
-    /// Restores AWSPENDING after a new value has removed it, if a test is using the version or the target service may
-    /// already have its value. A rollback needs the label.
+    /// Restores AWSPENDING after a new value has removed it, if a test is using the pending version or the target
+    /// service may already have that version's value. A rollback needs the label.
     pub(crate) fn keep_pending(&self, before: &Secret, labels: &mut Labels) {
         let Some(pending) = before.pending_rotation() else { return };
         let has_value = before.version(pending).is_some_and(|entry| entry.version.value.is_some());
@@ -118,7 +118,7 @@ impl State {
         let RotateSecret { target, token, function, rules, immediately } = command;
         let secret = self.live_secret(&target)?;
         if immediately && secret.version(&token).is_some() {
-            // A retry, unless rotation was never configured. The original rotation may have finished by now.
+            // This is a retry, unless rotation was never configured. The original rotation may have finished by now.
             let is_retry = secret.rotation.is_some();
             return if is_retry {
                 Ok(written(secret, Some(token)))
@@ -140,12 +140,12 @@ impl State {
             && self.rotations.jobs.get(&secret.uid).is_some_and(tests)
             && secret.rotation.as_ref().is_some_and(is_so)
         {
-            // A retry while the original request's test is in progress.
+            // This is a retry, and the original request's test is still in progress.
             return Ok(written(secret, None));
         }
         let before = secret.rotation.as_ref();
         let left = secret.pending_rotation().cloned();
-        // The new rotation reuses the version of a cancelled one.
+        // A new rotation reuses the pending version of a cancelled rotation.
         let was_cancelled = before.is_some_and(|rotation| !rotation.enabled);
         let job = self.rotations.jobs.get(&secret.uid);
         let is_busy = job.is_some_and(|job| job.is_in_progress());
@@ -177,7 +177,8 @@ impl State {
             // The incomplete rotation resumes automatically if needed. A test cannot run alongside it.
             Some(_) => {}
             None if immediately => self.start_rotation_job(uid, token, RotationTask::Rotate),
-            // A rotation also ends with a test once its value is AWSCURRENT, and repairs any problem it finds.
+            // No separate test is needed: the running rotation ends with one once its value is AWSCURRENT, and repairs
+            // any problem it finds.
             None if is_busy && !was_tested => {}
             None => self.start_rotation_job(uid, token, RotationTask::Test),
         }

@@ -61,7 +61,8 @@ impl RotationTask {
 pub enum RotationResult {
     /// All steps completed.
     Succeeded,
-    /// A step ran out of attempts. The next window resumes with the AWSPENDING version, if there is one.
+    /// A step ran out of attempts. In the next window, the rotation resumes with the AWSPENDING version, if there is
+    /// one.
     Failed,
     /// Rotation was cancelled, or the secret was scheduled for deletion.
     Cancelled,
@@ -125,8 +126,8 @@ impl RotationJob {
         self.failed_or_cancelled() && self.pending_value_may_be_set(secret) && self.is_allowed_to_run(secret)
     }
 
-    /// Returns whether the secret's value must be set on the target service again: the secret was given a different
-    /// value, possibly an earlier one, while the service may have the rotation's value.
+    /// Returns whether the secret's current value must be set on the target service again. This happens when the secret
+    /// was given a different value, possibly an earlier one, but the service may still have the rotation's value.
     pub fn needs_rollback(&self, secret: &Secret) -> bool {
         self.was_superseded_after_set(secret) && self.is_allowed_to_run(secret)
     }
@@ -182,9 +183,10 @@ impl RotationJob {
 /// Updates a rotation job.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ChangeRotation {
-    /// The command conflicts if the secret no longer exists.
+    /// The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
-    /// The version that the rotation creates. The command conflicts if it belongs to a different rotation.
+    /// The version that the rotation creates. The command fails with Conflict if the version belongs to a different
+    /// rotation.
     pub token: VersionId,
     pub change: RotationChange,
 }
@@ -307,7 +309,7 @@ impl State {
         }
     }
 
-    /// Starts the first rotation or the test of a configuration. Idempotent for the same token and task.
+    /// Starts the first rotation, or a configuration test. Idempotent for the same token and task.
     pub(crate) fn start_rotation_job(&mut self, secret: SecretUid, token: VersionId, task: RotationTask) {
         let known = self.rotations.jobs.get(&secret).is_some_and(|job| job.token == token && job.task == task);
         if !known {
@@ -346,7 +348,7 @@ impl State {
                 Ok(applied)
             }
             Err(Refusal::Api(error)) => {
-                // No caller is waiting for the result. The next window retries.
+                // No caller is waiting for the result. The rotation is retried in the next window.
                 let reason = error.message.into_owned().into();
                 job.last_failure = Some(RotationFailure { step: job.step, at: self.stamped, reason });
                 job.ended = Some((self.stamped, RotationResult::Failed));
@@ -499,7 +501,7 @@ impl State {
         self.rotations.jobs.put(job);
     }
 
-    /// Ends a job and removes the version or label that only a test or rollback needed.
+    /// Ends a job and removes any version or label that was only needed for a test or rollback.
     fn end_job(&mut self, secret: &Arc<Secret>, job: RotationJob, result: RotationResult) {
         let mut next = secret.as_ref().clone();
         match (job.task, result) {
@@ -598,7 +600,7 @@ fn rotates_automatically(secret: &Secret) -> bool {
 }
 
 /// Returns whether setSecret may have started for the AWSPENDING version. If that version's job is no longer recorded,
-/// assumes so whenever the version has a value.
+/// returns `true` whenever the version has a value.
 fn is_set(secret: &Secret, job: Option<&RotationJob>) -> bool {
     let pending = secret.pending_rotation();
     match job.filter(|job| Some(&job.token) == pending) {

@@ -69,7 +69,7 @@ pub struct RotatorAllowlist {
     pub cidrs: Vec<Arc<str>>,
     /// Patterns for the database users that it may modify.
     pub users: Vec<Arc<str>>,
-    /// ARNs of the secrets that it may log in with to modify other users.
+    /// ARNs of the secrets whose credentials it may use to modify other users.
     pub master_secrets: Vec<Arc<str>>,
 }
 

@@ -1,12 +1,12 @@
 //! The change history that watches resume from: the log index of each secret's last change, and tombstones for deleted
 //! secrets.
 //!
-//! A reconnecting watcher sends the index up to which it is current. Each secret stores the index of its last change.
+//! A reconnecting watcher sends the last index that it has seen. Each secret stores the index of its last change.
 //! Deleted secrets leave tombstones, which are bounded by count and by age.
 //!
-//! A command starts the history when the first watcher connects, so a log written before that still produces the same
-//! state on every node. A cluster restored from a backup must start a new history, because its log assigns the same
-//! indexes to different changes.
+//! The history is started by a command when the first watcher connects, so a log written before that still produces the
+//! same state on every node. A cluster restored from a backup must start a new history, because its log assigns the
+//! same indexes to different changes.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -149,7 +149,7 @@ impl State {
         }
     }
 
-    /// Adds a tombstone for a deleted secret. A closed account needs none, because its watches are permanently
+    /// Adds a tombstone for a deleted secret. Closed accounts need no tombstones, because their watches are permanently
     /// terminated.
     pub(crate) fn record_tombstone(&mut self, secret: &Secret) {
         let index = self.change_index();

@@ -1,8 +1,8 @@
 //! The attributes of a secret that policy conditions can reference: its tags and its rotation function.
 //!
-//! If these attributes change after a write was authorized, the write is authorized again, but only if the caller's or
-//! the secret's policies reference them. For such a caller, stale reads are upgraded to linearizable reads. For all
-//! other callers tags are plain data, since otherwise a stream of tag changes could starve writes.
+//! If these attributes change after a write was authorized, the write is reauthorized, but only if the caller's or the
+//! secret's policies reference them. For such a caller, stale reads are upgraded to linearizable reads. For all other
+//! callers, tags are treated as plain data, since otherwise a stream of tag changes could starve writes.
 
 use std::sync::Arc;
 

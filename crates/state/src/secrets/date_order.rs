@@ -46,7 +46,7 @@ pub struct DateOrder {
     replicas: OrdMap<SecretUid, Arc<Secret>>,
 }
 
-/// A secret before and after a change. `None` where it did not exist.
+/// A secret before and after a change. Either side is `None` if the secret did not exist at that point.
 type Changed<'a> = (Option<&'a Arc<Secret>>, Option<&'a Arc<Secret>>);
 
 /// Builds a [`DateOrder`] one secret at a time, so that the caller can yield between steps.

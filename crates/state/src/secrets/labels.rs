@@ -15,7 +15,7 @@ pub(crate) fn holder<'a>(labels: &'a Labels, label: &StagingLabel) -> Option<&'a
     labels.get(at).map(|(_, version)| version)
 }
 
-/// Attaches the labels of a write to the version `to`. The `first` version with a value also gets AWSCURRENT.
+/// Attaches a write's labels to the version `to`. If this is the `first` version with a value, it also gets AWSCURRENT.
 ///
 /// A new AWSCURRENT version removes AWSPENDING from any other version, which abandons the pending version. Other labels
 /// are unaffected.
@@ -190,7 +190,7 @@ mod tests {
         Trace::default().put(1, "Pend").shows(&[(1, "C Pend")]);
         Trace::default().put(1, "mine").shows(&[(1, "C mine")]);
         Trace::default().put(1, "C").shows(&[(1, "C")]);
-        // AWSPREVIOUS moves to the version that was current, and there was none.
+        // AWSPREVIOUS goes to the previously current version. There was none, so the label is dropped.
         Trace::default().put(1, "P").shows(&[(1, "C")]);
     }
 

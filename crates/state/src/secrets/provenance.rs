@@ -32,7 +32,7 @@ impl State {
             Principal::System => "rotation".into(),
             _ if principal.account() != Some(account) => principal.arn().into(),
             Principal::Root(_) => "root".into(),
-            // Disambiguate users that are named like the built-in authors.
+            // Disambiguate users who have the same name as a built-in author.
             Principal::User(user) if ["root", "rotation"].contains(&user.name.as_str()) => {
                 format!("user/{}", user.name).into()
             }

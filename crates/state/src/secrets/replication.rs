@@ -77,11 +77,11 @@ pub struct ReplicaRegion {
     pub region: Region,
     /// `None` for the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// The alias that the request used for the key. The command conflicts if the alias has since been deleted or
-    /// retargeted.
+    /// The alias that the request used for the key. The command fails with Conflict if the alias has since been deleted
+    /// or retargeted.
     pub key_alias: Option<AliasName>,
     /// Wrapped data keys for the versions of an existing secret, when a replica is added or its key changes. The
-    /// versions of a new secret carry their own wraps.
+    /// versions of a new secret carry their own wrapped keys.
     pub wraps: Option<VersionWraps>,
     /// Whether the requested key is unusable, in which case the replica cannot be created.
     pub lacks_key: bool,
@@ -92,15 +92,15 @@ pub struct ReplicaRegion {
 pub struct AddReplicas {
     /// Contains no duplicates and never the secret's own region.
     pub regions: Vec<ReplicaRegion>,
-    /// If set, secrets with the same name in these regions are overwritten. Lists the ones that the caller may delete;
-    /// the command conflicts if it finds any other.
+    /// If set, secrets with the same name in these regions are overwritten. The list holds the secrets that the caller
+    /// may delete. The command fails with Conflict if it would overwrite any other secret.
     pub force: Option<Vec<SecretArn>>,
 }
 
 /// Adds replicas to a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ReplicateSecretToRegions {
-    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The secret, resolved by the proposer. The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
     pub add: AddReplicas,
 }
@@ -108,7 +108,7 @@ pub struct ReplicateSecretToRegions {
 /// Deletes replicas of a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RemoveRegionsFromReplication {
-    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The secret, resolved by the proposer. The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
     /// Regions without a replica are ignored.
     pub regions: Vec<Region>,
@@ -117,7 +117,7 @@ pub struct RemoveRegionsFromReplication {
 /// Promotes a replica to a standalone secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StopReplicationToReplica {
-    /// The replica, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The replica, resolved by the proposer. The command fails with Conflict if the replica no longer exists.
     pub target: SecretArn,
 }
 
@@ -127,7 +127,7 @@ pub(crate) struct Replicas {
     pub(crate) by_uid: Table<Replica>,
     /// (primary, replica) pairs.
     pub(crate) links: OrdSet<(SecretUid, SecretUid)>,
-    /// Replicas that lack a wrap for at least one version. Derived, not persisted.
+    /// Replicas that lack a wrapped key for at least one version. Derived, not persisted.
     pub(crate) unwrapped: OrdSet<SecretUid>,
     /// Replicas materialized as the secrets that requests see in their regions. Derived, not persisted.
     pub(crate) shown: OrdMap<SecretUid, Arc<Secret>>,
@@ -228,8 +228,8 @@ impl State {
         Ok(self.replicated(&secret, None))
     }
 
-    /// Promotes a replica to a standalone secret, keeping its region's wraps. Unlabelled versions without such a wrap
-    /// are dropped.
+    /// Promotes a replica to a standalone secret, keeping its region's wrapped keys. Unlabelled versions without such a
+    /// key are dropped.
     pub(crate) fn stop_replication(&mut self, index: u64, command: &StopReplicationToReplica) -> Outcome {
         let found = self.unscheduled_secret(&command.target)?.clone();
         let applied =
@@ -241,7 +241,7 @@ impl State {
         let borrowed: Vec<_> = self.borrowed_versions(&found).map(|entry| entry.version.part).collect();
         let is_own = |entry: &&VersionEntry| !borrowed.contains(&entry.version.part);
         if found.versions.iter().any(|entry| !is_own(&entry) && found.is_labelled(&entry.version.id)) {
-            // On retry, the proposer creates the wrap or reports why it cannot.
+            // On retry, the proposer creates the missing wrapped key or reports why it cannot.
             return Err(Refusal::Conflict);
         }
         let versions = found.versions.iter().filter(is_own).map(|entry| self.promoted_version(&found, entry)).collect();
@@ -265,7 +265,7 @@ impl State {
         Ok(applied)
     }
 
-    /// Replicates a newly created secret. Drops the wraps for regions where replication failed.
+    /// Replicates a newly created secret. Drops the wrapped keys for regions where replication failed.
     pub(crate) fn replicate_new(&mut self, secret: &Secret, add: &AddReplicas) {
         let in_sync = self.add_replicas(secret, add).unwrap_or_default();
         let mut next = secret.clone();
@@ -333,7 +333,7 @@ impl State {
         require(holds, || RecordKey::singleton(RecordKind::Replica), "has stale index entries")
     }
 
-    /// Checks that versions have wraps only for regions with an in-sync replica.
+    /// Checks that versions have wrapped keys only for regions with an in-sync replica.
     pub(crate) fn invariant_wraps_are_for_replicas(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
         let values = secret.versions.iter().filter_map(|entry| entry.version.value.as_ref());
         let is_used = |region: &Region| {
@@ -344,7 +344,7 @@ impl State {
         require(
             used,
             || RecordKey::numbered(RecordKind::Secret, secret.uid.0),
-            "has a wrap for a region without a replica",
+            "has a wrapped key for a region without a replica",
         )
     }
 
@@ -409,8 +409,8 @@ impl State {
             })
     }
 
-    /// Creates missing replicas and updates the keys of existing ones. Returns the regions whose wraps the command
-    /// supplies, or `None` if nothing changed.
+    /// Creates missing replicas and updates the keys of existing ones. Returns the regions for which the command
+    /// supplies wrapped keys, or `None` if nothing changed.
     fn add_replicas(&mut self, secret: &Secret, add: &AddReplicas) -> Option<Vec<Region>> {
         let mut changed: Option<Vec<Region>> = None;
         for wanted in &add.regions {
@@ -459,8 +459,9 @@ impl State {
         changed
     }
 
-    /// Returns whether the secret's name is available in `region`. With `force`, deletes a secret that has the name,
-    /// unless it is a replica or has replicas: that would affect a region that the request did not name.
+    /// Returns whether the secret's name is available in `region`. With `force`, an existing secret with that name is
+    /// deleted, unless it is a replica or has replicas: deleting it would then affect a region that the request did not
+    /// specify.
     fn claim_replica_name(&mut self, secret: &Secret, region: &Region, force: bool) -> bool {
         let namespace = Namespace { account: secret.namespace.account, region: region.clone() };
         let Some(other) = self.secret_named(&namespace, &secret.name).cloned() else { return true };
@@ -526,8 +527,8 @@ impl State {
         }
     }
 
-    /// Copies a replica's version for promotion. The copy records the ARN that its value is encrypted under and uses
-    /// the wrap of the replica's region.
+    /// Copies a replica's version for promotion. The copy records the ARN that its value is encrypted under, and uses
+    /// the wrapped key for the replica's region.
     fn promoted_version(&self, replica: &Secret, entry: &VersionEntry) -> VersionEntry {
         let version = entry.version.as_ref();
         let sealed_under = version.value.as_ref().map(|_| self.sealed_under(replica, version).clone());
@@ -621,6 +622,6 @@ impl Stored for Replica {
         let expected = (self.status == ReplicaStatus::InSync).then(|| self.materialize(primary));
         ensure(shown == expected.as_ref(), "does not match its primary")?;
         let is_noted = state.replicas.unwrapped.contains(&self.uid) == self.lacks_wraps(primary);
-        ensure(is_noted, "disagrees with the index of replicas that lack wraps")
+        ensure(is_noted, "does not match the index of replicas that lack wrapped keys")
     }
 }

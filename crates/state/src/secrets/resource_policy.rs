@@ -1,9 +1,9 @@
 //! Resource policies of secrets.
 //!
-//! A policy is a separate record, so that moving a label does not rewrite up to 20 KiB. It counts as access control
-//! rather than data: a stale read waits for a policy change, and `apply` returns Conflict for a write that was
-//! authorized before the change. A deleted policy leaves a tombstone for the lifetime of the secret, so that earlier
-//! decisions are still detected.
+//! A policy is a separate record, so that moving a label does not rewrite up to 20 KiB of policy text. It counts as
+//! access control rather than data: even a stale read waits for a policy change to be applied, and `apply` returns
+//! Conflict for a write that was authorized before the change. A deleted policy leaves a tombstone for the lifetime of
+//! the secret, so that writes authorized before the deletion are still detected.
 //!
 //! A secret's policy does not restrict the account root, so no policy can lock root out.
 
@@ -32,16 +32,16 @@ pub struct ResourcePolicy {
 /// Sets or replaces a secret's resource policy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutResourcePolicy {
-    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The secret, resolved by the proposer. The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
-    /// The policy text. It is not empty, and the proposer has parsed it.
+    /// The policy text, already validated by the proposer. Never empty.
     pub policy: Arc<str>,
 }
 
 /// Deletes a secret's resource policy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeleteResourcePolicy {
-    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
+    /// The secret, resolved by the proposer. The command fails with Conflict if the secret no longer exists.
     pub target: SecretArn,
 }
 
@@ -114,8 +114,8 @@ impl State {
 
     /// Copies the primary's policy to a promoted replica.
     ///
-    /// The record is created even if there is no policy: the ARN may have belonged to another secret before, and
-    /// decisions about that secret must not apply to this one.
+    /// The record is created even if there is no policy: the ARN may previously have belonged to another secret, and
+    /// authorization decisions for that secret must not apply to this one.
     pub(crate) fn copy_policy(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
         let document = self.document_of(primary).cloned();
         self.policies.put(ResourcePolicy { secret: promoted, document, changed_at: index });

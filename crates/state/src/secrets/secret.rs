@@ -26,7 +26,7 @@ pub struct KmsKeyId {
 }
 
 impl KmsKeyId {
-    /// Returns the identifier as the request gave it.
+    /// Returns the identifier as it appeared in the request.
     pub fn as_given(&self) -> &str {
         self.given.as_ref().unwrap_or(&self.arn)
     }
@@ -79,8 +79,8 @@ pub struct Secret {
     pub labels: Vec<(StagingLabel, VersionId)>,
     /// The part number of the next version's record.
     pub next_part: u64,
-    /// Log index of the last key change, or 0 if there was none. Commands that were decided earlier, with a value under
-    /// a different key, are rejected.
+    /// Log index of the last key change, or 0 if there was none. Commands that were authorized earlier are rejected,
+    /// because their values are encrypted under a different key.
     pub key_changed_at: u64,
     /// Log index of the last change to the tags or the rotation function, which policy conditions may depend on.
     pub facts_changed_at: u64,
@@ -100,8 +100,9 @@ impl Secret {
         self.versions.find_by_id(id)
     }
 
-    /// Returns the namespace to use in the fingerprint of a value with this token. For a version inherited as a
-    /// replica, this is the namespace where the version was created, so that a retried request is recognized.
+    /// Returns the namespace to use when computing the fingerprint of a value with this token. For a version inherited
+    /// from a former primary, this is the namespace where the version was created, so that a retried request is
+    /// recognized.
     pub fn namespace_of_token(&self, token: &VersionId) -> Namespace {
         let version = self.version(token).map(|entry| &entry.version);
         let made_in = version.and_then(|version| version.sealed_under.as_ref()?.namespace());
@@ -181,7 +182,7 @@ pub struct Version {
     /// `None` for the placeholder that starts a rotation.
     pub value: Option<SealedValue>,
     /// The ARN that the value is encrypted under, if it is not the secret's own. Set for versions that the secret
-    /// received as a replica.
+    /// received while it was a replica.
     pub sealed_under: Option<SecretArn>,
     /// The name of the principal that wrote the value. `None` for versions written before level 2.
     pub author: Option<Arc<str>>,

@@ -12,8 +12,8 @@ use crate::secrets::secret::Secret;
 
 /// Returns the secret's labels after the update.
 ///
-/// An attached label moves only if the caller names the version that has it, so the second of two concurrent moves
-/// fails.
+/// An attached label moves only if the caller specifies the version that currently has it, so the second of two
+/// concurrent moves fails.
 ///
 /// # Errors
 /// ResourceNotFound if the target version does not exist; InvalidParameter for any other invalid move.

@@ -8,7 +8,7 @@ use crate::refusals::version_quota;
 use crate::secrets::secret::{Secret, Version};
 use crate::state::State;
 
-/// Evicts enough versions for one more to fit, or fails with LimitExceeded.
+/// Evicts enough versions to make space for a new one, or fails with LimitExceeded.
 pub(crate) fn evict_for_new_version(secret: &mut Secret, now: Timestamp, most: usize) -> Result<(), ApiError> {
     let mut excess = (secret.versions.len() + 1).saturating_sub(most);
     if excess == 0 {
@@ -28,8 +28,8 @@ pub(crate) fn evict_for_new_version(secret: &mut Secret, now: Timestamp, most: u
 }
 
 impl State {
-    /// Returns when a version that was rejected with `rejected` will fit. Returns `None` if the error was not the
-    /// version quota, or if so many versions are labelled that waiting cannot help.
+    /// Returns the earliest time at which a write that failed with `rejected` can be retried. Returns `None` if the
+    /// error was not caused by the version quota, or if too many versions are labelled for waiting to help.
     pub fn next_version_allowed_at(&self, secret: &Secret, rejected: &ApiError) -> Option<Timestamp> {
         let most = self.quota(Quota::VersionsPerSecret);
         if *rejected != version_quota(most) {

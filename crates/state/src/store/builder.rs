@@ -98,7 +98,7 @@ impl StateBuilder {
         let record = self.waiting.front().filter(|record| record.secret.uid.0 == key.id);
         let expected = record.and_then(|record| record.versions.get(self.versions.len()));
         let Some(VersionPart { last_accessed, .. }) = expected.filter(|part| part.part == key.part).copied() else {
-            return Err(UnexpectedRecord { key, why: "is not the next version that its secret lists" });
+            return Err(UnexpectedRecord { key, why: "is not the next version listed in its secret's record" });
         };
         if self.versions.is_empty() {
             self.versions = Versions::with_capacity(record.map_or(0, |record| record.versions.len()));
@@ -137,8 +137,8 @@ impl State {
     }
 }
 
-/// Makes the labels and the creation token share their version's ID allocation, as they do in a secret built by
-/// commands.
+/// Makes the labels and the creation token point to the same allocation as their version's ID, as they do in a secret
+/// built by applying commands.
 fn share_version_ids(secret: &mut Secret) {
     let names = secret.labels.iter_mut().map(|(_, holder)| holder).chain([&mut secret.create_token]);
     for name in names {

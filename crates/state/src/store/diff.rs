@@ -76,7 +76,7 @@ fn secret_changes(item: DiffItem<'_, '_, SecretUid, Arc<Secret>>) -> Vec<Change>
     }
 }
 
-/// Diffs the versions of two states of a secret. Both lists are sorted by part.
+/// Diffs the version lists of a secret before and after a change. Both lists are sorted by part number.
 fn version_changes(old: &Secret, new: &Secret, changes: &mut Vec<Change>) {
     let mut olds = old.versions.iter().peekable();
     let mut news = new.versions.iter().peekable();

@@ -81,8 +81,8 @@ fn shared_prefix(names: &[(SecretName, SecretUid)]) -> usize {
     })
 }
 
-/// Packs the 16 bytes of `name` starting at `from` into an integer. Unequal integers sort in the same order as the
-/// names.
+/// Packs the 16 bytes of `name` starting at `from` into an integer. If two such integers differ, they sort in the same
+/// order as their names.
 fn sort_key(name: &SecretName, from: usize) -> u128 {
     let bytes = name.as_str().as_bytes().get(from..).unwrap_or_default();
     let mut digits = [0; size_of::<u128>()];

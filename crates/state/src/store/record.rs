@@ -130,7 +130,7 @@ macro_rules! records {
 // a different in-memory representation, so the code that lists, diffs and loads records converts them by hand.
 records! {
     apart {
-        /// Log time, the next record number and the floor of the retained proposal results. Exactly one exists.
+        /// Log time, the next record number and the eviction threshold for proposal results. Exactly one exists.
         Counters(Counters) = 1;
         /// A secret without the contents of its versions.
         Secret(SecretRecord) = 6;
@@ -198,15 +198,15 @@ records! {
         /// A notification awaiting delivery to subscribers.
         Notice(Notice) = 93 in monitoring.notices;
         MetricFilter(MetricFilter) = 94 in monitoring.filters;
-        /// A metric in one unit.
+        /// The time series of one metric and unit.
         Series(Series) = 95 in monitoring.series;
         /// Data points of a series.
         Points(Points) = 96 in monitoring.points;
-        /// The last audit record of a node that has been metered.
+        /// The position up to which a node's audit trail has been metered.
         Meter(Meter) = 97 in monitoring.meters;
         /// Usage totals.
         Usage(Usage) = 98 in monitoring.usage;
-        /// The start of a secret's billable period.
+        /// The start of a secret's open billing interval.
         Stretch(Stretch) = 99 in monitoring.stretches;
         /// The start of an account's trial.
         Trial(Trial) = 100 in monitoring.trials;

@@ -1,7 +1,8 @@
 //! Tables of state records, which are stored and checkpointed individually.
 //!
 //! A [`Stored`] type defines its key and checks its own invariants. The `records!` list assigns its kind and its field
-//! in the state. Snapshots, diffs between states, loading and invariant checks are all derived from those two.
+//! in the state. Snapshots, diffs between states, loading and invariant checks are all derived from these two
+//! definitions.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -28,7 +29,7 @@ pub(crate) const fn ensure(holds: bool, reason: &'static str) -> Check {
     if holds { Ok(()) } else { Err(reason) }
 }
 
-/// A type in the `records!` list, which generates the implementation.
+/// Implemented by the `records!` macro for every type that it lists.
 pub(crate) trait HasRecordKind: Sized {
     const KIND: RecordKind;
 
@@ -40,7 +41,8 @@ pub(crate) trait Stored: HasRecordKind + Clone + Eq + fmt::Debug + Send + Sync +
     /// The record's key in its table, or `()` for a singleton.
     type Key: Ord + Clone + fmt::Debug + Send + Sync + 'static;
 
-    /// Whether key order matches record number order. If not, the records are sorted each time they are all written.
+    /// Whether key order matches record number order. If not, the records must be sorted whenever the whole table is
+    /// written.
     const IN_ORDER: bool = false;
 
     fn key(&self) -> Self::Key;

@@ -29,7 +29,8 @@ fn rejections_are_retained() {
     let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
     let early = Proposal { decided_at: 0, ..create };
     assert_eq!(node.apply(early.clone()), Err(Refusal::Conflict));
-    // The proposer has moved on, so the late duplicate must not be applied even if it claims a fresh decision.
+    // The proposer has already seen the rejection, so a late duplicate must not be applied, even with a newer
+    // `decided_at`.
     let late = Proposal { decided_at: node.index, ..early };
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
     assert_eq!(node.state.secret_count(), 0);

@@ -145,7 +145,7 @@ enum Step {
     Retry(prop::sample::Index),
     /// Adjusts the leader's clock, possibly backwards.
     Clock(i64),
-    /// Makes subsequent decisions this many log entries behind.
+    /// Authorizes subsequent commands against a state that is this many log entries old.
     Lag(u64),
     /// Takes an incremental checkpoint.
     Checkpoint,
@@ -566,7 +566,8 @@ impl World {
         }
     }
 
-    /// Checks that a successful move named the label's previous version and attached the label to the requested one.
+    /// Checks that a successful move specified the label's previous version and attached the label to the requested
+    /// version.
     fn check_stage(&self, before: &State, outcome: &Outcome, update: &UpdateSecretVersionStage) {
         if outcome.is_err() {
             return;
@@ -671,7 +672,7 @@ impl World {
         }
     }
 
-    /// Checks that only policy commands change a policy, and that commands decided before a change are not applied.
+    /// Checks that only policy commands change a policy, and that commands authorized before a change are not applied.
     fn check_policies(&mut self, before: &State, proposal: &Proposal, outcome: &Outcome) {
         let fresh = !known_or_forgotten(known_before(before, proposal), outcome);
         let target = proposal.command.target();

@@ -38,8 +38,8 @@ pub(crate) fn edited(state: &State, edit: impl Fn(RecordKey, &mut Record)) -> Re
     }))
 }
 
-/// Applies changes to a store. Asserts that each key is written at most once, and that its prior existence matches the
-/// kind of change.
+/// Applies changes to a store. Asserts that each key is written at most once, that added keys are new, and that updated
+/// or removed keys exist.
 #[track_caller]
 pub(crate) fn write(records: &mut Records, changes: Vec<Change>) {
     let mut written = BTreeSet::new();

@@ -128,7 +128,7 @@ fn purges_and_rotations_wait_for_resume() {
     assert!(Node::new().run(Command::Resume(Resume { epoch: 1 })).is_err());
 }
 
-/// Returns a saved state, and the node after it has revoked keys, removed users and deleted a secret.
+/// Returns a saved state, and the same node after it has later revoked keys, removed users and deleted a secret.
 fn backup_and_later_node() -> (State, Node) {
     let mut node = Node::new();
     let (destroyed, rotated) = (node.create_key(2), node.create_key(ROTATED));

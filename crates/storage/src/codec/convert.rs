@@ -142,7 +142,8 @@ impl InSchema<Bytes> for Arc<[u8]> {
         Bytes::from_owner(self.clone())
     }
 
-    /// Copies into an exact-size allocation, so that the value does not keep the decoded message's buffer alive.
+    /// Copies the bytes into an exact-size allocation, so that the value does not keep the decoded message's buffer
+    /// alive.
     fn from_schema(form: Bytes, field: Field) -> Result<Self, DecodeError> {
         let is_missing = form.is_empty() && !MAY_BE_EMPTY.contains(&field);
         if is_missing { Err(DecodeError::Missing(field)) } else { Ok(Self::from(&form[..])) }

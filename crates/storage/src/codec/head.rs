@@ -21,7 +21,7 @@ pub(crate) struct CheckpointHead {
     pub(crate) packed: u64,
     /// Digest of the set of packs since the base.
     pub(crate) packs: [u8; 32],
-    /// The state's position in the Raft log, or `None` before the first checkpoint.
+    /// The Raft log position of the state, or `None` before the first checkpoint.
     pub(crate) head: Option<Head>,
 }
 

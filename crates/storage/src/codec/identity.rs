@@ -173,12 +173,12 @@ impl InSchema<Option<pb::Document>> for Document {
     }
 }
 
-/// Returns the principals that the policy names, or nothing if there is no policy.
+/// Returns the principals listed in the policy, or an empty list if there is no policy.
 pub(super) fn named_principals(document: Option<&Document>) -> Vec<pb::NamedPrincipal> {
     document.into_iter().flat_map(Document::principals).map(InSchema::to_schema).collect()
 }
 
-/// A secret's or key's resource policy, stored as its text and the principals it names.
+/// The resource policy of a secret or key, stored as the policy text and the principals listed in it.
 impl InSchema<(Option<String>, Vec<pb::NamedPrincipal>)> for Option<Document> {
     fn to_schema(&self) -> (Option<String>, Vec<pb::NamedPrincipal>) {
         (self.as_ref().map(|document| document.text().to_schema()), named_principals(self.as_ref()))

@@ -49,7 +49,8 @@ impl InSchema<pb::EncryptionKey> for EncryptionKey {
     }
 }
 
-/// Returns `None` if all details have their defaults, as for a cluster's key from before other keys were supported.
+/// Returns `None` if every detail has its default value. This is the case for a cluster key created before other keys
+/// were supported.
 fn encode_details(key: &EncryptionKey) -> Option<pb::KeyDetails> {
     let (policy, policy_principals) = key.policy.to_schema();
     let details = pb::KeyDetails {

@@ -1,12 +1,12 @@
-//! Encodes domain types to bytes and decodes them. The output is plaintext for the encryption barrier and is never
-//! written to disk as is.
+//! Encodes domain types to bytes and decodes them. The output is plaintext that is passed to the encryption barrier; it
+//! is never written to disk as is.
 //!
 //! Decoding is strict. An unknown format version or field is rejected, because a node that skipped it would apply
 //! something different from its peers. Everything that can be encoded must also decode: a command that only its
 //! proposer could read would stop every other node.
 //!
-//! The build script generates most conversions from the schema. The manual ones are for types whose shape in the schema
-//! differs from that in `state`.
+//! The build script generates most conversions from the schema. The manual conversions are for types that have a
+//! different shape in the schema than in `state`.
 
 mod boot;
 mod convert;
@@ -71,7 +71,7 @@ pub(crate) fn decode_versioned<M: Message + Default>(bytes: Bytes) -> Result<M, 
     decode_exact(bytes)
 }
 
-/// Decodes a message, rejecting input that would not re-encode to the same length.
+/// Decodes a message, rejecting the input if re-encoding the message would produce a different length.
 pub(crate) fn decode_exact<M: Message + Default>(bytes: Bytes) -> Result<M, DecodeError> {
     let length = bytes.len();
     let message = M::decode(bytes).map_err(DecodeError::Protobuf)?;

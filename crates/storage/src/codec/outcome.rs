@@ -1,4 +1,5 @@
-//! Encoding of command outcomes, which are stored with their proposal and returned to the follower that forwarded it.
+//! Encoding of command outcomes. An outcome is stored with its proposal and returned to the follower that forwarded the
+//! proposal.
 
 use bytes::Bytes;
 use prost::Message;

@@ -69,7 +69,8 @@ impl InSchema<pb::Secret> for SecretRecord {
     }
 }
 
-/// Stored as the ARN of the secret's KMS key and the identifier that the caller used for it, if different.
+/// Stored as the ARN of the secret's KMS key, plus the key identifier that the caller supplied if it differs from the
+/// ARN.
 impl InSchema<(Option<String>, Option<String>)> for Option<KmsKeyId> {
     fn to_schema(&self) -> (Option<String>, Option<String>) {
         (self.as_ref().map(|key| key.arn.to_schema()), self.as_ref().and_then(|key| key.given.to_schema()))
@@ -102,7 +103,7 @@ impl InSchema<pb::VersionEntry> for (u64, Timestamp) {
     }
 }
 
-/// Accepts only wraps that are sorted by region, which is how they are written.
+/// Accepts the wrapped keys only if they are sorted by region, as they are when written.
 impl InSchema<Vec<pb::RegionWrap>> for RegionWraps {
     fn to_schema(&self) -> Vec<pb::RegionWrap> {
         self.iter().map(InSchema::to_schema).collect()
@@ -117,7 +118,7 @@ impl InSchema<Vec<pb::RegionWrap>> for RegionWraps {
     }
 }
 
-/// The default value, which a command without replicas has, is stored as `None`.
+/// A command without replicas has the default value, which is stored as `None`.
 impl InSchema<Option<pb::AddReplicas>> for AddReplicas {
     fn to_schema(&self) -> Option<pb::AddReplicas> {
         let replaced = self.force.iter().flatten().map(SecretArn::to_schema).collect();

@@ -63,7 +63,8 @@ proptest! {
 
     #[test]
     fn record_decodes_only_under_its_key((key, record) in arbitrary::record(), other in arbitrary::record_key()) {
-        // A version record does not store its secret's ID. The encryption barrier binds the two instead.
+        // A version record does not store its secret's ID. Instead, the encryption barrier binds the record to its
+        // secret.
         let fits = other == key || (other == RecordKey { id: other.id, ..key } && key.kind == RecordKind::Version);
         let decoded = decode_record(other, &encode_record(&record));
         prop_assert_eq!(decoded.is_ok(), fits, "{:?}", decoded);

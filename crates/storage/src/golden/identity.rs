@@ -149,7 +149,7 @@ fn managed_policy() -> ManagedPolicy {
     policy
 }
 
-/// Returns certificate bindings that cover the name and holder kinds other than those of the root binding.
+/// Returns certificate bindings for the name and holder kinds that the root binding does not cover.
 fn bindings() -> [(&'static str, Binding); 2] {
     let of_role = Holder::Role { role: role_id(), session: session_name() };
     let dns = Binding {

@@ -65,7 +65,7 @@ fn run_housekeeper(
     tasks: &Receiver<Task>,
     spares: &Sender<Option<File>>,
 ) {
-    // Delete strictly in order, because a gap between segments would look like corruption.
+    // Delete segments strictly in order, because a gap between them would look like corruption.
     let mut doomed = VecDeque::new();
     for task in tasks {
         match task {

@@ -33,7 +33,7 @@ pub enum LogError {
     },
     #[error("log segment {segment} belongs to another cluster or node")]
     WrongOwner { segment: u32 },
-    #[error("log segment {segment} has format version {version}, which is not supported")]
+    #[error("log segment {segment} has unsupported format version {version}")]
     Version {
         segment: u32,
         /// The version in the segment's header.
@@ -51,8 +51,8 @@ pub enum LogError {
         /// Maximum frame size.
         limit: usize,
     },
-    /// A truncation reaches into the purged part of the log.
-    #[error("the log is purged up to {purged} and cannot be truncated after {index}")]
+    /// A truncation extends into the purged part of the log.
+    #[error("cannot truncate the log after index {index}: it is already purged up to index {purged}")]
     Purged {
         purged: u64,
         /// The last index that the truncation would have kept.

@@ -12,7 +12,7 @@ pub(super) const HEADER_BYTES: usize = 24;
 const ENTRY_FIXED_BYTES: usize = 1 + LOG_ID_BYTES;
 const LOG_ID_BYTES: usize = 24;
 const VOTE_BYTES: usize = 17;
-/// Maximum size of a body without its payload. The preamble has the largest one.
+/// Maximum size of a frame body, excluding the payload. The preamble has the largest such body.
 const FIXED_LIMIT: usize = 3 + VOTE_BYTES + 2 * LOG_ID_BYTES + 8;
 /// Size of a frame that records the commit ID.
 pub(super) const COMMITTED_FRAME_BYTES: usize = HEADER_BYTES + LOG_ID_BYTES;
@@ -28,7 +28,7 @@ pub(super) enum LogRecord {
     Entry(LogEntry),
     /// Kind 2: the vote.
     Vote(Vote),
-    /// Kind 3: removes the entries from this index on.
+    /// Kind 3: removes all entries at or after this index.
     Truncate(u64),
     /// Kind 4: removes the entries up to and including this one.
     Purge(LogId),

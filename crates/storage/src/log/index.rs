@@ -11,7 +11,8 @@ use super::{LogEntry, LogId, Payload};
 /// Where an entry is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryLocation {
-    /// Not on disk yet. The ticket distinguishes the entry from an earlier, truncated one with the same index.
+    /// Not on disk yet. The ticket distinguishes this entry from an earlier entry that had the same index and was
+    /// truncated.
     Queued { ticket: u64 },
     /// On disk. `offset` counts frame bytes from the start of the segment, excluding sector headers.
     Written { segment: u32, offset: u32 },
@@ -37,8 +38,8 @@ pub(super) struct UncachedEntry {
 
 /// Indexes the entries after the purge point.
 ///
-/// The cache holds the payloads of a contiguous suffix of the log: all unwritten entries, and as many written ones as
-/// fit.
+/// The cache holds the payloads of a contiguous suffix of the log: all unwritten entries, plus as many written entries
+/// as fit within the limit.
 #[derive(Debug)]
 pub(super) struct Index {
     first: u64,
@@ -107,7 +108,7 @@ impl Index {
         }
     }
 
-    /// Removes the entries from `next` on. If `next` is before the first entry, the log continues at `next`.
+    /// Removes all entries at or after `next`. If `next` is before the first entry, the log continues at `next`.
     pub(super) fn truncate(&mut self, next: u64) {
         while next < self.next() {
             let Some(slot) = self.slots.pop_back() else { break };
@@ -133,8 +134,8 @@ impl Index {
         self.first = self.first.max(first);
     }
 
-    /// Looks up the entries in `range`, up to `max_bytes` of payload but at least one. Returns those that must be read
-    /// from disk and the cached ones that follow them.
+    /// Looks up the entries in `range`, stopping at `max_bytes` of payload but always including at least one entry.
+    /// Returns the entries that must be read from disk, and the cached entries that follow them.
     pub(super) fn collect(&self, range: Range<u64>, max_bytes: usize) -> (Vec<UncachedEntry>, Vec<LogEntry>) {
         let (mut wanted, mut cached) = (Vec::new(), Vec::new());
         let at = |index: u64| usize::try_from(index.clamp(self.first, self.next()) - self.first).unwrap_or(usize::MAX);

@@ -60,7 +60,7 @@ impl LogStore for MemoryLog {
     fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         let mut content = self.lock();
         let result = content.append(entries);
-        // Call back under the lock, so that concurrent callers are notified in order.
+        // Invoke the callback while holding the lock, so that concurrent callers are notified in order.
         done(result.map_err(Into::into));
     }
 

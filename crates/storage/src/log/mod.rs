@@ -139,7 +139,7 @@ pub struct LogState {
     pub vote: Option<Vote>,
     /// The last entry that was purged.
     pub purged: Option<LogId>,
-    /// The last entry, or the purge point when there is none after it.
+    /// The last entry, or the purge point if no entry follows it.
     pub last: Option<LogId>,
     /// Total frame size of the entries after the purge point.
     pub bytes: u64,
@@ -158,29 +158,29 @@ pub type IoCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 /// again, and the process exits. A change is visible to readers as soon as the call returns. Calls that make a change
 /// block while the queue is full.
 pub trait LogStore: Send + Sync {
-    /// Appends entries, which must be contiguous with the log. If there is a gap or an entry is too large, none is
+    /// Appends entries, which must be contiguous with the log. If there is a gap or an entry is too large, nothing is
     /// appended.
     fn append(&self, entries: Vec<LogEntry>, done: IoCallback);
 
     fn save_vote(&self, vote: Vote, done: IoCallback);
 
-    /// Returns the entries in `range` that the log contains, starting with the first. Stops at `max_bytes` of payload,
-    /// but returns at least one.
+    /// Returns the entries in `range` that are present in the log, starting from the lowest index. Stops at `max_bytes`
+    /// of payload, but always includes the first entry.
     ///
     /// # Errors
     /// Fails if a file cannot be read or a checksum does not match.
     fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<LogEntry>>;
 
-    /// Removes the entries after `last`, or all unpurged entries if it is `None`. Does not wait for the disk, but no
-    /// later change becomes durable before this one.
+    /// Removes the entries after `last`, or all unpurged entries if `last` is `None`. Does not wait for the disk, but
+    /// no later change becomes durable before this one.
     ///
     /// # Errors
     /// Fails if the store has failed or `last` is before the purge point.
     fn truncate_after(&self, last: Option<u64>) -> io::Result<()>;
 
-    /// Removes the entries up to and including `up_to`. If that is past the end, the log becomes empty and continues
-    /// after it. If it is before the purge point, nothing changes. Does not wait for the disk; files are deleted once
-    /// the purge is durable.
+    /// Removes the entries up to and including `up_to`. If `up_to` is past the end of the log, the log becomes empty
+    /// and continues after `up_to`. If it is before the purge point, nothing changes. Does not wait for the disk; files
+    /// are deleted once the purge is durable.
     ///
     /// # Errors
     /// Fails if the store has failed.
@@ -193,14 +193,15 @@ pub trait LogStore: Send + Sync {
     /// Fails if the store has failed.
     fn roll(&self) -> io::Result<()>;
 
-    /// Returns an index below which no entry remains on disk. Purged and replaced entries count as long as their file
-    /// exists.
+    /// Returns a lower bound on the indexes of the entries still on disk. Purged and replaced entries count as being on
+    /// disk until their file is deleted.
     fn on_disk_from(&self) -> u64;
 
     /// Returns the log's bounds and the vote.
     fn state(&self) -> LogState;
 
-    /// Records the last committed entry. It is written with the next batch and causes no sync of its own.
+    /// Records the ID of the last committed entry. The ID is written with the next batch and does not trigger a
+    /// separate sync.
     fn save_committed(&self, committed: LogId);
 
     /// Returns the last recorded commit ID. After opening, it is never past the end of the log.

@@ -17,7 +17,7 @@ pub(super) struct Recovered {
     pub(super) state: Preamble,
     /// Oldest first. The last one is the active segment.
     pub(super) segments: Vec<RetainedSegment>,
-    /// The sector of the last segment at which the next batch starts.
+    /// The sector in the last segment where the next batch starts.
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
 }

@@ -1,8 +1,8 @@
 //! Salvages the readable entries of a damaged log.
 //!
 //! Normal recovery rejects a log with even one damaged sector, because Raft must not continue without an entry that it
-//! has acknowledged. Other logs can continue as long as the loss is reported. Each frame has its own checksums, so only
-//! the damaged frames are lost.
+//! has acknowledged. Logs that are not used for Raft can continue as long as the loss is reported. Each frame has its
+//! own checksums, so only the damaged frames are lost.
 
 use std::path::Path;
 use std::sync::Arc;

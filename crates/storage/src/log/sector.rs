@@ -1,4 +1,4 @@
-//! Log sectors: the unit that a disk writes atomically. Each has its own checksum.
+//! Log sectors. A sector is the unit that a disk writes atomically, and each one has its own checksum.
 
 /// Size of an atomic disk write.
 pub(super) const SECTOR_BYTES: usize = 512;
@@ -6,9 +6,10 @@ pub(super) const SECTOR_BYTES: usize = 512;
 const SECTOR_HEADER_BYTES: usize = 8;
 /// Bytes of frame data in one sector.
 pub(super) const DATA_BYTES: usize = SECTOR_BYTES - SECTOR_HEADER_BYTES;
-/// Present in every written sector, so that none is all zero or nearly so.
+/// Present in every written sector, so that a written sector is never all zeros or nearly all zeros.
 const MARKER: u32 = 0xC5;
-/// Maximum number of sectors after the first in a batch: the 24 bits that share a word with the marker.
+/// Maximum number of sectors that can follow the first one in a batch. The count is stored in 24 bits, in the same word
+/// as the marker.
 const MAX_FOLLOWING_SECTORS: usize = (1 << 24) - 1;
 
 static BLANK: [u8; SECTOR_BYTES] = [0; SECTOR_BYTES];
@@ -28,7 +29,7 @@ pub(super) struct SectorAddress {
 pub(super) enum Sector {
     /// All zeros: never written.
     Blank,
-    /// A valid sector of this batch, followed by `after` more.
+    /// A valid sector of this batch, followed by `after` more sectors.
     Written {
         after: usize,
     },
@@ -83,7 +84,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Returns the bytes of frame data added so far.
+    /// Returns the number of bytes of frame data added so far.
     pub(super) fn len(&self) -> usize {
         self.data_bytes
     }

@@ -20,13 +20,13 @@ use super::sector::{Batch, SECTOR_BYTES, SectorAddress};
 pub(super) const FIRST_BATCH: usize = 1;
 /// The sector at which regular batches start.
 pub(super) const SECOND_BATCH: usize = 2;
-/// Maximum segment size. It keeps offsets within 32 bits.
+/// Maximum segment size, chosen so that offsets fit in 32 bits.
 pub(super) const SEGMENT_BYTES_LIMIT: u64 = 1 << 30;
 
 const MAGIC: [u8; 8] = *b"conclog\n";
 const FORMAT: u32 = 1;
-/// Offset of the version-specific header fields. The magic number, version and checksum before it are the same in every
-/// version, so any release can report an unsupported one.
+/// Offset of the version-specific header fields. The magic number, version and checksum that precede them have the same
+/// layout in every version, so any release can report an unsupported version.
 const FIELDS_AT: usize = 16;
 /// File name of the preallocated next segment. Its contents are ignored.
 const SPARE: &str = "spare";
@@ -38,7 +38,7 @@ pub(super) trait Disk: Send + Sync + fmt::Debug {
         file.write_all_at(bytes, offset)
     }
 
-    /// Syncs the file's data. Its size is already durable.
+    /// Syncs the file's data. The file size is already durable.
     fn sync(&self, file: &File) -> io::Result<()> {
         file.sync_data()
     }
@@ -180,9 +180,9 @@ impl Directory {
         }
     }
 
-    /// Preallocates a zero-filled file for the next segment. It is synced incrementally, so that no batch has to wait
-    /// for all of it. If it does not fit on the disk, the partial file is removed, because other writers may need the
-    /// remaining space.
+    /// Preallocates a zero-filled file for the next segment. The file is synced incrementally, so that no batch has to
+    /// wait for the whole file to be synced. If the disk fills up, the partial file is removed, because other writers
+    /// may need the remaining space.
     pub(super) fn preallocate_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
         self.remove_spare()?;
         self.fill_spare(bytes, stop).inspect_err(|_| {
@@ -217,8 +217,8 @@ impl Directory {
         self.remove(SPARE)
     }
 
-    /// Turns the spare file into a segment. The file is renamed only after its header and preamble are durable, so
-    /// every segment file has both intact.
+    /// Turns the spare file into a segment. The file is renamed only after its header and preamble are durable, so both
+    /// are intact in every segment file.
     pub(super) fn start_segment(
         &self,
         spare: File,

@@ -30,13 +30,14 @@ const MIN_SEGMENT_SECTORS: u64 = 4;
 pub struct LogOptions {
     /// Size of a new segment. Must be a multiple of 512.
     pub segment_bytes: u64,
-    /// Maximum bytes of frames that are written and synced at once. The segment size also limits this.
+    /// Maximum total size, in bytes, of the frames that are written and synced at once. Also limited by the segment
+    /// size.
     pub batch_bytes: usize,
-    /// Bytes of queued frames at which callers start to block.
+    /// Callers block once the queued frames reach this size, in bytes.
     pub queue_bytes: usize,
-    /// Number of queued changes at which callers start to block.
+    /// Callers block once this many changes are queued.
     pub queue_changes: usize,
-    /// Bytes of entries cached in memory for reads.
+    /// Size of the in-memory entry cache for reads, in bytes.
     pub cache_bytes: usize,
 }
 
@@ -67,7 +68,7 @@ impl LogOptions {
         Ok(())
     }
 
-    /// Returns the bytes of frames that fit in a new segment, leaving space for one commit ID frame.
+    /// Returns how many bytes of frame data fit in a new segment, leaving space for one commit ID frame.
     fn capacity_bytes(&self) -> usize {
         let sectors = usize::try_from(self.segment_bytes).unwrap_or(usize::MAX) / SECTOR_BYTES;
         (sectors - SECOND_BATCH) * DATA_BYTES - COMMITTED_FRAME_BYTES
@@ -79,7 +80,7 @@ impl LogOptions {
 pub struct SegmentLog {
     pub(super) shared: Arc<Shared>,
     stop: Arc<AtomicBool>,
-    /// The writer, followed by the housekeeper that it depends on.
+    /// The writer thread, followed by the housekeeper thread that it depends on.
     threads: Vec<JoinHandle<()>>,
     /// Holds the directory lock until the threads have exited.
     _directory: Arc<Directory>,
@@ -200,8 +201,8 @@ impl Appender {
     /// Appends entries, like [`LogStore::append`].
     ///
     /// # Correctness
-    /// A callback that finds the queue full deadlocks. Each callback must therefore append at most once, and nothing
-    /// else may append to that log.
+    /// If the queue is full, a callback that appends will deadlock. Each callback must therefore append at most once,
+    /// and nothing else may append to the same log.
     pub fn append(&self, entries: Vec<LogEntry>, done: IoCallback) {
         self.0.append(entries, done);
     }
@@ -298,7 +299,7 @@ fn read_run(segment: &Segment, run: &[UncachedEntry], entries: &mut Vec<LogEntry
                 entries.push(entry);
                 continue;
             }
-            Ok(_) => "a different frame is at the entry's offset",
+            Ok(_) => "found a different frame at the entry's offset",
             Err(what) => what,
         };
         return Err(unreadable(wanted, io::Error::new(io::ErrorKind::InvalidData, what)));

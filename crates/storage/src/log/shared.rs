@@ -23,9 +23,9 @@ pub(super) enum Work {
     Write { record: LogRecord, ticket: u64 },
     /// Starts a new segment. It is never batched with earlier changes.
     Roll,
-    /// Writes nothing, and completes once all earlier changes have.
+    /// Writes nothing, and completes once all earlier changes have completed.
     Wait,
-    /// Writes nothing, and fails when its turn comes.
+    /// Writes nothing, and fails when the writer reaches it in the queue.
     Reject(LogError),
 }
 
@@ -121,8 +121,8 @@ impl Shared {
         Self { current: Mutex::new(current), work: Condvar::new(), room: Condvar::new(), bounds }
     }
 
-    /// Ignores poisoning. A panic under this lock is a bug, and a panic of the writer fails the log through
-    /// [`Shared::abandon`].
+    /// Ignores lock poisoning. A panic while holding this lock is a bug, and if the writer panics, [`Shared::abandon`]
+    /// marks the log as failed.
     fn lock(&self) -> MutexGuard<'_, SharedInner> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -367,8 +367,8 @@ impl SharedInner {
     /// Takes the callback of the newest change, unless that change was rejected. Only used with the
     /// `unsafe-acknowledge-before-sync` feature.
     ///
-    /// Calling it before the sync deliberately violates the contract of [`super::LogStore`]: a killed process then
-    /// loses acknowledged entries. This shows that the durability tests can fail.
+    /// Invoking the callback before the sync deliberately violates the contract of [`super::LogStore`]: a killed
+    /// process then loses acknowledged entries. This proves that the durability tests are able to fail.
     fn take_last_callback(&mut self) -> Option<IoCallback> {
         self.queue.back_mut().filter(|change| !matches!(change.work, Work::Reject(_)))?.done.take()
     }

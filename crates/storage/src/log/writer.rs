@@ -30,7 +30,7 @@ pub(super) struct Writer {
     pub(super) kept: VecDeque<RetainedSegment>,
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
-    /// The state after all frames written so far. The callers' view is ahead of it by the queued changes.
+    /// The log state after all frames written so far. Callers see this state plus the queued changes.
     pub(super) written: Preamble,
     pub(super) batch: Batch,
     /// The `(index, ticket, offset)` of each entry in the batch.
@@ -94,7 +94,7 @@ impl Writer {
         }
     }
 
-    /// Writes the changes and the commit ID, if it has changed, with a single sync.
+    /// Writes the changes with a single sync. Includes the commit ID if it has changed.
     fn write_batch(&mut self, changes: &[Change], committed: Option<LogId>) -> Result<(), LogError> {
         let bytes = COMMITTED_FRAME_BYTES + changes.iter().map(Change::frame_bytes).sum::<usize>();
         if self.next_sector + sectors_for(bytes) > self.segment.sectors {
@@ -157,7 +157,7 @@ impl Writer {
         static NEVER: AtomicBool = AtomicBool::new(false);
         match self.housekeeper.take_spare() {
             Some(spare) => Ok(spare),
-            // Retry here, because disk space may have been freed since.
+            // Retry here, because disk space may have been freed in the meantime.
             None => self.directory.preallocate_spare(self.segment_bytes, &NEVER),
         }
     }

@@ -27,7 +27,7 @@ pub enum SnapshotError {
     OutOfOrder { expected: u64, found: u64 },
     #[error("the snapshot has too many chunks")]
     TooManyChunks,
-    /// A chunk failed authentication for its snapshot and number.
+    /// A chunk could not be authenticated against its snapshot ID and chunk number.
     #[error("cannot decrypt snapshot chunk {chunk}")]
     Open { chunk: u64, source: OpenError },
     /// A chunk is authentic but has an unknown format.
@@ -43,7 +43,7 @@ pub enum SnapshotError {
     WrongCluster,
     #[error("the snapshot ends after {0} chunks, without a trailer")]
     Incomplete(u64),
-    /// A record exceeds the size limit, or the stream ends in the middle of one.
+    /// A record exceeds the size limit, or the last record in the stream is truncated.
     #[error("the snapshot's record stream is malformed or truncated")]
     BadFraming,
     /// A record has an unknown format.

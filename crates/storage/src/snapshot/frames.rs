@@ -19,7 +19,7 @@ pub(super) struct FrameReader {
     pub(super) barrier: Arc<Barrier>,
     /// The levels that the reader supports.
     pub(super) known: Levels,
-    /// The expected ID of the next chunk. Unless it is preset, the first chunk determines the snapshot ID.
+    /// The expected ID of the next chunk. Unless the snapshot ID is set in advance, the first chunk determines it.
     next: Option<ChunkId>,
     head: Option<Head>,
     trailer: Option<pb::SnapshotTrailer>,
@@ -98,7 +98,8 @@ impl FrameReader {
         Ok(place)
     }
 
-    /// Checks the state's level first, because a newer header may have fields that this release does not know.
+    /// Checks the state's level before the rest of the header, because a newer header may have fields that this release
+    /// does not recognize.
     fn ensure_supported_level(&self, frame: &Bytes) -> Result<(), SnapshotError> {
         let Ok(pb::SnapshotFrame { kind: Some(Kind::Header(header)) }) = pb::SnapshotFrame::decode(frame.clone())
         else {

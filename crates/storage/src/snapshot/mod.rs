@@ -42,7 +42,8 @@ const VERSION: u8 = 1;
 /// Length of a snapshot ID.
 pub(crate) const ID_BYTES: usize = 16;
 const PREFIX_BYTES: usize = 1 + ID_BYTES + 8;
-/// Bytes of the record stream per chunk. The remainder is overhead for the prefix, the barrier record and the frame.
+/// Bytes of the record stream per chunk. The rest of the chunk is reserved for the overhead of the prefix, the barrier
+/// record and the frame.
 const STREAM_BYTES: usize = limits::SNAPSHOT_CHUNK_BYTES - 128;
 /// Maximum size of one record in the stream, including its key.
 const MAX_RECORD_BYTES: usize = 16 << 20;

@@ -29,7 +29,7 @@ impl RecordReader {
         self.stream.is_empty()
     }
 
-    /// Returns the next record of a complete state, or `None` if more input is needed. A deletion is an error.
+    /// Returns the next record of a full snapshot, or `None` if more input is needed. A deletion is an error.
     pub(super) fn next(&mut self) -> Result<Option<(RecordKey, Record)>, SnapshotError> {
         let number = self.count;
         let Some((key, record, _)) = self.next_entry()? else { return Ok(None) };

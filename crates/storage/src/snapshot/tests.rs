@@ -36,7 +36,7 @@ fn receive(barrier: &Arc<Barrier>, chunks: &[Vec<u8>]) -> Result<ReceivedSnapsho
     receiver.finish()
 }
 
-/// Encrypts frames as the sender does, but allows malformed ones.
+/// Encrypts frames as the sender does, but also accepts malformed frames.
 fn seal(barrier: &Barrier, frames: Vec<Kind>) -> Vec<Vec<u8>> {
     let frames = frames.into_iter().map(|kind| pb::SnapshotFrame { kind: Some(kind) }.encode_to_vec());
     frames.zip(0..).map(|(frame, number)| ChunkId { id: [7; 16], number }.seal(barrier, &frame)).collect()

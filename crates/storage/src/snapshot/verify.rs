@@ -48,8 +48,8 @@ impl SnapshotCheck {
         Self { frames, records: RecordReader::default(), digest: StateDigest::default(), counts: BTreeMap::new() }
     }
 
-    /// Processes the next chunk and calls `each` for every record that ends in it, until `each` breaks. `None` marks a
-    /// deleted record.
+    /// Processes the next chunk and calls `each` for every record that the chunk completes, stopping early if `each`
+    /// returns `Break`. `None` marks a deleted record.
     pub(crate) fn push(
         &mut self,
         chunk: &[u8],

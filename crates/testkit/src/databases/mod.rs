@@ -115,8 +115,8 @@ impl DatabaseServer {
         })
     }
 
-    /// Returns the PEM certificate of the CA that MySQL generated itself. The server certificate that it issued has no
-    /// host name.
+    /// Returns the PEM certificate of the CA that MySQL generated itself. The server certificate issued by that CA has
+    /// no host name.
     pub fn generated_ca(&self) -> Result<String> {
         Ok(fs::read_to_string(self.dir.path().join("data/ca.pem"))?)
     }
@@ -276,7 +276,8 @@ impl Binaries {
         }
     }
 
-    /// Returns a command with a clean environment. If the tests run as root, it runs as `nobody` where possible.
+    /// Returns a command with a clean environment. If the tests run as root, the command runs as `nobody` where
+    /// possible.
     fn command(&self, program: &Path, dir: &Path) -> Command {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin").env("HOME", dir).current_dir(dir);

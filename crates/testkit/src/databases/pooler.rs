@@ -12,8 +12,8 @@ use super::{Binaries, DatabaseServer, MASTER, MASTER_PASSWORD, chown_for_server,
 use crate::process::signal;
 use crate::wait::{WAIT_TIMEOUT, until_async};
 
-/// A running PgBouncer, which is stopped on drop. It looks up users' passwords on its server and uses the server's
-/// certificate.
+/// A running PgBouncer, which is stopped on drop. It looks up users' passwords on the PostgreSQL server and uses that
+/// server's certificate.
 #[derive(Debug)]
 pub struct Pooler {
     port: u16,

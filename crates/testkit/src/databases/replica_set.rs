@@ -7,7 +7,7 @@ use super::{Binaries, DatabaseKind, DatabaseServer};
 use crate::wait::{WAIT_TIMEOUT, until_async};
 
 pub(super) const NAME: &str = "members";
-/// The shared key with which members authenticate to each other.
+/// The shared key that members use to authenticate to each other.
 pub(super) const KEY: &str = "ofTheMembersForTestsOnly";
 
 impl DatabaseServer {

@@ -56,7 +56,7 @@ impl DatabaseServer {
         }
     }
 
-    /// Grants a user a privilege that new users do not have.
+    /// Grants a user a privilege that users do not have by default.
     pub async fn grant(&self, user: &str) -> Result<()> {
         match self.software {
             DatabaseKind::Postgres => self.query(&format!("GRANT pg_monitor TO {}", quoted(user, '"'))).await.map(drop),
@@ -112,7 +112,8 @@ impl DatabaseServer {
         }
     }
 
-    /// Blocks changes to users until the returned guard is released or the changes time out.
+    /// Blocks changes to database users. A blocked change waits until the returned guard is released or the change
+    /// times out.
     pub async fn block_changes(&self) -> Result<UserChangeLock<'_>> {
         Ok(match self.software {
             DatabaseKind::Postgres => {
@@ -147,8 +148,8 @@ impl DatabaseServer {
         Ok(self.query(waiting).await?.len())
     }
 
-    /// Returns the number of sessions that the server's idle timeout would close. Always 0 for MongoDB, which closes
-    /// none.
+    /// Returns the number of sessions that the server's idle timeout would close. Always 0 for MongoDB, which does not
+    /// close idle sessions.
     pub async fn idle_sessions(&self) -> Result<usize> {
         let idle = match self.software {
             DatabaseKind::Postgres => "SELECT pid FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'",
@@ -160,7 +161,8 @@ impl DatabaseServer {
         Ok(self.query(idle).await?.len())
     }
 
-    /// Creates MongoDB's first user, which any local client may do, and the role for other users.
+    /// Creates MongoDB's first user, which any local client is allowed to do. Also creates the role that other users
+    /// are given.
     pub(super) async fn create_master(&self) -> Result<()> {
         self.mongodb(None, doc! {"createUser": MASTER, "pwd": MASTER_PASSWORD, "roles": ["root"]}).await?;
         let own_password = doc! {"resource": {"db": ADMIN, "collection": ""}, "actions": ["changeOwnPassword"]};

@@ -22,7 +22,7 @@ use std::fmt;
 use crate::history::{History, Operation};
 use search::Search;
 
-/// The search budget for one secret's history, equivalent to a few seconds.
+/// The search budget for one secret's history. It amounts to a few seconds of CPU time.
 const MAX_STEPS: u64 = 4_000_000;
 
 /// Statistics of a successful check.
@@ -126,7 +126,7 @@ impl fmt::Display for Violation {
              run"
         )?;
         operations.iter().try_for_each(|operation| writeln!(f, "{operation}"))?;
-        write!(f, "no order of these operations explains the results; {others} other secrets also have violations")
+        write!(f, "no ordering of these operations explains the results; {others} other secrets also have violations")
     }
 }
 

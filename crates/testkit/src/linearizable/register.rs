@@ -51,7 +51,7 @@ impl Step {
         }
     }
 
-    /// Returns the version that must be current for the observed result.
+    /// Returns the version that must be current for the observed result to be possible.
     pub(super) fn required_version(self) -> Option<u32> {
         match self {
             Self::Is(version) | Self::Swap { from: version, .. } => Some(version),
@@ -80,15 +80,15 @@ impl Step {
 /// Returns the operations that constrain the order, each with its interval.
 ///
 /// # Correctness
-/// Requests rejected regardless of the state, and gets without a response, impose no constraint. Consider a write with
-/// an unknown outcome whose version no other operation makes current:
+/// Requests that were rejected regardless of the state, and gets that received no response, impose no constraint.
+/// Consider a write that has an unknown outcome and is the only operation that can make its version current:
 /// * If a completed operation observed the version, the write took effect before that completion.
-/// * If no other operation mentions the version, the write can be treated as never sent. Nobody saw its version as
+/// * If no other operation mentions the version, the write can be treated as never sent. No client saw its version as
 ///   current, so any valid order remains valid without it. There are two exceptions: the write is a create, or a later
-///   swap found that another version was current, which might have been this one.
+///   swap failed because another version was current, and that version might have been this write's.
 ///
 /// An acknowledged write also took effect before the first completion that observed it. Deletes and swaps with an
-/// unknown outcome stay open, because the states that they produce can also arise in other ways.
+/// unknown outcome keep an open-ended interval, because the states that they produce can also arise in other ways.
 pub(super) fn events(operations: &[Operation]) -> Vec<Event> {
     let mut numbers = VersionNumbers::default();
     let sightings = Observations::of(operations);
@@ -145,9 +145,10 @@ struct Observations<'a> {
     seen: BTreeMap<&'a str, Vec<u64>>,
     /// Versions mentioned by any operation other than the write that creates them.
     named: BTreeSet<&'a str>,
-    /// Versions that a swap makes current. A read of one may have observed the swap rather than the original write.
+    /// Versions that a swap makes current. A read of such a version may have observed the swap rather than the original
+    /// write.
     restored: BTreeSet<&'a str>,
-    /// The last completion that reported that another version was current.
+    /// The completion tick of the last swap that failed because another version was current.
     last_not_current: Option<u64>,
 }
 
@@ -175,8 +176,8 @@ impl<'a> Observations<'a> {
         all
     }
 
-    /// Returns the first observation of `version` if it follows the write's invocation. Otherwise the search detects
-    /// the violation.
+    /// Returns the tick of the first observation of `version`, provided that it comes after the write's invocation. An
+    /// earlier observation is a violation, which the search detects.
     fn first_after(&self, version: &str, invoked: u64) -> Option<u64> {
         if self.restored.contains(version) {
             return None;

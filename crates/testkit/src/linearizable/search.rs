@@ -1,11 +1,11 @@
 //! The backtracking search for a linearization.
 //!
 //! # Correctness
-//! These pruning rules skip orders but never discard the last valid one:
-//! * A read-only operation that fits the current state can be linearized now, because any order that has it later can
-//!   move it here. No alternative is tried.
+//! These pruning rules skip some orders, but never all of the valid ones:
+//! * A read-only operation that is consistent with the current state can be linearized now, because any valid order
+//!   that places it later stays valid if it is moved here. No alternative is tried.
 //! * A version is not overwritten while a pending read must observe it and no swap can make it current again.
-//! * An open operation that would change nothing can be treated as never taking effect.
+//! * An open-ended operation that would change nothing can be treated as never taking effect.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -24,7 +24,7 @@ struct Link {
     next: usize,
 }
 
-/// The numbers of pending events that require a version and that could make it current.
+/// How many pending events require a version, and how many could make it current.
 #[derive(Clone, Copy, Debug, Default)]
 struct VersionDemand {
     need: usize,
@@ -36,7 +36,7 @@ struct VersionDemand {
 struct Choice {
     event: usize,
     before: State,
-    /// The remaining candidates for this position, best last.
+    /// The remaining candidates for this position, with the best one last.
     others: Vec<usize>,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Search {
     events: Vec<Event>,
     /// The invocations and completions of all events that must still be linearized.
     links: Vec<Link>,
-    /// The links of each event's invocation and completion. [`HEAD`] for an open event.
+    /// The link indexes of each event's invocation and completion. Both are [`HEAD`] for an open-ended event.
     ends: Vec<(usize, usize)>,
     /// Events that may or may not take effect, in invocation order.
     open: Vec<usize>,
@@ -89,7 +89,7 @@ impl Search {
             return Verdict::Violated;
         }
         let mut candidates = self.candidates();
-        // Open events are optional, so the order is complete once all others are linearized.
+        // Open-ended events are optional, so the order is complete once all other events are linearized.
         for _ in 0..steps {
             if self.links[HEAD].next == HEAD {
                 return Verdict::Linearizable;
@@ -107,12 +107,13 @@ impl Search {
         Verdict::Undecided
     }
 
-    /// Returns the events that may come next, best last: a single read-only event, or else the writes, where the
-    /// earliest completion is best.
+    /// Returns the events that may come next, with the best one last. This is a single read-only event if one applies.
+    /// Otherwise it is the possible writes, and the write that completes earliest is the best.
     fn candidates(&self) -> Vec<usize> {
         let mut writes = Vec::new();
         let mut link = self.links[HEAD].next;
-        // An operation invoked after the earliest pending completion must follow the event that completes there.
+        // An operation invoked after the earliest pending completion must be ordered after the event with that
+        // completion.
         while link != HEAD && !self.links[link].is_completion {
             let event = self.links[link].event;
             if self.events[event].step.apply(self.state).is_some() {
@@ -139,8 +140,8 @@ impl Search {
         self.events[event].completed.unwrap_or(u64::MAX)
     }
 
-    /// Returns whether an event other than `event` must still observe the current version, and nothing can make it
-    /// current again.
+    /// Returns whether an event other than `event` must still observe the current version, and no pending event can
+    /// make that version current again.
     fn is_current_version_needed(&self, event: usize) -> bool {
         let Some(current) = self.state else { return false };
         let wanted = self.wanted.get(&current).copied().unwrap_or_default();
@@ -200,7 +201,7 @@ impl Search {
         self.links[next].previous = previous;
     }
 
-    /// Reinserts a link. Calls must undo [`Self::unlink`] in reverse order.
+    /// Reinserts a link. Links must be reinserted in the reverse order of their removal by [`Self::unlink`].
     fn relink(&mut self, link: usize) {
         let Link { previous, next, .. } = self.links[link];
         self.links[previous].next = link;

@@ -3,12 +3,12 @@
 use super::{Verdict, decide};
 use crate::history::{Operation, Outcome, Request};
 
-/// Returns the shortest non-linearizable prefix of a history, without the read-only operations that the violation does
-/// not need.
+/// Returns the shortest non-linearizable prefix of a history, without the read-only operations that do not contribute
+/// to the violation.
 ///
 /// Both steps are sound. If a history is linearizable, so is every prefix with its in-flight operations marked unknown,
-/// and so is the history without any operation that changes nothing. If a search exceeds its budget, the result is
-/// merely longer.
+/// and removing an operation that changes nothing also keeps it linearizable. If a search exceeds its budget, the
+/// result is merely longer.
 pub(super) fn shortest(operations: Vec<Operation>) -> Vec<Operation> {
     let mut rest = shortest_violating_prefix(&operations).unwrap_or(operations);
     for position in (0..rest.len()).rev() {
@@ -24,7 +24,8 @@ pub(super) fn shortest(operations: Vec<Operation>) -> Vec<Operation> {
     rest
 }
 
-/// Finds the shortest violating prefix by binary search, since every longer prefix also violates.
+/// Finds the shortest non-linearizable prefix. Binary search works because every longer prefix is also
+/// non-linearizable.
 fn shortest_violating_prefix(operations: &[Operation]) -> Option<Vec<Operation>> {
     let mut ends: Vec<u64> = operations.iter().filter_map(|o| o.completed).map(|moment| moment.tick).collect();
     ends.sort_unstable();

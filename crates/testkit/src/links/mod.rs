@@ -3,9 +3,9 @@
 //!
 //! Each node dials each peer through a dedicated TCP proxy on 127.0.0.1, configured under `[peer.dial]`. A link is one
 //! direction: everything that `from` sends to `to`, whichever of them dialled the connection. Cutting the link from a
-//! leader to a follower therefore blocks its appends on the leader's connections and its responses on the follower's,
-//! while everything from the follower still arrives. Client ports are not proxied, so clients can reach both sides of a
-//! partition.
+//! leader to a follower therefore blocks both the leader's append requests and its responses to the follower's
+//! requests, while everything from the follower still arrives. Client ports are not proxied, so clients can reach both
+//! sides of a partition.
 //!
 //! A cut behaves like a firewall that drops packets. Connections stay open but nothing arrives. Data sent during the
 //! cut is delivered after healing, as TCP would retransmit it, even if the sender has since closed the connection. A
@@ -130,7 +130,8 @@ impl Links {
         self.change(from, to, |flow| flow.delay = delay);
     }
 
-    /// Closes all connections between two nodes, and new ones immediately, like a firewall that rejects packets.
+    /// Closes all connections between two nodes and immediately closes any new ones, like a firewall that rejects
+    /// packets.
     pub fn refuse(&self, a: u64, b: u64) {
         self.change(a, b, |flow| flow.passage = LinkState::Refused);
         self.change(b, a, |flow| flow.passage = LinkState::Refused);

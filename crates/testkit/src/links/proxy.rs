@@ -129,7 +129,7 @@ type Chunk = (Instant, Vec<u8>);
 /// Reads from the sender, even during a cut, while the queue has capacity.
 async fn read_chunks(mut from: impl AsyncRead + Unpin, chunks: mpsc::Sender<Chunk>, flow: &watch::Receiver<Flow>) {
     let mut buffer = vec![0; CHUNK_BYTES];
-    // Treat an error as EOF: the receiver gets only what was sent before it.
+    // Treat a read error as EOF: the receiver gets only the data that was sent before the error.
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
         let due = Instant::now() + flow.borrow().delay;
         if chunks.send((due, buffer[..length].to_vec())).await.is_err() {

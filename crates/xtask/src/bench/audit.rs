@@ -16,7 +16,7 @@ pub(super) const COST: &str = "audit-cost";
 const PROGRAM: &str = "audit_lookup";
 const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
 
-/// Builds a server without auditing and appends it to the load generator's options as the baseline.
+/// Builds a server without auditing and returns the load generator's options, with that binary added as the baseline.
 pub(super) fn against(options: &[OsString]) -> Result<Vec<OsString>> {
     let without = unsafe_binary(WITHOUT_AUDIT, "release")?;
     Ok(options.iter().cloned().chain([AGAINST.into(), without.into()]).collect())

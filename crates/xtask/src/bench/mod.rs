@@ -93,7 +93,7 @@ fn load(args: &BenchArgs) -> Result<()> {
     load.env("CONCLAVE_BIN", release.join("conclave")).env("TMPDIR", files).run()
 }
 
-/// Returns the etcd on `PATH`, or else unpacks the Debian package under `target/`.
+/// Returns the etcd binary on `PATH`. If there is none, unpacks the Debian package under `target/`.
 fn etcd(target: &Path) -> Result<PathBuf> {
     let found = PathBuf::from("etcd");
     if exists(&found, "--version") {

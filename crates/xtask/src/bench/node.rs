@@ -13,7 +13,7 @@ use anyhow::Result;
 
 use crate::step::{Step, target};
 
-/// The leading argument that selects a benchmark, which is also the name of its binary.
+/// The leading argument that selects a benchmark. It is also the name of the benchmark's binary.
 pub(super) const BUDGET: &str = "budget";
 pub(super) const GROWTH: &str = "growth";
 pub(super) const STORED: &str = "stored";

@@ -32,7 +32,7 @@ const DATA: &str = "var/lib/conclave";
 /// The directory of the audit file sink, which the node's group may read.
 const LOGS: &str = "var/log/conclave";
 const MAINTAINER: &str = "Conclave <conclave@example.invalid>";
-/// Directories that only the node's user may enter.
+/// Directories that only the node's user may access.
 const PRIVATE: [&str; 2] = ["etc/conclave", DATA];
 
 /// Packages `program` into `out`. `date` is the source timestamp, in seconds since the Unix epoch.
@@ -113,7 +113,7 @@ Description: replicated secrets store with the API of AWS Secrets Manager
     ))
 }
 
-/// Returns the package version. It includes the source date, so that a later build is an upgrade.
+/// Returns the package version. It includes the source date, so that a later build counts as an upgrade.
 fn version(date: &str) -> Result<String> {
     let at = format!("--date=@{date}");
     let day = output(Step::new("version", "date").args(["--utc", &at, "+%Y%m%d.%H%M%S"]))?;

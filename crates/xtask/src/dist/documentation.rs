@@ -41,7 +41,7 @@ pub(super) fn archive(prefix: &Path, date: &str, out: &Path) -> Result<()> {
     Step::new("archive", "gzip").args(["--best", "--no-name"]).args([&tar]).run()
 }
 
-/// Returns the README, the pages of the manual, and every file that their links reach, directly or through other pages.
+/// Returns the README, the pages of the manual, and every file that they link to, directly or through other pages.
 fn manual_files() -> Result<BTreeSet<PathBuf>> {
     let mut pending = markdown::pages(Path::new(MANUAL))?;
     pending.push("README.md".into());

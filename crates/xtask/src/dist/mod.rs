@@ -27,7 +27,7 @@ pub(crate) struct DistArgs {
     out: Option<PathBuf>,
 }
 
-/// Writes the stripped program, its symbols, the package, the documentation archive and their checksums.
+/// Writes the stripped binary, its debug symbols, the package, the documentation archive and their checksums.
 pub(crate) fn run(args: &DistArgs) -> Result<()> {
     let date = date()?;
     let binary = match &args.binary {
@@ -75,7 +75,7 @@ fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
     Ok(dir)
 }
 
-/// Splits the debug symbols from a binary. Backtraces find them in a file next to it.
+/// Moves a binary's debug symbols into a separate file next to it, where backtraces can find them.
 fn strip(binary: &Path, out: &Path) -> Result<PathBuf> {
     let (program, symbols) = (out.join("conclave"), out.join("conclave.debug"));
     Step::new("symbols", "objcopy").args(["--only-keep-debug"]).args([binary, symbols.as_path()]).run()?;

@@ -37,7 +37,8 @@ impl FieldPath<'_> {
         names.collect::<Vec<_>>().join(".")
     }
 
-    /// Returns the path as AWS errors spell it, such as `filters.1.member.key`. For list elements, it names the list.
+    /// Returns the path as AWS errors spell it, such as `filters.1.member.key`. For list elements, returns the path of
+    /// the list.
     pub(super) fn path(&self) -> String {
         let mut path = String::new();
         for (number, step) in self.steps.iter().enumerate() {

@@ -82,7 +82,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Checks that every modeled error is triggered here, covered by a named test, or listed with a reason.
+    /// Checks that every modeled error is triggered here, covered by a named test, or listed as untested with a reason.
     pub(super) async fn errors(&mut self, operation: &str) {
         for error in self.model.errors(operation) {
             match self.tables.error_test(operation, error) {
@@ -143,7 +143,7 @@ impl<'a> Checks<'a> {
         response
     }
 
-    /// Reports fields that are neither exercised nor listed, and fields that are listed unnecessarily.
+    /// Reports fields that are neither exercised nor listed as exceptions, and fields that are listed unnecessarily.
     pub(super) fn members(&mut self, operation: &str) {
         let Some(seen) = self.seen.get(operation).filter(|seen| seen.served) else { return };
         let mut found = Vec::new();
@@ -248,7 +248,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Expects a validation error with `count` failed constraints that contains `texts`.
+    /// Expects a validation error that reports `count` failed constraints and contains `texts`.
     async fn expect_violations(
         &mut self,
         operation: &str,
@@ -345,7 +345,7 @@ fn expected(place: &FieldPath<'_>, path: &str, case: &Case) -> (Vec<String>, usi
             1,
         );
     }
-    // Expect no echo of a blob, which AWS would print in a format specific to its implementation language.
+    // Do not expect a blob to be echoed. AWS prints blobs in a format specific to its implementation language.
     let sensitive = place.shape["sensitive"] == true || place.shape["type"] == "blob";
     let shown = match &case.value {
         Value::String(_) | Value::Array(_) | Value::Object(_) if sensitive => "Value at '".to_owned(),

@@ -1,5 +1,6 @@
 //! Checks a real cluster against the AWS API model in botocore. Every operation, field, constraint and error must be
-//! supported, or be listed with a reason. If a newer botocore adds something, the test fails and names it.
+//! supported, or be listed as an exception with a reason. If a newer botocore adds something, the test fails and
+//! reports the addition.
 
 mod botocore;
 mod checks;
@@ -155,7 +156,7 @@ fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
     stale
 }
 
-/// Returns the tests that the error table names but that no source file defines.
+/// Returns the tests that are listed in the error table but not defined in any source file.
 fn missing_tests(tables: &Tables) -> Vec<String> {
     let mut sources = String::new();
     for dir in ["crates", "tests"] {

@@ -10,7 +10,7 @@ use super::botocore::{FieldPath, Model};
 use super::checks::{Coverage, response_field_names};
 use super::tables::{ErrorTest, Tables, reason};
 
-/// Set this variable to rewrite the section instead of comparing it.
+/// Set this variable to rewrite the documentation section instead of comparing against it.
 pub(super) const REWRITE_VARIABLE: &str = "CONCLAVE_REWRITE_CONFORMANCE";
 
 /// Renders a sheet: one row per operation, and numbered reasons for everything that is not exercised.
@@ -82,7 +82,7 @@ impl Reasons {
     }
 }
 
-/// Returns the top-level fields, plus any unexercised nested field whose parent is exercised.
+/// Returns the top-level fields, plus any nested field that is not exercised although its parent is.
 fn displayed_fields(
     names: impl IntoIterator<Item = String>,
     reason: impl Fn(&str) -> Option<&'static str>,

@@ -8,7 +8,7 @@ pub(super) struct Tables {
     pub(super) sheet: &'static str,
     /// True if modeled errors use the key `Message` rather than `message`.
     pub(super) capital_messages: bool,
-    /// Errors that have no message, so that they reveal only their code.
+    /// Errors that have no message, so that they reveal nothing but their code.
     pub(super) silent: &'static [&'static str],
     /// Errors that an operation returns although its model omits them: operation, error and reason.
     pub(super) beyond: &'static [(&'static str, &'static str, &'static str)],
@@ -33,7 +33,7 @@ pub(super) struct Tables {
 
 /// The way in which a modeled error is tested.
 pub(super) enum ErrorTest {
-    /// Triggered by this request, merged over the operation's minimal request. A null removes a field.
+    /// Triggered by this request, which is merged into the operation's minimal request. A null removes a field.
     Here(&'static str),
     /// Covered by the named test.
     Test(&'static str),
@@ -49,7 +49,7 @@ impl Tables {
     }
 }
 
-/// Returns the reason why a field is listed.
+/// Returns the reason why a field is listed as an exception.
 pub(super) fn reason(list: &[(&str, &'static str)], operation: &str, member: &str) -> Option<&'static str> {
     let covers = |listed: &str| {
         let (member, Some((of, name))) = (format!(".{member}."), listed.split_once('.')) else {

@@ -118,7 +118,7 @@ fn sizes(shape: &Value, of: &dyn Fn(usize) -> Value) -> Vec<Case> {
     cases
 }
 
-/// Returns AWS's message for a list with an invalid element, which names all element constraints.
+/// Returns AWS's message for a list with an invalid element. The message lists all constraints on the elements.
 pub(super) fn element_constraints(shape: &Value) -> String {
     let length = |word: &str, key: &str| {
         let bound = number(shape, key).unwrap_or(0);
@@ -214,7 +214,7 @@ fn nearest(shape: &Value, length: usize, at_least: bool) -> String {
     lengths.iter().find_map(legal).unwrap_or_else(|| panic!("cannot generate a string for {shape}: extend `near`"))
 }
 
-/// Returns a string of `length` characters that matches the shape's pattern, if one of a few candidates does.
+/// Tries a few candidate strings of `length` characters and returns one that matches the shape's pattern, if possible.
 fn near(shape: &Value, length: usize) -> String {
     let followed = |start: &str, with: &str, end: &str| {
         let rest = length.saturating_sub(start.len() + end.len());

@@ -1,4 +1,5 @@
-//! Adapters for the AWS clients. Each makes calls with AWS field names, base64 blobs and timestamps in epoch seconds.
+//! Adapters for the AWS clients. Each adapter makes calls with AWS field names, base64 blobs and timestamps in epoch
+//! seconds.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -65,7 +66,7 @@ impl Client for RustSdk {
         call_over_dialog(&mut self.0, operation, region, body)
     }
 
-    /// Newer SDK versions require a newer Rust than this workspace does.
+    /// Newer SDK versions require a newer Rust version than this workspace does.
     fn unsupported_operations(&self) -> &'static [&'static str] {
         NEWEST
     }

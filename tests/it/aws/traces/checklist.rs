@@ -42,7 +42,7 @@ pub(super) const CHECKLIST: &[(u32, &[&str])] = &[
     (19, &["a plan is applied and destroyed twice", "clients::terraform"]),
 ];
 
-/// Entries that refer to other tests, or to items that are not covered yet.
+/// Entries that refer to other tests, or to checklist items that are not covered yet.
 pub(super) const ELSEWHERE: &[&str] = &[
     "aws::secrets",
     "clients::interop",

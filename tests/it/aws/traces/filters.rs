@@ -23,7 +23,7 @@ const SECRETS: &[Described] = &[
     ("COMPANY", None, &[]),
 ];
 
-/// Filters as pairs of a key and values, and the matching secrets in creation order.
+/// A row of the matrix: the filters, each a key with its values, and the matching secrets in creation order.
 type Row = (&'static [(&'static str, &'static [&'static str])], &'static [&'static str]);
 
 /// `^` in a value stands for the common name prefix.

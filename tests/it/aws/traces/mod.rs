@@ -70,7 +70,7 @@ impl Transport {
     async fn send_raw(&mut self, operation: &str, body: &str) -> Result<RawResponse, String> {
         match self {
             Self::Json(client) => send_json(client, operation, body).await,
-            // An error only counts as the service's if it has error details, which the gRPC helper checks.
+            // An error is attributed to the service only if it has error details. The gRPC helper checks for them.
             Self::Grpc(front) => Ok((front.call(operation, serde_json::from_str(body).unwrap()).await, None)),
         }
     }
@@ -186,7 +186,8 @@ fn is_exact(expected: &Value) -> bool {
     }
 }
 
-/// Compares a response with a pattern. String lists are unordered. With `whole`, extra fields are not allowed.
+/// Compares a response with a pattern, ignoring the order of string lists. If `whole` is set, extra fields are not
+/// allowed.
 fn match_response(place: &str, expected: &Value, response: &Value, whole: bool) -> Result<(), String> {
     let differs = || Err(format!("{place:?} is {response}, not {expected}"));
     match (expected, response) {

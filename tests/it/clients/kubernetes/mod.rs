@@ -25,7 +25,7 @@ import boto3
 print(boto3.client("secretsmanager").get_secret_value(SecretId="shop/db")["SecretString"])
 "#;
 
-/// A Conclave cluster, and the Kubernetes cluster whose pods it authenticates.
+/// A Conclave cluster, and the Kubernetes cluster whose pods authenticate to it.
 struct Site<'a> {
     cluster: &'a Cluster,
     account: String,

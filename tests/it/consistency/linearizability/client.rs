@@ -17,13 +17,14 @@ use tonic::transport::Channel;
 
 /// The timeout for one attempt. It is shorter than the server's deadline, so that some responses are lost.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_500);
-/// The number of attempts per write for clients that retry with the same token.
+/// The number of attempts per write, for clients that retry with the same token.
 const ATTEMPTS: usize = 3;
 /// The delay after a failed attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// The delay between two operations of a client.
+/// The delay between a client's consecutive operations.
 const THINK_TIME_MS: std::ops::Range<u64> = 2..40;
-/// The number of new secrets per phase. All clients write to the first, and the last is also deleted.
+/// The number of new secrets per phase. All clients write to the first secret, and the last secret also receives
+/// deletes.
 const SECRETS: usize = 12;
 /// The maximum number of versions per secret, which is below the quota for recent versions.
 const VERSIONS: usize = 70;
@@ -74,7 +75,7 @@ pub(super) struct Client {
     node: u64,
     address: String,
     front: Transport,
-    /// True if the last attempt got no response, so the node may be down.
+    /// True if the last attempt got no response, in which case the node may be down.
     is_doubtful: bool,
     asks_again: bool,
     random: Rng,
@@ -168,8 +169,8 @@ impl Client {
         format!("c{:02}-w{:05}-run-{:020}", self.number, self.writes, self.shared.seed)
     }
 
-    /// Returns whether the node accepts connections. Clients skip a node that is down, which would otherwise produce
-    /// thousands of writes with unknown outcomes.
+    /// Returns whether the node accepts connections. Clients skip a node that is down, because sending to it would
+    /// produce thousands of writes with unknown outcomes.
     async fn is_reachable(&mut self) -> bool {
         if !self.is_doubtful {
             return true;
@@ -189,7 +190,7 @@ impl Client {
 
     /// Sends a request and records its outcome. Returns whether the outcome is definite.
     async fn perform(&mut self, key: &str, request: Request) -> bool {
-        // Do not retry on a secret that gets deleted: once recreated, it has forgotten the earlier token.
+        // Do not retry on a secret that can be deleted: a recreated secret does not remember the earlier token.
         let attempts = match &request {
             Request::Create(_) | Request::Put(_) if self.asks_again && !is_deletable(key) => ATTEMPTS,
             _ => 1,
@@ -294,7 +295,7 @@ enum AttemptResult {
     Done(Option<(String, String)>),
     /// An explicit error from the node.
     Rejected { code: String, message: String },
-    /// No reliable response.
+    /// No definite response.
     Indeterminate,
 }
 

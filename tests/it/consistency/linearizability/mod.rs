@@ -79,8 +79,8 @@ fn planned(seed: u64) -> Result<Plan> {
     }
 }
 
-/// Starts a cluster, with controllable links only if the plan needs them. Setting up links kills every node, and a
-/// build that loses freshly acknowledged writes should be caught by the checker rather than during setup.
+/// Starts a cluster, with controllable links only if the plan needs them. Setting up links kills every node. If a build
+/// loses recently acknowledged writes, the checker should be what catches it, not the setup.
 async fn start(plan: &Plan) -> Result<(Cluster, Option<Links>)> {
     if !plan.needs_links() {
         return Ok((Cluster::start(3)?, None));
@@ -139,7 +139,7 @@ async fn inject_faults(cluster: &Cluster, links: Option<&Links>, plan: &Plan, sh
     .await
 }
 
-/// Waits until every node has returned more definite responses.
+/// Waits until every node has returned another batch of definite responses.
 async fn progress(shared: &Shared) -> Result<()> {
     let answers = |id: &u64| shared.answers[id].load(Ordering::Relaxed);
     let targets: Vec<(u64, u64)> = shared.answers.keys().map(|id| (*id, answers(id) + PROGRESS)).collect();

@@ -101,7 +101,8 @@ fn unbound_channel(cluster: &Cluster, id: u64) -> Channel {
     cluster.channel_as(id, "spiffe://corp/billing").unwrap()
 }
 
-/// Returns whether each pattern is in a process's memory, or `None` if the test may not read it.
+/// Returns, for each pattern, whether it occurs in a process's memory. Returns `None` if the test is not allowed to
+/// read that memory.
 fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
     let escaped = |pattern: &&[u8]| pattern.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>();
     let searched = patterns.iter().map(|pattern| Regex::new(&format!("(?-u){}", escaped(pattern))).unwrap());
@@ -151,7 +152,7 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
         assert_eq!(get(&cluster, *id, "/healthz").await, (StatusCode::OK, "ok\nsealed\n".to_owned()));
         assert_eq!(get(&cluster, *id, "/readyz").await, (StatusCode::SERVICE_UNAVAILABLE, "sealed\n".to_owned()));
         assert!(get(&cluster, *id, "/metrics").await.1.contains("\nconclave_sealed 1\n"));
-        // Request a different name from the one being searched for, because requests are in memory too.
+        // Request a secret name other than the one being searched for, because requests are held in memory too.
         let response =
             cluster.signed(*id).unwrap().call("GetSecretValue", &json!({ "SecretId": "other" })).await.unwrap();
         assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -177,8 +178,8 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     assert_eq!(rejected.code(), tonic::Code::PermissionDenied, "{rejected:?}");
     assert_eq!(seal_statuses(&cluster)[&1]["sealed"], true);
 
-    // An unbound client learns no more from a sealed node than the health check reveals, and nothing from an unsealed
-    // one.
+    // A client with an unbound certificate learns no more from a sealed node than the health check reveals, and learns
+    // nothing from an unsealed node.
     let status = nobody.seal_status(SealStatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status, SealStatusResponse { node: 1, sealed: true, ..SealStatusResponse::default() });
     // Sealing again reports that each node was already sealed.
@@ -203,8 +204,8 @@ async fn sealed_cluster_serves_nothing_until_unsealed() {
     let told = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
     assert_eq!(told, SealStatusResponse::default());
 
-    // Once an operator seals nodes that were already sealed for lack of a keyfile, the keyfile alone no longer unseals
-    // them.
+    // These nodes are sealed because their keyfiles are missing. Once an operator also seals them, restoring the
+    // keyfiles no longer unseals them.
     for id in &ids {
         hide_keyfile(&cluster, *id);
     }
@@ -313,8 +314,8 @@ async fn key_rotation_survives_leader_crashes() {
         Ok(keyrings.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
     })
     .unwrap();
-    // A node that needs a snapshot also receives the newest barrier key term, which the transferred checkpoint
-    // predates.
+    // A node that needs a snapshot also receives the newest barrier key term, which is newer than the transferred
+    // checkpoint.
     let leader = cluster.leader(None).await.unwrap();
     let away = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill_9(&[away]).unwrap();

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Waits until each node has persisted the peers that it may ask, which happens some time after it learns the
-/// membership.
+/// Waits until each node has persisted the list of peers that it may ask to unseal it. A node does this some time after
+/// it learns the membership.
 fn until_peers_are_known(cluster: &Cluster) {
     let ids = cluster.ids().unwrap();
     until("the peers to be persisted", WAIT_TIMEOUT, || {
@@ -69,7 +69,8 @@ async fn node_stays_sealed_without_peer_unseal() {
     restore_keyfile(&cluster, 3);
     assert_readable(&cluster, 3).await;
 
-    // An operator's seal also applies to a node that was already sealed, whichever providers become available later.
+    // An operator's seal also applies to a node that was already sealed, regardless of which providers become available
+    // later.
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
     until_sealed(&cluster, &[3]);

@@ -17,7 +17,7 @@ const MEMORY: [&str; 2] = ["--passphrase-memory-mib", "64"];
 const PASSPHRASE: &str = "correct horse battery staple";
 const OTHER_PASSPHRASE: &str = "tr0ub4dor and three more";
 
-/// Creates a three-node cluster with one secret, which an operator has to unseal.
+/// Creates a three-node cluster that an operator has to unseal, and stores one secret in it.
 fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ManualCluster, &Value)) -> (ManualCluster, Value) {
     let (mut cluster, created) = ManualCluster::init(arguments, lines);
     cluster.issue(&[]);
@@ -203,7 +203,7 @@ fn shares_unseal_and_bad_ones_are_identified() {
     verify(&[&shares[4], &shares[1], &shares[2]]).success().unwrap();
 }
 
-/// Runs `operator rekey`, and confirms the new shares in the range `typed` by entering them again.
+/// Runs `operator rekey`, and confirms by re-entering the new shares whose indexes are in the range `typed`.
 fn rekey(
     cluster: &ManualCluster,
     with: &str,

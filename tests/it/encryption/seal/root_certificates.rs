@@ -40,7 +40,8 @@ async fn sealed_node_tracks_root_certificate_changes() {
     let old = async |id| is_root(cluster.channel(id).unwrap()).await;
     let new = async |id| is_root(cluster.channel_as(id, SECOND).unwrap()).await;
 
-    // With data from a version that did not persist the root certificates, the original one is accepted.
+    // If the data comes from a version that did not persist the root certificates, the original root certificate is
+    // accepted.
     stop(&cluster, away);
     let files = fs::read_dir(cluster.node(away).unwrap().data_dir).unwrap().map(|entry| entry.unwrap().path());
     let noted: Vec<PathBuf> = files.filter(|path| path.to_string_lossy().contains("root-certificates")).collect();
@@ -67,8 +68,8 @@ async fn sealed_node_tracks_root_certificate_changes() {
     start_sealed(&cluster, away);
     assert!(!old(away).await && new(away).await);
 
-    // Only the new certificate can apply an operator's seal to a sealed node and unseal it with its keyfile, including
-    // across restarts.
+    // Only the new certificate can apply an operator's seal to a sealed node or unseal the node with its keyfile. This
+    // also holds across restarts.
     let seal = |channel| async move { SealClient::new(channel).seal(SealRequest {}).await.map(drop) };
     let rejected = seal(cluster.channel(sealed).unwrap()).await.unwrap_err();
     assert_eq!(rejected.code(), Code::PermissionDenied, "{rejected:?}");

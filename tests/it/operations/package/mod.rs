@@ -19,7 +19,7 @@ fn pack(program: &Path, date: &str, out: &Path) {
     dist.run().unwrap().success().unwrap();
 }
 
-/// `.cargo/config.toml` requests partial RELRO from rustc and the rest from the linker.
+/// `.cargo/config.toml` asks rustc for partial RELRO and passes linker flags for the rest.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn binary_has_full_relro() {
@@ -48,7 +48,7 @@ fn packages_are_reproducible() {
 #[test]
 fn package_installs_and_removal_keeps_data() {
     let debian = tool("debian").unwrap();
-    // Copy to the same file system as the original, which allows device nodes.
+    // Keep the copy on the same file system as the original, because that file system allows device nodes.
     let dir = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
     let root = dir.path().join("root");
     Program::new("/bin/cp", dir.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();

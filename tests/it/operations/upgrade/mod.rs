@@ -24,9 +24,9 @@ const WRITERS: usize = 8;
 const READERS: usize = 2;
 /// The number of acknowledged writes required after each step.
 const PROGRESS: u64 = 50;
-/// The number of leader kills while the cluster version is being raised.
+/// The number of times that the leader is killed while the cluster version is being raised.
 const FINALIZE_KILLS: u32 = 2;
-/// The amount by which the kill is delayed further in each round.
+/// How much later the leader is killed in each successive round.
 const KILL_DELAY_STEP: Duration = Duration::from_millis(15);
 const READ_PAUSE: Duration = Duration::from_millis(10);
 const NAME: &str = "upgrade/read";
@@ -133,8 +133,8 @@ async fn assert_level(cluster: &Cluster, level: u32) {
     }
 }
 
-/// Kills the leader while the cluster version is being raised. Whatever the outcome, raising it must then succeed on
-/// all nodes.
+/// Kills the leader while the cluster version is being raised. Whatever the outcome, a second attempt must then succeed
+/// on all nodes.
 async fn kill_leader_during_finalize(cluster: &Cluster, new: Release<'_>, round: u32) {
     let (leader, client) = (cluster.leader(None).await.unwrap(), cluster.client().unwrap());
     let asking = client.clone();
@@ -173,8 +173,8 @@ async fn upgrade_and_rollback_from_previous_level() {
     upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
 }
 
-/// Upgrades a cluster node by node and rolls it back, under load. This build, capped at `level`, acts as the old
-/// release.
+/// Upgrades a cluster node by node and rolls it back, under load. This build, capped at cluster version `level`, acts
+/// as the old release.
 async fn upgrade_and_roll_back(level: u32) {
     let max_level = level.to_string();
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];

@@ -1,8 +1,8 @@
-//! Every kind of credential, revoked in every applicable way, is rejected on all nodes, also after a downgrade and
-//! after a restore.
+//! Every kind of credential, revoked in every applicable way, is rejected on all nodes, even after a downgrade or a
+//! restore.
 //!
-//! The cases are generated from the credential model in `state`. `subject` matches exhaustively on kinds and
-//! revocations, so a new one does not compile until the test can exercise it.
+//! The cases are generated from the credential model in `state`. `subject` matches exhaustively on credential kinds and
+//! revocations, so adding a new variant breaks the build until the test can exercise it.
 
 mod node;
 mod subject;
@@ -49,7 +49,7 @@ impl Case {
     }
 }
 
-/// Returns derivation chains that end in `kind`. Together they cover each of its sources.
+/// Returns derivation chains that end in `kind`. Together they cover every credential that `kind` can be derived from.
 fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
     if kind.is_stored() {
         return vec![vec![kind]];
@@ -66,7 +66,8 @@ fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
     found
 }
 
-/// Returns each chain without a revocation, and with every revocation that affects one of its credentials.
+/// Returns the test matrix: each chain once without a revocation, and once with each revocation that affects one of its
+/// credentials.
 fn matrix() -> Vec<(Option<Revocation>, Vec<CredentialKind>)> {
     let mut matrix = Vec::new();
     for chain in CredentialKind::ALL.iter().flat_map(|kind| chains(*kind)) {
@@ -193,8 +194,8 @@ async fn dropped_server_ca_is_not_trusted() {
         run(&cluster, "secret list");
     }
 
-    // A restored node serves clients that have the new file, and accepts their certificates with that file as its
-    // client CA.
+    // A restored node serves clients that have the new CA file, and uses that file as its client CA to accept their
+    // certificates.
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let file = backup(&cluster, place.path());
     cluster.terminate().unwrap();

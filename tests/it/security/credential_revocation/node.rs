@@ -42,7 +42,7 @@ impl Device {
         format!("{:06}", (number & 0x7fff_ffff) % 1_000_000)
     }
 
-    /// Returns a code that was not used up by enabling the device.
+    /// Returns a code other than the ones that were used to enable the device.
     pub(super) fn code(&self) -> String {
         self.code_at(Self::step() + 1)
     }
@@ -89,7 +89,7 @@ impl Node {
         nodes.iter().map(|node| Self::new(cluster, text(node, "client_addr"), text(node, "console_addr"))).collect()
     }
 
-    /// Returns whether the node accepts a credential. Panics on any error other than its rejection.
+    /// Returns whether the node accepts a credential. Panics on any error other than a rejected credential.
     pub(super) async fn accepts(&self, credential: &Credential) -> bool {
         let response = match credential {
             Credential::Key(key) => self.signed_by(key).sts("GetCallerIdentity", &[]).await.unwrap(),

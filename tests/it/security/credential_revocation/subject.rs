@@ -55,7 +55,7 @@ impl Subject {
                 Key { id: tenant.access_key_id.clone(), secret: tenant.secret_access_key.clone(), token: None };
         }
         subject.on_user(node, "CreateUser", &[]).await;
-        // A user session needs MFA to enter the console.
+        // A user session needs MFA to sign in to the console.
         if chain.contains(&Kind::MfaDevice) || chain.contains(&Kind::UserSession) {
             subject.device = Some(subject.create_device(node).await);
         }
@@ -122,7 +122,7 @@ impl Subject {
         }
     }
 
-    /// Applies a revocation. Signing out acts on `credential`, everything else on the identities.
+    /// Applies a revocation. Signing out acts on `credential`; every other revocation acts on the subject's identities.
     pub(super) async fn revoke(&self, node: &Node, revocation: Revocation, credential: &Credential) {
         let (name, provider) = (self.name.clone(), self.provider_arn());
         let provider = ("OpenIDConnectProviderArn", provider.as_str());
@@ -168,7 +168,7 @@ impl Subject {
         }
     }
 
-    /// Deletes the password, which would block the downgrade to level 1.
+    /// Deletes the password, which would otherwise block the downgrade to cluster version 1.
     pub(super) async fn allow_first_level(&self, node: &Node) {
         if !matches!(self.stored, Some(Credential::Password { .. })) {
             return;

@@ -6,7 +6,7 @@ use super::*;
 
 const KEY_ARN: &str = "arn:aws:kms:us-east-1:123456789012:key/6c155336-210f-43ee-9d2d-57a29a32e31c";
 
-/// Returns the scripted response to this module's inputs, or `None` for any other.
+/// Returns the scripted response to an input tested in this module, or `None` for any other input.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if let Some(input) = input.downcast_ref::<EncryptInput>() {
         assert_eq!(input.key_id.as_deref(), Some("alias/app"));

@@ -57,7 +57,7 @@ struct Script {
     fails: Option<ApiError>,
     intake: Intake,
     nameless_is_throttled: bool,
-    /// The expected action of a request that cannot be decoded.
+    /// The action expected for a request that cannot be decoded.
     refuses: Action,
     /// The expected region of every request.
     asked_in: &'static str,
@@ -188,7 +188,7 @@ fn requested_max_age(caller: &Caller) -> Option<Duration> {
     }
 }
 
-/// Returns the scripted response. Every input must name the secret in its first string field.
+/// Returns the scripted response. The first string field of every input must identify the secret.
 fn scripted(input: &dyn Any) -> Box<dyn Output> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     if let Some(input) = input.downcast_ref::<CreateSecretInput>() {

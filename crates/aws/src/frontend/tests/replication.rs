@@ -27,7 +27,7 @@ fn statuses() -> Vec<ReplicationStatusDescription> {
     ]
 }
 
-/// Returns the scripted response to this module's inputs, or `None` for any other.
+/// Returns the scripted response to an input tested in this module, or `None` for any other input.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     Some(if let Some(input) = input.downcast_ref::<ReplicateSecretToRegionsInput>() {

@@ -9,7 +9,7 @@ use super::*;
 
 const POLICY: &str = "{ \"Statement\": [] }";
 
-/// Returns the scripted response to this module's inputs, or `None` for any other.
+/// Returns the scripted response to an input tested in this module, or `None` for any other input.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     let policy = |text: &Option<String>| assert_eq!(text.as_deref(), Some(POLICY));

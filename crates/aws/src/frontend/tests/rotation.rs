@@ -6,7 +6,7 @@ use super::*;
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:f";
 
-/// Returns the scripted response to this module's inputs, or `None` for any other.
+/// Returns the scripted response to an input tested in this module, or `None` for any other input.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     Some(if let Some(input) = input.downcast_ref::<RotateSecretInput>() {

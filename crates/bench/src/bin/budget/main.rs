@@ -1,8 +1,8 @@
 //! Benchmarks the resources that a single request can consume: `cargo xtask bench budget`.
 //!
 //! `work` sends the most expensive requests that the limits allow to the leader of a cluster of single-threaded nodes,
-//! while polling its health check. `memory` sends large requests with invalid credentials and measures the node's
-//! memory growth. `tenants` measures the effect of one account on the alarms of another.
+//! while polling the leader's health check. `memory` sends large requests with invalid credentials and measures the
+//! node's memory growth. `tenants` measures how one account's load affects another account's alarms.
 
 mod tenants;
 mod workloads;
@@ -36,7 +36,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 const HEALTH_TARGET: Duration = Duration::from_millis(200);
 const MEMORY_TARGET: usize = 200_000_000;
 
-/// Measure the impact of expensive requests and the memory held for unauthenticated clients.
+/// Measure the impact of expensive requests and how much memory unauthenticated clients can consume.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench budget")]
 struct Args {
@@ -286,7 +286,7 @@ enum Format {
 
 async fn memory(args: &Args) -> Result<()> {
     print_line(format_args!(
-        "{} concurrent requests of {} bytes with invalid credentials",
+        "{} concurrent requests of {} bytes each, with invalid credentials",
         args.strangers,
         limits::REQUEST_BODY_BYTES
     ))?;

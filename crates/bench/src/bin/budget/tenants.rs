@@ -1,4 +1,5 @@
-//! Benchmarks tenant isolation: one account sends its most expensive requests while the alarms of another are timed.
+//! Benchmarks tenant isolation: one account sends its most expensive requests while the benchmark measures another
+//! account's alarm latency.
 //!
 //! Each workload runs on a new cluster. The leader must not change, its `/healthz` must respond within
 //! [`HEALTH_TARGET`], and alarms must arrive within [`ALARM_TARGET`].

@@ -22,14 +22,14 @@ use tonic::transport::Channel;
 use types::limits;
 
 const ACCOUNT: &str = "210987654321";
-/// A tenant may bind only URIs that contain its account ID.
+/// A tenant may bind only certificate URIs that contain its account ID.
 const CERTIFICATE_URI: &str = "spiffe://bench/210987654321/watcher";
 /// Maximum number of watches that the benchmark keeps open.
 const WATCHES: usize = 400;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Workload {
-    /// Watches of 1,000 long names each, by a user without permissions.
+    /// Watches on 1,000 long names each, opened by a user without permissions.
     Watches,
     /// Messages with 131,000 values, sent to 20 subscriptions with maximum-size filter policies.
     FilterPolicies,
@@ -37,9 +37,9 @@ pub(crate) enum Workload {
     Gzip,
     /// TestMetricFilter with 146 wildcards on a list of 500,000 numbers.
     FilterPattern,
-    /// SetAlarmState beneath a chain of 995 composite alarms with 10 KB rules.
+    /// SetAlarmState on an alarm that a chain of 995 composite alarms depends on, each with a 10 KB rule.
     CompositeAlarms,
-    /// A console review of an edit with 520,000 line breaks.
+    /// Reviewing an edit with 520,000 line breaks in the console.
     ConsoleEditor,
     /// Messages to 400 subscriptions whose receivers never respond.
     DeadReceivers,
@@ -80,7 +80,9 @@ impl<'a> Tenant<'a> {
             .conclave(["account", "create", "tenant", "--account-id", ACCOUNT, "--output", "json"])
             .run()?
             .json()?;
-        let field = |name: &str| created[name].as_str().with_context(|| format!("the new account has no {name}"));
+        let field = |name: &str| {
+            created[name].as_str().with_context(|| format!("the account creation output is missing the {name} field"))
+        };
         let (id, secret) = (field("access_key_id")?, field("secret_access_key")?);
         let key = [("AWS_ACCESS_KEY_ID", id.to_owned()), ("AWS_SECRET_ACCESS_KEY", secret.to_owned())];
         Ok(Self { cluster, node, client: cluster.signed(node)?.with_key(id, secret), key })
@@ -191,7 +193,7 @@ async fn composite_alarms(client: &SignedClient, count: usize) -> Result<Prepare
     };
     put("b", "FALSE").await?;
     put("c", "TRUE").await?;
-    // Each alarm names the next one in name order, so that a walk from the first visits all of them.
+    // Each alarm refers to the next one in name order, so that a traversal from the first alarm visits all of them.
     let mut next = "b".to_owned();
     for name in (0..count).rev().map(|number| format!("n{number:03}")) {
         put(&name, &format!("ALARM(b)OR ALARM({next}){}", "OR OK(c)".repeat(1_275))).await?;

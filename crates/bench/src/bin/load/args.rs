@@ -53,7 +53,7 @@ pub(crate) struct Args {
     /// Compare against this Conclave binary instead of etcd.
     #[arg(long, value_name = "BINARY", conflicts_with_all = ["without_etcd", "etcd"])]
     against: Option<PathBuf>,
-    /// Make reads wait for their audit record to reach a second machine instead of the disk.
+    /// Make reads wait until their audit record reaches a second machine, instead of the local disk.
     #[arg(long)]
     two_machines: bool,
     /// Count the servers' sync calls with strace, in an extra run of puts.

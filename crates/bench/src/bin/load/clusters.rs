@@ -17,7 +17,7 @@ pub(crate) struct Clusters {
     pub(crate) etcd: Option<EtcdCluster>,
 }
 
-/// The total resident bytes of each cluster's three processes.
+/// The total resident memory of each cluster's three processes, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Memory {
     pub(crate) conclave: u64,

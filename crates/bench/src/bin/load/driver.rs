@@ -15,7 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// Number of attempts per secret in runs that must cover every secret, and the delay between attempts.
 const FILL_ATTEMPTS: usize = 8;
 const FILL_PAUSE: Duration = Duration::from_millis(500);
-/// A prime larger than any run's number of secrets, so that stepping by it visits every secret before repeating one.
+/// A prime larger than the number of secrets in any run, so that stepping by it visits every secret before repeating
+/// one.
 const STRIDE: usize = 7_368_787;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +41,8 @@ impl Operation {
     }
 }
 
-/// A sequence of secrets that avoids neighbours and visits all equally often, because versions per secret are limited.
+/// A sequence of secrets that avoids visiting adjacent ones in a row. It visits all secrets equally often, because the
+/// number of versions per secret is limited.
 #[derive(Debug)]
 pub(crate) struct SecretSequence {
     secrets: usize,
@@ -110,7 +112,7 @@ pub(crate) struct Run {
     pub(crate) others: f64,
     /// Bytes written to disk per request, by all processes.
     pub(crate) written_bytes: Option<f64>,
-    /// Resident bytes of the three servers at the end.
+    /// Total resident memory of the three servers at the end of the run, in bytes.
     pub(crate) resident: u64,
 }
 

@@ -22,7 +22,7 @@ use crate::etcd_client::EtcdClient;
 const QUOTA_BYTES: u64 = 8 << 30;
 /// How long to wait for a graceful shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// A dummy cluster ID. Conclave's CA issues etcd's certificates and requires one.
+/// A dummy cluster ID. etcd's certificates are issued by Conclave's CA, which requires a cluster ID.
 const CLUSTER: ClusterId = ClusterId([0xe7; 16]);
 
 /// A running cluster. Dropping it stops the servers and removes their files.

@@ -1,10 +1,10 @@
-//! The load generator behind `cargo xtask bench`: Conclave against etcd, three nodes each, with TLS on every
-//! connection.
+//! The load generator behind `cargo xtask bench`. It compares Conclave with etcd, using three nodes each and TLS on
+//! every connection.
 //!
 //! For each value size and client count, both clusters are recreated and filled. Every operation is then measured in
-//! pairs of back-to-back runs, one per system, so that background load affects both. The output shows medians, and the
-//! medians of the per-pair ratios. The generator shares the machine with the servers, so only the ratios carry over to
-//! other hardware.
+//! pairs of back-to-back runs, one per system, so that background load affects both. The output shows each system's
+//! medians and the medians of the per-pair ratios. The generator shares the machine with the servers, so only the
+//! ratios carry over to other hardware.
 //!
 //! A put is PutSecretValue with a fresh ClientRequestToken, and a get is a linearizable GetSecretValue. The etcd
 //! equivalents are Put and a linearizable single-key Range. Failed requests count as errors, never as throughput.

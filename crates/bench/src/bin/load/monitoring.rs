@@ -73,8 +73,8 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
     let median =
         |of: fn(&[(f64, f64); 2]) -> f64| report::median(pairs.iter().map(of)).context("no pairs were measured");
     scale_report::show(&format!(
-        "get throughput with metrics and {} alarms, relative to without: {:.3} (median of pairs)\nmedian server CPU \
-         per get: {:.1} us without, {:.1} us with\n",
+        "get throughput with metrics and {} alarms, relative to baseline: {:.3} (median of pairs)\nmedian server \
+         CPU per get: {:.1} us without monitoring, {:.1} us with monitoring\n",
         args.alarms,
         median(|[without, with]| with.0 / without.0)?,
         median(|[without, _]| without.1)?,

@@ -26,7 +26,8 @@ pub(crate) struct Usage {
     pub(crate) generator: f64,
     /// CPU seconds of the whole machine.
     pub(crate) machine: f64,
-    /// Bytes that all processes wrote to the disk holding the clusters' files. `None` if there is no such block device.
+    /// Bytes that all processes wrote to the disk holding the clusters' files. `None` if the files are not on a block
+    /// device.
     pub(crate) written: Option<u64>,
 }
 

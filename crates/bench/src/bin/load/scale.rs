@@ -1,10 +1,10 @@
 //! Benchmarks performance and startup time as the number of secrets grows: `cargo xtask bench scale`.
 //!
-//! For each size, both clusters are recreated and filled. Every secret is first read once, because the first read of a
-//! day writes the last-accessed date; that pass is reported separately. Gets then pick secrets uniformly at random.
-//! Lookups by name, by ARN and by a prefix shared by ten names are interleaved, over gRPC. Next, all three nodes are
-//! killed and restarted, and the time until any of them serves a linearizable get is measured. Finally, one node is
-//! restarted and timed until it serves a get itself.
+//! For each size, both clusters are recreated and filled. Every secret is first read once, because the first read of
+//! each day writes the last-accessed date; that pass is reported separately. Get requests then pick secrets uniformly
+//! at random. Lookups by name, by ARN and by a prefix shared by ten names are interleaved, over gRPC. Next, all three
+//! nodes are killed and restarted, and the benchmark measures the time until any of them serves a linearizable get.
+//! Finally, it restarts one node and measures the time until that node serves a get.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -33,7 +33,7 @@ const FILLERS: usize = 256;
 const CLIENTS: usize = 64;
 /// Number of gRPC connections.
 const CONNECTIONS: usize = 24;
-/// Warm-up time before an operation's first pair.
+/// Warm-up time before an operation's first pair of runs.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Number of secrets changed before the second checkpoint.
 const CHANGED: usize = 1_000;

@@ -12,12 +12,12 @@ use crate::resource_usage;
 use crate::scale::{LOOKUPS, ScaleArgs, Size, SystemResults};
 use crate::target::Frontend;
 
-/// Minimum ratio of get throughput with the most secrets to that with the fewest.
+/// Minimum ratio of get throughput at the largest size to get throughput at the smallest size.
 const GETS_TARGET: f64 = 0.7;
-/// Maximum ratio of Conclave's startup time to etcd's, with the most secrets.
+/// Maximum ratio of Conclave's startup time to etcd's, at the largest size.
 const START_TARGET: f64 = 1.0;
 
-/// Maximum ratio of lookup time with many secrets to that with the fewest.
+/// Maximum ratio of lookup time at a larger size to lookup time at the smallest size.
 const LOOKUPS_TARGET: f64 = 1.3;
 /// The largest number of secrets to which [`LOOKUPS_TARGET`] applies.
 const LOOKUPS_TARGET_SECRETS: usize = 100_000;
@@ -87,7 +87,8 @@ pub(crate) fn verdict(sizes: &[Size]) -> String {
         );
     }
     for (secrets, fewest, operation, [time, cpu]) in lookup_costs(sizes) {
-        let what = format!("{} of {secrets} / of {fewest}: server CPU {cpu:.2}, time", operation.name());
+        let what =
+            format!("{} with {secrets} secrets relative to {fewest}: server CPU {cpu:.2}, time", operation.name());
         text += &match secrets <= LOOKUPS_TARGET_SECRETS {
             true => verdict_line(&what, time, time <= LOOKUPS_TARGET, "at most", LOOKUPS_TARGET),
             false => format!("{what}: {time:.2}\n"),
@@ -95,7 +96,7 @@ pub(crate) fn verdict(sizes: &[Size]) -> String {
     }
     if let Some(ratio) = start_ratio(sizes) {
         text += &verdict_line(
-            "startup with the most secrets / etcd's",
+            "startup time with the most secrets, relative to etcd",
             ratio,
             ratio <= START_TARGET,
             "at most",

@@ -14,9 +14,9 @@ use crate::resource_usage;
 use crate::sync_calls::SyncCount;
 use crate::target::{Contestant, Frontend};
 
-/// A pair is discarded if the disk's sync latency exceeds this before or after it.
+/// A pair of runs is discarded if the disk's sync latency exceeds this limit before or after the pair.
 const MAX_SYNC_LATENCY: Duration = Duration::from_millis(1);
-/// Warm-up time before an operation's first pair.
+/// Warm-up time before an operation's first pair of runs.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Number of clients that fill the clusters.
 const FILLERS: usize = 64;
@@ -35,13 +35,13 @@ pub(crate) struct Cell {
     pub(crate) puts: Puts,
 }
 
-/// Counts the puts between the initial fill and the end. They explain the final memory use.
+/// Counts the puts made after the initial fill. The counts help explain the final memory use.
 #[derive(Clone, Debug)]
 pub(crate) struct Puts {
-    /// Over both gRPC and HTTP.
+    /// Puts to Conclave, over both gRPC and HTTP.
     pub(crate) conclave: Arc<SecretSequence>,
     pub(crate) etcd: Arc<SecretSequence>,
-    /// To the other build, over both gRPC and HTTP.
+    /// Puts to the other build, over both gRPC and HTTP.
     pub(crate) other: Arc<SecretSequence>,
 }
 
@@ -132,7 +132,7 @@ impl Bench<'_> {
             self.run(number, operation, WARM_UP).await?;
         }
         let (mut pairs, mut discarded) = (Vec::new(), 0);
-        // If the disk stays slow, give up with fewer pairs, or with none and no results.
+        // If the disk stays slow, give up and report the pairs measured so far, which may be none.
         while pairs.len() < self.plan.pairs && discarded <= self.plan.pairs {
             let pair = self.pair(operation, (pairs.len() + discarded) % 2 == 1).await?;
             if pair.sync_p50 <= MAX_SYNC_LATENCY {

@@ -83,7 +83,7 @@ impl Contestant {
         Ok(Self { front: Frontend::Http, pids, ways })
     }
 
-    /// Creates HTTP clients with session credentials obtained with the root access key.
+    /// Creates HTTP clients that use session credentials, obtained with the root access key.
     pub(crate) async fn session(cluster: &Cluster, pids: Vec<u32>, clients: usize) -> Result<Self> {
         let started = cluster.signed(cluster.ids()?[0])?.sts("GetSessionToken", &[]).await?;
         let (id, secret) = (started.element("AccessKeyId")?, started.element("SecretAccessKey")?);
@@ -260,7 +260,7 @@ impl HttpLoadClient {
     }
 }
 
-/// Returns a secret's name. Each family of secrets has its own pseudorandom prefix.
+/// Returns a secret's name. Secrets are grouped into families, each with its own pseudorandom name prefix.
 fn name(secret: usize) -> String {
     format!("{}{}", family(secret), secret % FAMILY_SIZE)
 }

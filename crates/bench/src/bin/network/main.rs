@@ -1,9 +1,9 @@
 //! Benchmarks a five-node cluster under network faults: `cargo xtask bench network`.
 //!
 //! * `minority`: partitions the leader and one other node from the rest. Measures how long each node's `/readyz` takes
-//!   to report the loss of quorum and its return.
-//! * `slow-leader`: delays all traffic to and from the leader. Measures acknowledged writes per second before and
-//!   after, with each client pinned to one node.
+//!   to report that quorum was lost and regained.
+//! * `slow-leader`: delays all traffic to and from the leader. Measures acknowledged writes per second before and after
+//!   the delay is added, with each client pinned to one node.
 //!
 //! The benchmark requires root and exits on its own. Its network is isolated. If `CONCLAVE_KEEP_LOGS` is set, the
 //! nodes' logs are copied to that directory.
@@ -58,7 +58,7 @@ enum Task {
         /// Round-trip time, in milliseconds.
         #[arg(long, default_value_t = 450, value_parser = clap::value_parser!(u64).range(2..=5_000))]
         round_trip_ms: u64,
-        /// Seconds to measure before the delay, and again with it.
+        /// Duration of each measurement, without and with the delay, in seconds.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=600))]
         seconds: u64,
     },
@@ -152,7 +152,7 @@ fn slow_leader(lab: &Lab, round_trip: Duration, part: Duration) -> Result<()> {
         }
     }
     let normal = normal / part.as_secs();
-    show(format_args!("leader {leader} has a round-trip time of {} ms from second 0", round_trip.as_millis()))?;
+    show(format_args!("leader {leader} has a round-trip time of {} ms, starting at second 0", round_trip.as_millis()))?;
     show(format_args!("writes/s before the delay: {normal}"))?;
     let counts: Vec<String> = later.values().map(u64::to_string).collect();
     show(format_args!("writes in each second with the delay: {}", counts.join(" ")))?;
@@ -214,7 +214,7 @@ async fn show_changes(channel: Channel) -> Result<()> {
     }
 }
 
-/// A child process that prints timestamped lines. A thread drains its output so that it never blocks.
+/// A child process that prints timestamped lines. A thread drains the output so that the process never blocks.
 struct CapturedProcess {
     child: Child,
     lines: JoinHandle<std::io::Result<Vec<String>>>,

@@ -24,7 +24,7 @@ const ISLAND: &str = "island";
 const SLOW: &str = "slow";
 const NEAR: &str = "near";
 const FAR: &str = "far";
-/// The clients' host number on the network.
+/// The host number in the clients' IP address.
 const CLIENTS: u64 = 100;
 
 pub(crate) struct Lab {

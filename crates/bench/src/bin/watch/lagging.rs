@@ -75,7 +75,7 @@ async fn slow_watcher() -> Result<()> {
         call(&cluster, 0..FLOOD, |number| describe(&number.to_string())).await?;
         Ok((resident(pid)? as f64 - before as f64) / 1e6)
     };
-    // The first flood warms the node's caches.
+    // The first burst of changes warms the node's caches.
     flood().await?;
     let alone = flood().await?;
 
@@ -95,8 +95,8 @@ async fn slow_watcher() -> Result<()> {
         events += 1;
     }
     print_line(format_args!(
-        "{FLOOD} changes to one secret: the node grew by {watched:.1} MB with a slow watcher and by {alone:.1} MB \
-         without. The latest change arrived {events} events later"
+        "{FLOOD} changes to one secret: node memory grew by {watched:.1} MB with a slow watcher and by {alone:.1} \
+         MB without one. The latest change arrived {events} events later"
     ))
 }
 

@@ -1,9 +1,9 @@
 //! Benchmarks the overhead and notification latency of watches: `cargo xtask bench watch`.
 //!
-//! Each watcher has its own connection. First, each watches a different secret, and put throughput on those secrets is
-//! measured with and without the watchers. The runs are paired, in alternating order, so that background load affects
-//! both. Then all watch the same secret, and the time from the start of a put until each watcher is notified is shown
-//! next to the put latency without watchers.
+//! Each watcher has its own connection. First, each watcher watches a different secret, and put throughput on those
+//! secrets is measured with and without the watchers. The runs are paired, in alternating order, so that background
+//! load affects both. Then all watchers watch the same secret, and the benchmark measures the time from the start of a
+//! put until each watcher is notified. That time is shown next to the put latency without watchers.
 
 mod lagging;
 
@@ -31,7 +31,7 @@ const NODES: usize = 3;
 const VERSIONS: u64 = 1_000;
 /// Interval between changes to the shared secret.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Minimum put throughput with watchers, as a fraction of the throughput without.
+/// Minimum put throughput with watchers, as a fraction of the throughput without them.
 const RATE_TARGET: f64 = 0.8;
 /// Maximum p99 notification latency, in milliseconds.
 const LATENCY_TARGET: f64 = 250.0;
@@ -242,7 +242,7 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Returns the nearest-rank percentile `hundredths`.
+/// Returns the percentile given by `hundredths`, using the nearest-rank method.
 fn quantile(mut metrics: Vec<f64>, hundredths: usize) -> f64 {
     metrics.sort_unstable_by(f64::total_cmp);
     let at = (metrics.len() * hundredths).div_ceil(100).saturating_sub(1);

@@ -15,7 +15,7 @@ pub(crate) enum AccountCommand {
         /// Twelve-digit account ID that has never been used [default: random].
         #[arg(long, value_name = "ID")]
         account_id: Option<String>,
-        /// Skip the confirmation prompt, which a terminal shows if the name is already in use.
+        /// Skip the confirmation prompt that appears on a terminal if the name is already in use.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
@@ -33,7 +33,7 @@ pub(crate) enum AccountCommand {
         /// Account ID, or account name if it is unique.
         #[arg(value_name = "ACCOUNT")]
         account: String,
-        /// Days during which the account can be reopened, 7 to 90 [default: 90].
+        /// Recovery window in days, during which the account can be reopened, 7 to 90 [default: 90].
         #[arg(long, value_name = "DAYS")]
         window_in_days: Option<i64>,
         #[command(flatten)]

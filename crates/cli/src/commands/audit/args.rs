@@ -49,10 +49,11 @@ pub(crate) struct EventArgs {
     /// Service, such as `kms`.
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
-    /// Error code as shown by a client or an audit record, such as `AccessDeniedException`; `*` matches any error.
+    /// Error code as reported by a client or in an audit record, such as `AccessDeniedException`; `*` matches any
+    /// error.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
-    /// Maximum event age, such as 30m, 12h or 7d [default: 90d; new events only for `tail`].
+    /// Show only events within this period, such as 30m, 12h or 7d [default: 90d; new events only for `tail`].
     #[arg(long, value_name = "AGE", value_parser = parse_duration)]
     pub(crate) since: Option<Duration>,
     /// Include events from all accounts (cluster operators only).

@@ -18,7 +18,7 @@ pub(super) struct Filter {
 
 impl Filter {
     pub(super) fn new(asked: &EventArgs, now: SystemTime) -> Self {
-        // Policies and denials name an operation with its service.
+        // Policies and denial messages prefix an operation with its service, so accept that form too.
         let action = asked.event.as_deref().map(|event| event.split_once(':').unwrap_or(("", event)));
         let service = asked.service.as_deref().or(action.map(|(service, _)| service).filter(|name| !name.is_empty()));
         let source = service.map(event_source);
@@ -43,7 +43,7 @@ impl Filter {
         Self { request, caller }
     }
 
-    /// Returns whether every event that the server finds matches.
+    /// Returns whether the server can evaluate the whole filter, so that no client-side filtering is needed.
     pub(super) const fn is_exact(&self) -> bool {
         self.caller.is_none()
     }
@@ -77,7 +77,7 @@ fn user_name(caller: &str) -> Option<&str> {
     }
 }
 
-/// Returns whether `caller` is the ARN or the displayed name of an event's caller, or of its role.
+/// Returns whether `caller` matches the ARN or display name of the event's caller, or of the caller's role.
 fn names_caller(caller: &str, event: &Value) -> bool {
     let identity = &event["userIdentity"];
     let role = &identity["sessionContext"]["sessionIssuer"];

@@ -22,11 +22,11 @@ use crate::output::{Output, Table, stdio, warn};
 
 /// Events per page.
 const PAGE_SIZE: i32 = 1_000;
-/// Name of the event that a search itself records.
+/// Name of the audit event that is recorded for each search.
 const SEARCH_EVENT: &str = "SearchEvents";
 /// Interval between polls for new events.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Allowance for clock skew between nodes and for events of in-flight requests.
+/// Maximum expected delay before an event appears, due to clock skew between nodes and in-flight requests.
 const MAX_LATENESS: Duration = Duration::from_secs(5);
 
 /// Maximum age of the events that the server can search.
@@ -38,7 +38,10 @@ pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> a
             AuditCommand::Lookup { events, max_items, connection } => {
                 let (found, truncated) = Box::pin(lookup(&connect(&connection)?, &events, max_items)).await?;
                 if found.is_empty() && !truncated && output != Output::Json {
-                    warn("no event matches. Names are case-sensitive, and only --all-accounts shows other accounts");
+                    warn(
+                        "no matching events. Names are case-sensitive, and other accounts are included only with \
+                         --all-accounts",
+                    );
                 }
                 if truncated {
                     warn(&format!("stopped after the newest {max_items} events. Raise --max-items to see older ones"));

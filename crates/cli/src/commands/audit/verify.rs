@@ -46,7 +46,7 @@ pub(crate) struct VerifyArgs {
     /// Saved output of `conclave audit anchors` to check the copy against.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) anchors: Option<PathBuf>,
-    /// Configuration of a node whose keyring decrypts the copy.
+    /// Configuration file of a node whose keyring can decrypt the copy.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) config: Option<PathBuf>,
     /// Write the decrypted records to this new file. See the manual for the audit format.
@@ -163,8 +163,8 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
         Err(_) => true,
     };
     let failed = nodes.iter().filter(has_failed).count();
-    anyhow::ensure!(!nodes.is_empty(), "no node has verified its audit trail");
-    anyhow::ensure!(failed == 0, "the audit trail of {failed} of {} nodes could not be verified", nodes.len());
+    anyhow::ensure!(!nodes.is_empty(), "no node reported a verification result for its audit trail");
+    anyhow::ensure!(failed == 0, "audit trail verification failed on {failed} of {} nodes", nodes.len());
     let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let has_matched = chains().any(|chain| chain.anchors > 0);
     anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy");
@@ -175,7 +175,8 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     Err(Different.into())
 }
 
-/// A node writes a record at every start, so a trail without one is incomplete.
+/// Returns whether the trail contains the node's own records. A node writes a record at every startup, so a trail
+/// without any is incomplete.
 fn has_own_records(id: u64, chains: &[TrailChain]) -> bool {
     chains.iter().any(|chain| chain.node == id && chain.last > 0)
 }
@@ -204,7 +205,7 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
         }
     }
     if !has_own_records(id, chains) {
-        writeln!(out, "node {id}: it has no records of its own")?;
+        writeln!(out, "node {id}: the audit trail contains no records from this node")?;
     }
     Ok(())
 }

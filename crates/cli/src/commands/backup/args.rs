@@ -23,7 +23,7 @@ pub(crate) enum BackupCommand {
     },
     /// Verify a backup's integrity.
     ///
-    /// Given unseal credentials, also decrypts and checks every record. Does not need a running cluster.
+    /// If unseal credentials are provided, also decrypts and checks every record. Does not need a running cluster.
     Check {
         /// Backup to verify.
         #[arg(value_name = "FILE|s3://...")]

@@ -103,7 +103,7 @@ fn chunk_stream(backup: Backup) -> BackupChunks {
     stream::unfold(Some(backup), next).boxed()
 }
 
-/// Reports bytes written, and announces verification after the last chunk.
+/// Wraps a chunk stream to report the bytes written, and to start the verification phase after the last chunk.
 fn with_progress(pieces: BackupChunks, progress: &Progress) -> BackupChunks {
     let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("verifying the backup"));
     let end = stream::poll_fn(move |_| {
@@ -125,7 +125,7 @@ impl CreatedBackup {
         let (size, took) = (size(*bytes), time(took));
         [
             format!("{name}: {secrets} secrets, {size}, log index {}, {took}, {end}", header.index),
-            format!("decrypts with: {}", describe_providers(&header.keyring)),
+            format!("can be decrypted with: {}", describe_providers(&header.keyring)),
         ]
     }
 
@@ -166,7 +166,7 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Cr
     Ok(CreatedBackup { name: BackupName::of(&header), header, bytes })
 }
 
-/// Reads a whole backup. Given an encryption barrier, also decrypts every record and counts the secrets.
+/// Reads a whole backup. If an encryption barrier is provided, also decrypts every record and counts the secrets.
 fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupChecksum, Option<u64>)> {
     let Some(barrier) = barrier else { return Ok((backup.finish()?, None)) };
     let mut secrets = 0;
@@ -211,7 +211,7 @@ async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output:
         }
         match secrets {
             Some(secrets) => writeln!(out, "decrypted, digest verified; {secrets} secrets"),
-            None => writeln!(out, "not decrypted. It decrypts with: {opens_with}"),
+            None => writeln!(out, "not decrypted. It can be decrypted with: {opens_with}"),
         }
     })
 }
@@ -219,7 +219,7 @@ async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output:
 /// A row in a backup listing.
 struct Row {
     name: String,
-    /// The error, if the file is unreadable.
+    /// The file's metadata, or the error if the file is unreadable.
     facts: Result<BackupFileInfo, String>,
 }
 
@@ -292,7 +292,7 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {
-        writeln!(out, "{}: the backup of {day} now decrypts with {opens_with}", file.display())?;
-        writeln!(out, "other copies of it still decrypt with the old keys")
+        writeln!(out, "{}: the backup from {day} can now be decrypted with {opens_with}", file.display())?;
+        writeln!(out, "other copies of this backup can still be decrypted with the old keys")
     })
 }

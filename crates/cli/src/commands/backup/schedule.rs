@@ -39,7 +39,7 @@ pub(crate) enum ScheduleCommand {
         /// Maximum interval between backups, such as 5m or 12h. With --full, the backups in between are incremental.
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         every: Option<Duration>,
-        /// Retention period. Beyond one day, only the last full backup of each day is retained.
+        /// Retention period. For backups older than one day, only the last full backup of each day is retained.
         #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30d")]
         keep: Duration,
         /// Secret that holds the S3 credentials, as JSON with `access_key_id` and `secret_access_key`.

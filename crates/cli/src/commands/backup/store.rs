@@ -1,4 +1,5 @@
-//! Resolves backup locations given on the command line: directories, and S3 buckets that use the AWS tools' settings.
+//! Resolves backup locations given on the command line: local directories and S3 buckets. S3 access uses the same
+//! settings as the AWS tools.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,14 +22,14 @@ pub struct StoreArgs {
 /// Splits a file path or object URL into its directory or prefix, and its name.
 ///
 /// # Errors
-/// Returns [`Usage`] if the URL names a whole bucket or ends with a slash, or if [`resolve_location`] fails.
+/// Returns [`Usage`] if the URL refers to a whole bucket or ends with a slash, or if [`resolve_location`] fails.
 pub fn locate(address: &str, options: &StoreArgs) -> anyhow::Result<(BackupDestination, PathBuf)> {
     if !BackupDestination::is_bucket(address) {
         return Ok(BackupDestination::split_path(Path::new(address)));
     }
     let parts =
         address.rsplit_once('/').filter(|(prefix, name)| BackupDestination::is_bucket(prefix) && !name.is_empty());
-    let (prefix, name) = parts.ok_or_else(|| Usage(format!("{address} does not name an object")))?;
+    let (prefix, name) = parts.ok_or_else(|| Usage(format!("{address} does not specify an object")))?;
     Ok((resolve_location(prefix, options)?, name.into()))
 }
 

@@ -46,7 +46,7 @@ pub(crate) enum ClusterCommand {
         /// Node ID.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
-        /// Skip the confirmation prompt, which a terminal shows if only one node would remain or the ID is not a
+        /// Skip the confirmation prompt that appears on a terminal if only one node would remain or the node is not a
         /// member.
         #[arg(long)]
         yes: bool,
@@ -65,9 +65,9 @@ pub(crate) enum ClusterCommand {
     },
     /// Resume rotations and scheduled deletions after a restore.
     ///
-    /// Secrets whose values their databases no longer accept are listed and rotated again.
+    /// Any secret whose value is no longer accepted by its database is listed and rotated again.
     Resume {
-        /// Skip the confirmation prompt, which a terminal shows with the list of due deletions.
+        /// Skip the confirmation prompt that lists the due deletions on a terminal.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
@@ -98,7 +98,7 @@ pub(crate) enum ClusterCommand {
     /// Change a quota.
     ///
     /// Existing resources are kept even if they exceed the new quota. However, writing a new version of a secret
-    /// removes its unlabeled versions above the quota.
+    /// removes any unlabeled versions in excess of the quota.
     SetQuota {
         /// Quota name, as shown by `cluster quotas`.
         name: String,

@@ -105,7 +105,8 @@ pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Returns whether a certificate expires soon and either needs manual renewal or is a day past its automatic renewal.
+/// Returns whether a certificate expires soon and either must be renewed manually or is a day overdue for automatic
+/// renewal.
 fn needs_renewal(certificate: &NodeCertificate, now: SystemTime) -> bool {
     let is_renewed = certificate.renews_ms.is_some_and(|renews| at(renews) + DAY > now);
     !is_renewed && at(certificate.ends_ms) < now + EXPIRY_THRESHOLD
@@ -126,7 +127,7 @@ async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let client = connect(&connection)?;
     if let Some(known) = status_of(&client, role).await? {
         let changed = directory.reconcile(role, &known.certificate)?;
-        let outcome = if changed { "The operator directory now has it too" } else { "Nothing was changed" };
+        let outcome = if changed { "The operator directory was updated to match" } else { "Nothing was changed" };
         let mut json = authority_json(&known);
         json["changed"] = changed.into();
         return output.print(&json, |out| {
@@ -174,10 +175,11 @@ async fn drop_previous(args: AuthorityArgs, output: Output) -> anyhow::Result<()
     if role == AuthorityRole::Node || status.number == 1 {
         return print_authority(&status, output);
     }
-    // Such a certificate may be signed by the client CA itself, and would no longer verify.
+    // An externally issued server certificate may be signed by the client CA itself, and would no longer verify once
+    // the bundle is rewritten.
     let is_external = |certificate: &NodeCertificate| certificate.kind == "server" && certificate.renews_ms.is_none();
     let bundle = match directory {
-        None => Err("Run the command again with --dir, the operator directory"),
+        None => Err("Run the command again with --dir set to the operator directory"),
         Some(_) if !status.waits_for.is_empty() => {
             Err("A node has not reported a certificate from the current CA yet. Run the command again")
         }
@@ -196,7 +198,7 @@ async fn drop_previous(args: AuthorityArgs, output: Output) -> anyhow::Result<()
         match &bundle {
             Ok(path) => writeln!(
                 out,
-                "next: distribute {} to all clients. Older copies still trust the dropped CA's key",
+                "next: distribute {} to all clients. Stale copies still trust the dropped CA's key",
                 path.display()
             ),
             Err(advice) => writeln!(out, "warning: client-ca.pem may still trust the dropped CA's key. {advice}"),
@@ -233,14 +235,14 @@ pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyho
         ClientCaCommand::Remove(args) => (args, false),
     };
     let text = read_certificates(&certificate)?;
-    // `client-ca.pem` may also list the server CA. The cluster rejects anything but one CA certificate.
+    // `client-ca.pem` may also contain the server CA, but the cluster accepts only a single CA certificate.
     let mut client_cas = pki::certificates(&text).unwrap_or_default();
     client_cas.retain(|authority| pki::may_sign_clients(authority));
     let pem = if let [only] = &client_cas[..] { only } else { &text };
     connect(&connection)?.set_client_authority(pem, trusted).await?;
     output.print(&json!({ "trusted": trusted }), |out| match trusted {
         true => writeln!(out, "all nodes now trust client certificates from {}", certificate.display()),
-        false => writeln!(out, "no node trusts client certificates from {} any longer", certificate.display()),
+        false => writeln!(out, "the nodes no longer trust client certificates from {}", certificate.display()),
     })
 }
 
@@ -301,7 +303,7 @@ fn write_authority(out: &mut dyn Write, status: &AuthorityStatus) -> io::Result<
         ([], _) => writeln!(out, "the previous {authority} CA will be dropped shortly"),
         (nodes, _) => writeln!(
             out,
-            "the previous {authority} CA is still trusted: no new certificate yet on node {}",
+            "the previous {authority} CA is still trusted: waiting for a new certificate on node {}",
             nodes.join(", ")
         ),
     }

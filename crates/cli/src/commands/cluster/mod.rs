@@ -25,7 +25,7 @@ use crate::prompt;
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between probes of a new node.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-/// TLS error for a certificate that the server CA did not issue.
+/// TLS error reported when a certificate was not issued by the server CA.
 const UNKNOWN_ISSUER: &str = "UnknownIssuer";
 const SINGLE_NODE_WARNING: &str =
     "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster add-node`.";
@@ -78,10 +78,10 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
     }))
 }
 
-/// Adds a diagnosis to a failed membership change.
+/// Adds a diagnosis to the error from a failed membership change.
 ///
-/// The client only knows how its last attempt ended, on an arbitrary node, so this asks the cluster whether it has a
-/// quorum.
+/// The client only knows the result of its last attempt, which went to an arbitrary node, so this function asks the
+/// cluster whether it has a quorum.
 async fn diagnose_failure<T>(response: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
     let error = match response {
         Ok(response) => return Ok(response),
@@ -152,8 +152,8 @@ async fn check_client_address(id: u64, address: &str, connection: &Connection) -
     }
 }
 
-/// Returns whether the node is a member. If `asks` is set, confirms before retiring an unused ID or leaving a single
-/// node.
+/// Returns whether the node is a member. If `asks` is set, prompts for confirmation before retiring an unused ID or
+/// reducing the cluster to a single node.
 ///
 /// Returns `None` if membership is unknown: the caller may be allowed to remove nodes but not to read the cluster
 /// status.
@@ -182,7 +182,8 @@ fn removal_prompt(id: u64, is_member: bool, members: usize) -> Option<String> {
     (members == 2).then(|| SINGLE_NODE_WARNING.to_owned())
 }
 
-/// Removes a node from the operator's `env` file next to the CA file, if there is one, and returns its path.
+/// Removes a node from the operator's `env` file, if one exists next to the CA file. Returns the path of the `env`
+/// file.
 fn remove_from_env_file(id: u64, connection: &Connection) -> Option<PathBuf> {
     let noted = operator::mark_node_removed(connection.ca.as_deref()?, NodeId(id));
     noted.unwrap_or_else(|error| {
@@ -207,7 +208,8 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
     let backups_told = backups.as_ref().map(backups_json);
     let serving = status.nodes.iter().filter(|node| node.facts.as_ref().is_some_and(|facts| !facts.sealed));
     let (members, available) = (status.nodes.len(), serving.clone().count());
-    // Trust each node's own quorum report: the list includes learners, and a busy node may miss one status request.
+    // Rely on each node's own quorum report instead of counting nodes: the list includes learners, and a busy node may
+    // miss one status request.
     let has_quorum = serving.clone().any(|node| !without_quorum.contains(&node.id));
     let json = json!({
         "cluster_id": status.cluster_id,
@@ -255,7 +257,8 @@ fn backups_line(backups: &BackupHealth) -> String {
         None => "none yet".to_owned(),
     };
     let failure = backups.failure.iter().map(|failure| format!("; {failure}")).collect::<String>();
-    let advice = if backups.overdue { ". Two were missed: see `conclave backup schedule show`" } else { "" };
+    let advice =
+        if backups.overdue { ". Two scheduled backups were missed: see `conclave backup schedule show`" } else { "" };
     format!("backups: {last}{failure}{advice}")
 }
 

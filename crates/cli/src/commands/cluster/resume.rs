@@ -72,7 +72,7 @@ fn report_json(hold: &ClusterHold, trial: &RotationTrial) -> Value {
 fn write(out: &mut dyn Write, hold: &ClusterHold, trial: &RotationTrial) -> io::Result<()> {
     writeln!(out, "resumed: {} deletions due, {} secrets with rotation enabled", hold.due_count, hold.rotating)?;
     let taken = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
-    writeln!(out, "{taken} of {} secrets can log in to their databases", trial.tried)?;
+    writeln!(out, "{taken} of {} secrets were accepted by their databases", trial.tried)?;
     for (secret, why) in &trial.failures {
         writeln!(out, "rotating {secret} again: {why}")?;
     }

@@ -1,4 +1,4 @@
-//! `conclave cluster upgrade`: shows and controls the cluster version (level).
+//! `conclave cluster upgrade`: shows and controls the cluster version, which the code calls the level.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -18,17 +18,17 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Show the cluster version (level), each node's release and the next node to upgrade.
+    /// Show the cluster version, each node's release and the next node to upgrade.
     Status {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Hold the cluster version (level) until `finalize`, so that a downgrade stays possible.
+    /// Hold the cluster version until `finalize`, so that a downgrade stays possible.
     Hold {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Raise the cluster version (level) now.
+    /// Raise the cluster version now.
     ///
     /// Otherwise it is raised one day after the last node is upgraded. Nodes running the previous release are rejected
     /// from then on.
@@ -36,7 +36,7 @@ pub(crate) enum UpgradeCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lower the cluster version (level) to allow a downgrade.
+    /// Lower the cluster version to allow a downgrade.
     ///
     /// Works only if nothing depends on the current version. You can then reinstall the previous release.
     Revert {
@@ -55,7 +55,7 @@ pub(crate) async fn run(command: UpgradeCommand, output: Output) -> anyhow::Resu
     output.print(&status_json(&status), |out| write_status(out, &status))
 }
 
-/// Lowers the cluster's level, and waits until no node has files that need the higher one.
+/// Lowers the cluster's level, and waits until no node has files that require the higher level.
 async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
     let status = client.upgrade_status().await?;
     // A previous revert may be unfinished.
@@ -69,8 +69,8 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
         }
         anyhow::ensure!(
             started.elapsed() < REWRITE_TIMEOUT,
-            "level {level} was reverted, but some nodes have not finished rewriting their files. Run the command \
-             again"
+            "cluster version {level} was reverted, but some nodes have not finished rewriting their files. Run the \
+             command again"
         );
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -29,14 +29,14 @@ const BASH: &str = "bash";
 const ZSH_AUTOLOAD_HOOK: &str =
     r#"if [ "$funcstack[1]" = "_conclave" ]; then _clap_dynamic_completer_conclave "$@"; fi"#;
 
-/// Handles a shell's completion request and exits. Returns if this process is not such a request.
+/// If the process was started by a shell's completion request, handles the request and exits. Otherwise returns.
 pub(crate) fn handle_completion_request() {
     let Some(shell) = env::var_os(VARIABLE) else { return };
     let word = env::args_os().next_back().unwrap_or_default();
     CompleteEnv::with_factory(|| filter_candidates(command_line(), &shell, &word)).var(VARIABLE).complete();
 }
 
-/// Restricts the command definition to the candidates that suit `word`.
+/// Restricts the command definition to the completion candidates that are relevant to `word`.
 fn filter_candidates(command: Command, shell: &OsStr, word: &OsStr) -> Command {
     let is_option = word.as_encoded_bytes().starts_with(b"-");
     let is_path = |hint| matches!(hint, ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath);

@@ -1,6 +1,6 @@
 //! Renders IAM and STS responses as tables.
 //!
-//! Lists get one column per field, and other values one line per field. Policy documents remain JSON.
+//! Lists are printed with one column per field, and other values with one line per field. Policy documents remain JSON.
 
 use std::io::{self, Write};
 
@@ -43,7 +43,7 @@ fn list(name: &str, items: &[Value]) -> Table {
     Table::new(columns.iter().map(|column| heading(column))).with(items.iter().map(row))
 }
 
-/// Returns the fields with the names first.
+/// Returns the fields, with those ending in `Name` first.
 fn in_order(members: &Map<String, Value>) -> Vec<(&str, &Value)> {
     let mut members: Vec<(&str, &Value)> = members.iter().map(|(name, value)| (name.as_str(), value)).collect();
     members.sort_by_key(|(name, _)| !name.ends_with("Name"));

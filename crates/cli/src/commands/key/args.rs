@@ -21,7 +21,7 @@ pub(crate) enum KeyCommand {
         /// Key policy file (JSON), or `-` for stdin [default: a policy that allows the account's root user].
         #[arg(long, value_name = "FILE")]
         policy_file: Option<PathBuf>,
-        /// Accept a policy even if it locks you out of changing the policy.
+        /// Accept the policy even if it would prevent you from changing it later.
         #[arg(long, requires = "policy_file")]
         bypass_policy_lockout_safety_check: bool,
         #[command(flatten)]
@@ -77,8 +77,8 @@ pub(crate) enum KeyCommand {
     ShredStatus {
         /// Key ID or ARN.
         key_id: String,
-        /// First make every node rewrite its state and delete the preceding log. Needs free space equal to the size of
-        /// the state; a node that was offline receives a snapshot.
+        /// Before reporting, make every node rewrite its state and delete the older log entries. Requires free space
+        /// equal to the size of the state; a node that was offline receives a snapshot.
         #[arg(long)]
         compact: bool,
         #[command(flatten)]
@@ -203,7 +203,7 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Generate a data key and print it encrypted, as base64.
+    /// Generate a data key and print the encrypted key as base64.
     ///
     /// With --output json, the plaintext key is included too.
     GenerateDataKey {
@@ -279,7 +279,7 @@ pub(crate) enum KeyPolicyCommand {
     Put {
         /// Key ID or ARN.
         key_id: String,
-        /// Accept a policy even if it locks you out of changing the policy.
+        /// Accept the policy even if it would prevent you from changing it later.
         #[arg(long)]
         bypass_policy_lockout_safety_check: bool,
         #[command(flatten)]
@@ -311,7 +311,7 @@ pub(crate) enum GrantCommand {
         /// ARN of the principal that may retire the grant.
         #[arg(long, value_name = "ARN")]
         retiring_principal: Option<String>,
-        /// Grant name, which makes retries idempotent.
+        /// Grant name; setting one makes retries idempotent.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
         /// Require the encryption context to include this entry (repeatable).

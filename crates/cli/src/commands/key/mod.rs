@@ -29,8 +29,8 @@ use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
 use crate::parser::values::parse_key_value;
 
-/// Maximum size of base64 ciphertext input. Allows for line breaks and a little excess, so that the server is the one
-/// to report an oversized ciphertext.
+/// Maximum size of base64 ciphertext input. Leaves room for line breaks plus a small margin, so that an oversized
+/// ciphertext is reported by the server.
 const CIPHERTEXT_TEXT_BYTES: usize = 16 << 10;
 
 /// Runs a key command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
@@ -220,7 +220,7 @@ fn keys_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result
     Ok(connect_for(connection, freshness)?.keys())
 }
 
-/// Reports success: `{}` as JSON, nothing as text.
+/// Reports success by printing `{}` in JSON mode and nothing in text mode.
 fn done(output: Output) -> anyhow::Result<()> {
     output.print(&json!({}), |_| Ok(()))
 }

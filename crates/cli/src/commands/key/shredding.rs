@@ -20,7 +20,7 @@ pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output)
         Ok(Some(ListBackupsResponse { backups, unlisted_versions })) => {
             let listed = describe(&backups, status.destroyed_index);
             match unlisted_versions {
-                Some(reason) => format!("unknown for old object versions, because {reason}; of the rest: {listed}"),
+                Some(reason) => format!("unknown for old object versions, because {reason}; otherwise, {listed}"),
                 None => listed,
             }
         }
@@ -54,7 +54,7 @@ pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output)
     })
 }
 
-/// Lists the schedule's destination. Returns `None` without a schedule.
+/// Lists the backups at the schedule's destination. Returns `None` if no schedule is set.
 async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse>, Error> {
     if client.backups().describe_backups(DescribeBackupsRequest {}).await?.schedule.is_none() {
         return Ok(None);
@@ -65,7 +65,7 @@ async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse
 /// Counts the backups that may contain the key: those taken before its destruction, and all unreadable files.
 fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
     let may_have_key = |backup: &&ListedBackup| {
-        // Nodes before 0.3 report only the name.
+        // Nodes older than release 0.3 report only the backup's name.
         let from_name = || BackupName::parse(&backup.name).filter(|_| backup.error.is_none()).map(|name| name.index);
         backup.log_index.or_else(from_name).zip(destroyed_index).is_none_or(|(index, destroyed)| index <= destroyed)
     };

@@ -102,7 +102,7 @@ fn fetch_identities(connection: &Connection, access_key: &AccessKey) -> Option<I
         let (certificate, access_key) = tokio::join!(arn(by_certificate), arn(by_key));
         Ok(Identities { certificate: certificate?, access_key: access_key? })
     };
-    // The command's thread is already running a runtime, so use another thread.
+    // The command's thread is already inside an async runtime, so use another thread.
     thread::scope(|scope| scope.spawn(|| block_on(asked)).join().ok()?.ok())
 }
 

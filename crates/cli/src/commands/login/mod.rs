@@ -43,8 +43,8 @@ struct Config {
 
 /// Starts and saves a session.
 ///
-/// With `--cluster`, saves the cluster instead. A session is then started only on request, or if the access key comes
-/// from the environment, because its secret is not saved.
+/// With `--cluster`, saves the cluster's connection settings instead. In that case, a session is started only if one is
+/// requested or if the access key comes from the environment, since the secret access key is not saved.
 pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     let environment = Environment::from_process();
     let wanted = SessionOptions::of(&args)?;
@@ -81,8 +81,8 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     })
 }
 
-/// Returns the connection to save as `name`: the one that the options and environment describe, or else the one already
-/// saved.
+/// Returns the connection to save as `name`. If the options and environment do not describe a connection, the
+/// previously saved one is used.
 ///
 /// # Errors
 /// Returns [`Usage`] if the environment alone would reassign the name to a different cluster or caller.
@@ -102,7 +102,8 @@ fn resolve_named_cluster(
     if !is_by_option && !known.is_same(&new) {
         let text = format!(
             "{name} is already saved as {known}, but the environment specifies {new}. Run `conclave logout \
-             --cluster {name}` to remove the saved entry, or unset CONCLAVE_ENDPOINTS and AWS_ENDPOINT_URL to use it"
+             --cluster {name}` to remove the saved entry, or unset CONCLAVE_ENDPOINTS and AWS_ENDPOINT_URL to use \
+             the saved entry"
         );
         return Err(Usage(text).into());
     }
@@ -185,8 +186,8 @@ fn start_session(wanted: SessionOptions, connection: &Connection) -> anyhow::Res
     Session::from_credentials(&started)
 }
 
-/// Deletes the saved session, and the saved cluster if one is named. Copies of the session's credentials remain valid
-/// until they expire or `conclave iam revoke-sessions` revokes them.
+/// Deletes the saved session and, if `--cluster` is given, the saved cluster. Copies of the session's credentials
+/// remain valid until they expire or `conclave iam revoke-sessions` revokes them.
 pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     let environment = Environment::from_process();
     let named = options.cluster.clone();

@@ -1,8 +1,8 @@
 //! Stores the user's login session until it expires.
 //!
 //! Each session is saved in a file with mode 0600, keyed by the cluster's CA and the certificate or access key that
-//! started it. This CLI cannot use a certificate's session with a different certificate, but against the AWS API the
-//! session credentials are sufficient on their own.
+//! started it. In this CLI, a session started with one certificate cannot be used with another. The AWS API, however,
+//! accepts the session credentials on their own.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -49,7 +49,7 @@ pub(crate) struct InitArgs {
     pub(crate) passphrase: PassphraseArgs,
     #[command(flatten)]
     pub(crate) token: TokenArgs,
-    /// Generate the key on the PKCS#11 token first.
+    /// Generate the key on the PKCS#11 token before using it.
     #[arg(long)]
     pub(crate) pkcs11_create_key: bool,
 }
@@ -75,26 +75,26 @@ pub(crate) struct IssueNodeArgs {
     /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub(crate) bind: std::net::IpAddr,
-    /// Make this the first node, which bootstraps the cluster. The others are added to it.
+    /// Make this the first node, which bootstraps the cluster. Other nodes are added later.
     #[arg(long)]
     pub(crate) first: bool,
     /// Output directory, to be copied to the node's machine; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
-    /// Path of that directory on the node's machine [default: the path of --out].
+    /// Path where the output directory will be installed on the node's machine [default: the path of --out].
     #[arg(long, value_name = "DIR")]
     pub(crate) install_dir: Option<PathBuf>,
     /// Directory for the log, state and keyring on the node's machine, ideally on a different device from the keyfile.
-    /// Copy the contents of `data` there [default: /var/lib/conclave/data with --install-dir, otherwise `data` in
-    /// --out].
+    /// Copy the contents of the generated `data` directory there [default: /var/lib/conclave/data with --install-dir,
+    /// otherwise `data` in --out].
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Issue only new certificates, for an existing node whose certificates are expiring or lost. Never use this for a
     /// node that lost its data: that node needs a new ID.
     #[arg(long, conflicts_with = "first")]
     pub(crate) reissue: bool,
-    /// Allow this node and its peers to unseal each other. Anyone who steals its disk and can reach the network can
-    /// then read the secrets.
+    /// Allow this node and its peers to unseal each other. Anyone who steals the node's disk and can reach the
+    /// cluster's network can then read the secrets.
     #[arg(long)]
     pub(crate) peer_unseal: bool,
 }

@@ -48,11 +48,11 @@ impl Authorities {
         authority(&certificate, &key)
     }
 
-    /// Checks that the directory has the CA that the cluster uses, given in PEM. If an interrupted import or rotation
-    /// left that CA pending, installs it and returns `true`.
+    /// Checks that the directory contains the cluster's CA, which `of_cluster` gives in PEM format. If an interrupted
+    /// import or rotation left that CA pending, installs it and returns `true`.
     ///
     /// # Errors
-    /// Fails if the CAs differ, and names both.
+    /// Fails if the CAs differ. The error identifies both.
     pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
         let [certificate, key] = self.files(role);
         let pending = pending_path(&certificate);
@@ -67,8 +67,9 @@ impl Authorities {
         let own = own.map_or_else(|| "does not exist".to_owned(), |own| format!("is {}", pki::describe(&own)));
         let (name, dir) = (role.name(), self.0.0.display());
         anyhow::bail!(
-            "the cluster already has the {name} CA {}, and {} {own}. Use the operator directory that has the cluster's \
-             CA, or give both a new one with `conclave cluster authority rotate {name} --dir {dir}`. Nothing was changed",
+            "the cluster already has the {name} CA {}, but {} {own}. Use the operator directory that has the \
+             cluster's CA, or install a new CA in both the cluster and this directory with `conclave cluster \
+             authority rotate {name} --dir {dir}`. Nothing was changed",
             pki::describe(of_cluster),
             certificate.display(),
         )
@@ -120,7 +121,7 @@ impl Authorities {
         if pki::certificates(server_ca)?.iter().any(is_known) {
             return Ok(());
         }
-        // Other TLS libraries skip a certificate that starts on the last line of the previous one.
+        // Other TLS libraries skip a certificate that starts on the same line where the previous one ends.
         let bundle = format!("{}\n{server_ca}", known.trim_end());
         files::replace(&self.0.client_ca(), Access::Public, bundle.as_bytes())
     }
@@ -136,8 +137,8 @@ impl Authorities {
         files::replace(&self.0.client_ca(), Access::Public, left.concat().as_bytes())
     }
 
-    /// Rewrites `client-ca.pem` so that it trusts `server_ca` directly, and none of the server CAs that the client CA
-    /// has cross-signed. Later server CAs are not cross-signed. Returns the path of the file.
+    /// Rewrites `client-ca.pem` so that it trusts `server_ca` directly and no longer trusts the server CAs cross-signed
+    /// by the client CA. Future server CAs are not cross-signed. Returns the path of the file.
     pub(crate) fn trust_only(&self, server_ca: &str) -> anyhow::Result<PathBuf> {
         let path = self.0.client_ca();
         let mut bundle = pki::certificates(&input::read_certificates(&path)?)?;

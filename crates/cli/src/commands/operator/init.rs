@@ -226,7 +226,8 @@ fn bootstrap(barrier: &Barrier, account: AccountId, credentials: &Credentials, r
         idempotency_key: IdempotencyKey::generate().seal(barrier).into(),
         default_key,
         default_key_material: KeyMaterial::generate(account, default_key, 1).seal(barrier).into(),
-        // The first node replaces this with the newest level it supports, so a server of any release can read the file.
+        // The first node replaces this with the newest level it supports. Using the first level here lets any release
+        // read the file.
         level: Level::FIRST,
     }
 }
@@ -238,8 +239,8 @@ fn first_authority(barrier: &Barrier, role: AuthorityRole, authority: &Certifica
     NewAuthority { role, number: 1, certificate: certificate.into(), key: key.into(), by_former: None }
 }
 
-/// Encodes and encrypts a bootstrap proposal for the first node. Storing the whole proposal makes the node submit the
-/// same one after every restart.
+/// Encodes and encrypts a bootstrap proposal for the first node. The whole proposal is stored so that the node submits
+/// an identical proposal after every restart.
 fn sealed_proposal(barrier: &Barrier, name: &[u8], command: Command) -> Vec<u8> {
     let id = ProposalId(key_service::random());
     let proposal = encode_proposal(&Proposal { id, principal: Principal::System, decided_at: 0, command });

@@ -6,10 +6,12 @@ use std::time::SystemTime;
 use super::issue_node::{authority, write_issued};
 use super::{OperatorDir, ensure_empty_dir};
 
-/// A fixed common name that nothing checks. The identifying URI can exceed the length limit of a common name.
+/// A fixed common name, which is never checked. The client's URI is not used here because it can exceed the length
+/// limit of a common name.
 const COMMON_NAME: &str = "conclave client";
 
-/// Writes a client certificate, its key and the CA bundle for verifying the nodes to `out`, which must be empty.
+/// Writes a client certificate, its key and a CA bundle to `out`, which must be empty. The client uses the bundle to
+/// verify the nodes.
 pub(crate) fn issue_client(operator: &OperatorDir, out: &Path, uri: &str) -> anyhow::Result<()> {
     ensure_empty_dir(out)?;
     let client_ca = authority(&operator.client_ca(), &operator.client_ca_key())?;

@@ -74,7 +74,7 @@ pub struct IssuedNode {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct IssuedNodeRecord {
     hosts: Vec<String>,
-    /// When the ID was issued or, if it never was, when it was removed.
+    /// When the ID was issued. For an ID that was removed without ever being issued, the time of removal.
     at: String,
     /// The client port's `host:port`. Missing from older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,7 +84,7 @@ struct IssuedNodeRecord {
     removed: bool,
 }
 
-/// The PKCS#11 token settings stored in the operator directory. They exclude the PIN.
+/// The PKCS#11 token settings stored in the operator directory, excluding the PIN.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct IssuedToken {
@@ -161,7 +161,7 @@ fn write_node_files(
     Ok(IssuedNode { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
 }
 
-/// The files, other than its data, that the first node of a restored cluster needs.
+/// The files that the first node of a restored cluster needs in addition to its data.
 #[derive(Debug)]
 pub struct RestoredFiles<'a> {
     pub cluster: ClusterId,
@@ -181,7 +181,7 @@ pub struct RestoredFiles<'a> {
     pub token: Option<&'a Token>,
 }
 
-/// Writes a restored node's files to its install directory, the configuration last. Never overwrites a file.
+/// Writes a restored node's files to its install directory. The configuration is written last. Never overwrites a file.
 pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> anyhow::Result<()> {
     let out = &options.install_dir;
     let tls = out.join("tls");
@@ -317,7 +317,7 @@ fn removed_id_message(id: NodeId) -> String {
 
 /// Marks a node ID as removed, if `client_ca` is in an operator directory. An ID that was never issued is also retired.
 ///
-/// Returns the path of the `env` file that no longer lists the node, or `None` if it never did.
+/// Returns the path of the `env` file that the node was removed from, or `None` if the file never listed the node.
 pub(crate) fn mark_node_removed(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<PathBuf>> {
     let Some(dir) = client_ca.parent() else { return Ok(None) };
     let operator = OperatorDir(dir.to_owned());
@@ -357,7 +357,7 @@ pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<Str
 /// The name and contents of a file that only the first node receives.
 type BootstrapFile = (&'static str, Vec<u8>);
 
-/// Reads the bootstrap files. Older directories have no CA file among them.
+/// Reads the bootstrap files. The CA file is optional because older operator directories do not have one.
 fn read_bootstrap_files(operator: &OperatorDir) -> anyhow::Result<Vec<BootstrapFile>> {
     let path = operator.bootstrap();
     if !path.exists() && operator.issued().exists() {

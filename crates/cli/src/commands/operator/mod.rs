@@ -56,7 +56,7 @@ paths! {
     cluster = "cluster.json";
     node_ca = "node-ca.pem";
     node_ca_key = "node-ca.key";
-    /// The client CA. Anyone who trusts this file also accepts the client port certificates.
+    /// The client CA. Trusting this file also means trusting the server certificates on the client ports.
     client_ca = "client-ca.pem";
     client_ca_key = "client-ca.key";
     /// The CA for client port certificates. Older directories have none.
@@ -139,8 +139,8 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 writeln!(out, "wrote new certificates for node {} to {}", args.id, tls.display())?;
                 writeln!(
                     out,
-                    "copy this `tls` directory over the one on the node, owned by the server's user; the node \
-                     reloads it within 10 s"
+                    "replace the node's `tls` directory with this one and make the server's user its owner; the \
+                     node reloads it within 10 s"
                 )
             })
         }
@@ -261,8 +261,8 @@ pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
     names.iter().map(parse).collect()
 }
 
-/// Returns the AWS region that `name` is probably a typo of. A name that ends in a valid direction and any number, or
-/// that has a non-AWS prefix, is not considered a typo.
+/// Returns the intended AWS region if `name` looks like a typo. A name that ends in a valid direction and any number,
+/// or that has a non-AWS prefix, is not considered a typo.
 fn suggest_region(name: &str) -> Option<&'static str> {
     const REGIONS: [&str; 34] = [
         "af-south-1",

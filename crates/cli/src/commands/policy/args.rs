@@ -22,7 +22,8 @@ pub(crate) enum IamPolicyCommand {
         /// Resource: an ARN, or the name of a secret or key.
         #[arg(long)]
         resource: Option<String>,
-        /// Condition key to add to those the cluster sets itself. Repeat for more keys, or for more values of one key.
+        /// Condition key to set in addition to the keys that the cluster sets. Repeat for multiple keys or multiple
+        /// values of one key.
         #[arg(long, value_name = "KEY=VALUE")]
         context: Vec<String>,
         #[command(flatten)]
@@ -40,7 +41,7 @@ pub(crate) enum IamPolicyCommand {
     },
     /// Test a policy against calls recorded in the audit trail.
     ///
-    /// Evaluates it as if it were each caller's only policy. Exits 1 if it would deny a call that was allowed.
+    /// Evaluates the policy as if it were each caller's only policy. Exits 1 if it would deny a call that was allowed.
     Replay {
         #[command(flatten)]
         replay: ReplayArgs,

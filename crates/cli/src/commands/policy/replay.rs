@@ -31,7 +31,7 @@ const KNOWN_KEYS: [&str; 9] = [
     "aws:username",
 ];
 
-/// Groups identical calls by principal, action and resource.
+/// The principal, action and resource of a call, used as the key for grouping identical calls.
 type Call = (String, String, String);
 
 /// Selects the recorded calls to replay against a policy.
@@ -43,7 +43,7 @@ pub(crate) struct ReplayArgs {
     /// Replay only calls by this user or role session.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Maximum age of the calls, such as 12h or 30d.
+    /// Replay only calls within this period, such as 12h or 30d.
     #[arg(long, value_name = "AGE", value_parser = parse_duration, default_value = "30d")]
     pub(crate) since: Duration,
 }

@@ -16,7 +16,7 @@ pub(crate) enum RotatorCommand {
         name: String,
         #[command(flatten)]
         rotator: Box<NewRotator>,
-        /// Tenant account whose secrets it rotates [default: the caller's account].
+        /// Tenant account whose secrets the rotator rotates [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
         #[command(flatten)]
@@ -47,7 +47,7 @@ pub(crate) enum RotatorCommand {
     Delete {
         /// Rotator name.
         name: String,
-        /// Tenant account whose secrets it rotates [default: the caller's account].
+        /// Tenant account whose secrets the rotator rotates [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
         #[command(flatten)]
@@ -59,8 +59,8 @@ pub(crate) enum RotatorCommand {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("kind").required(true))]
 pub(crate) struct NewRotator {
-    /// URL of an AWS Lambda rotation function: its container, the runtime interface emulator, or a Lambda-compatible
-    /// server.
+    /// URL of an AWS Lambda rotation function, served by its container, the runtime interface emulator or a
+    /// Lambda-compatible server.
     #[arg(long, value_name = "URL", group = "kind")]
     pub(crate) lambda_url: Option<String>,
     /// URL of a gRPC service that implements `conclave.rotator.v1`.
@@ -69,16 +69,16 @@ pub(crate) struct NewRotator {
     /// Use the built-in rotator for this database.
     #[arg(long, value_enum, value_name = "DATABASE", group = "kind")]
     pub(crate) builtin: Option<BuiltInDatabase>,
-    /// Host that it may connect to, as written in secrets; `*.db.internal` matches a suffix (repeatable).
+    /// Host that the rotator may connect to, as written in secrets; `*.db.internal` matches a suffix (repeatable).
     #[arg(long = "allow-host", value_name = "H", requires = "builtin")]
     pub(crate) allow_hosts: Vec<String>,
-    /// Address range that it may connect to, such as 10.1.0.0/16 (repeatable).
+    /// Address range that the rotator may connect to, such as 10.1.0.0/16 (repeatable).
     #[arg(long = "allow-cidr", value_name = "C", requires = "builtin")]
     pub(crate) allow_cidrs: Vec<String>,
-    /// User whose password it may change; `*` is a wildcard (repeatable).
+    /// User whose password the rotator may change; `*` is a wildcard (repeatable).
     #[arg(long = "allow-user", value_name = "U", requires = "builtin")]
     pub(crate) allow_users: Vec<String>,
-    /// ARN of a secret that it may use to change other users' passwords (repeatable).
+    /// ARN of a secret that the rotator may use to change other users' passwords (repeatable).
     #[arg(long = "master-secret", value_name = "ARN", requires = "builtin")]
     pub(crate) master_secrets: Vec<String>,
     /// CA certificates for verifying the remote server (PEM) [default: the system trust store].

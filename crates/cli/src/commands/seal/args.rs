@@ -62,7 +62,7 @@ pub(crate) enum LiveCommand {
     },
     /// Replace the unseal shares.
     ///
-    /// Generates new shares, asks you to re-enter a threshold of them, then removes the old ones.
+    /// Generates new shares, asks you to re-enter the threshold number of them, then removes the old shares.
     Rekey {
         /// Number of shares to generate.
         #[arg(long, value_name = "N", default_value_t = 5)]
@@ -80,8 +80,8 @@ pub(crate) enum LiveCommand {
     },
 }
 
-/// Credentials that the operator enters at a prompt, or one per line on stdin: the passphrase, then the shares, then
-/// any new passphrase. An empty line ends the shares once there are enough.
+/// Credentials that the operator enters at a prompt or passes on stdin, one per line: the passphrase, then the shares,
+/// then any new passphrase. Once enough shares have been entered, an empty line ends the list of shares.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct AttendedArgs {
     /// Prompt for a passphrase; pass twice for two passphrases.
@@ -114,15 +114,15 @@ pub(crate) enum ProviderCommand {
         /// need them too.
         #[arg(value_enum)]
         kind: NewProviderKind,
-        /// Generate the key on the token first, with `pkcs11`.
+        /// Generate the key on the token before using it (`pkcs11` only).
         #[arg(long)]
         create_key: bool,
         #[command(flatten)]
         passphrase: PassphraseArgs,
-        /// Number of shares to generate, with `shamir`.
+        /// Number of shares to generate (`shamir` only).
         #[arg(long, value_name = "N", default_value_t = 5)]
         shares: u8,
-        /// Number of shares required to unseal, with `shamir`.
+        /// Number of shares required to unseal (`shamir` only).
         #[arg(long, value_name = "K", default_value_t = 3)]
         threshold: u8,
         #[command(flatten)]
@@ -150,7 +150,7 @@ pub(crate) enum ProviderChoice {
     Keyfile,
     /// A passphrase that an operator enters at each start.
     Passphrase,
-    /// Key shares, a threshold of which operators enter at each start.
+    /// Key shares. Operators enter the threshold number of shares at each start.
     Shamir,
     /// A key in a hardware security module (HSM) that every node can reach.
     Pkcs11,
@@ -159,7 +159,8 @@ pub(crate) enum ProviderChoice {
 /// Key derivation cost for a new passphrase.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct PassphraseArgs {
-    /// Memory cost in MiB of each attempt at a new passphrase, including on the nodes, 64 to 4096 [default: 1024].
+    /// Memory cost in MiB of deriving a key from the new passphrase, 64 to 4096. Applies to every attempt, including on
+    /// the nodes [default: 1024].
     #[arg(long, value_name = "MIB", value_parser = memory_mib)]
     pub(crate) passphrase_memory_mib: Option<u32>,
 }
@@ -185,7 +186,7 @@ pub(crate) struct TokenArgs {
     /// File containing the token's user PIN; must be readable only by you.
     #[arg(long, value_name = "FILE", requires = "pkcs11_module")]
     pkcs11_pin_file: Option<PathBuf>,
-    /// Environment variable for the library, which inherits no others (repeatable).
+    /// Environment variable to pass to the library (repeatable). No other variables are inherited.
     #[arg(long = "pkcs11-env", value_name = "NAME=VALUE")]
     pkcs11_environment: Vec<String>,
 }

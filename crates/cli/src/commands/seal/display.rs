@@ -46,7 +46,7 @@ fn kept_json(kept: &pb::KeptBackups) -> Value {
     json!({ "backups": kept.count, "opens_with": kept.opens_with })
 }
 
-/// Lists the retained backups that some provider in the new keyring cannot decrypt.
+/// Lists the retained backups that cannot be decrypted by every provider in the new keyring.
 fn write_retained_backups(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::Result<()> {
     if changed.kept_backups == 0 {
         return Ok(());
@@ -54,12 +54,12 @@ fn write_retained_backups(out: &mut dyn Write, changed: &pb::ChangeKeyringRespon
     if changed.need_old_providers.is_empty() && changed.lack_new_providers.is_empty() {
         return writeln!(
             out,
-            "the {} scheduled backups decrypt with the same providers as before",
+            "the {} scheduled backups can be decrypted with the same providers as before",
             changed.kept_backups
         );
     }
     for kept in changed.need_old_providers.iter().chain(&changed.lack_new_providers) {
-        writeln!(out, "{} scheduled backups decrypt only with {}", kept.count, kept.opens_with)?;
+        writeln!(out, "{} scheduled backups can be decrypted only with {}", kept.count, kept.opens_with)?;
     }
     writeln!(
         out,

@@ -55,7 +55,7 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
     }))
 }
 
-/// Returns the ID of the node at a client address, if it reports one, or the reason why it is unreachable.
+/// Returns the ID reported by the node at a client address, if any, or the reason the node is unreachable.
 pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::Result<Result<Option<u64>, String>> {
     let replies = Nodes::only_at(address, connection)?.query_all().await;
     let reply = replies.into_iter().next().context("--client-addr is empty")?;
@@ -130,7 +130,7 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
             Err(error) => writeln!(out, "{}: {}", reply.name(), error.message()),
         })
     })?;
-    // Existing scripts list some of the nodes and expect a failure only if one of those does not respond.
+    // Existing scripts list only some of the nodes and expect a failure only if a listed node does not respond.
     let silent = |reply: &&NodeSealStatus| reply.status.is_err() && !reply.was_found && !reply.is_departed;
     let silent = replies.iter().filter(silent).count();
     anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
@@ -139,8 +139,8 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
     Ok(())
 }
 
-/// Seals all nodes. One serving node seals the serving members. Nodes that are already sealed are contacted directly,
-/// so that they do not auto-unseal when a provider becomes available again.
+/// Seals all nodes. A single request to a serving node seals every serving member. Nodes that are already sealed are
+/// contacted directly, so that they do not auto-unseal when a provider becomes available again.
 async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()> {
     let mut replies = nodes.discover().await;
     replies.retain(|reply| !reply.is_departed);
@@ -245,8 +245,8 @@ impl SealOutcome {
     }
 }
 
-/// Adds new shares, and removes the old ones only after a threshold of the new ones has been re-entered. If any step
-/// fails, at least one set remains valid and the message identifies the providers.
+/// Adds new shares, and removes the old shares only after the threshold number of new shares has been re-entered. If
+/// any step fails, at least one set remains valid and the error message identifies the providers.
 async fn rekey(
     nodes: &Nodes,
     (shares, threshold): (u8, u8),

@@ -1,4 +1,4 @@
-//! Direct connections to individual nodes: those on the command line, and the members that they report.
+//! Direct connections to individual nodes: the nodes listed on the command line, and any other members they report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -55,8 +55,7 @@ impl NodeSealStatus {
         self.status.as_ref().is_ok_and(|status| status.sealed)
     }
 
-    /// Returns whether the node failed to respond. A node that denies the request has thereby shown that it is
-    /// unsealed.
+    /// Returns whether the node failed to respond. A node that denies the request is reachable, and must be unsealed.
     pub(super) fn is_unreachable(&self) -> bool {
         let silent = [Code::Unavailable, Code::DeadlineExceeded, Code::Unknown, Code::Cancelled];
         self.status.as_ref().is_err_and(|status| silent.contains(&status.code()))
@@ -143,7 +142,7 @@ impl Nodes {
         self.nodes.len() > known
     }
 
-    /// Submits a credential to one node or, given `None`, makes it try its own providers.
+    /// Submits a credential to one node. If `credential` is `None`, the node tries its own providers.
     pub(super) async fn unseal(
         &self,
         address: &str,
@@ -211,7 +210,7 @@ impl Nodes {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        // Prefer an error returned by a node to another node's connection failure.
+        // Prefer an error returned by a node over a failure to connect to another node.
         let (mut last, mut is_word) = ("no endpoints were specified".to_owned(), false);
         for node in &self.nodes {
             match with_timeout(REQUEST_TIMEOUT, ask(node.client())).await {
@@ -245,8 +244,8 @@ impl Node {
     }
 }
 
-/// Marks unreachable nodes that the unsealed nodes do not list as members. Does nothing while a member is unreachable
-/// too, because the address may be an alias for that member.
+/// Marks unreachable nodes that the unsealed nodes do not list as members. Does nothing if any member is also
+/// unreachable, because the unreachable address may be an alias for that member.
 fn mark_departed(replies: &mut [NodeSealStatus]) {
     let open = replies.iter().filter_map(|reply| reply.status.as_ref().ok()).filter(|status| !status.sealed);
     let members: BTreeMap<u64, String> =

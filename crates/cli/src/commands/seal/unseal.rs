@@ -1,4 +1,4 @@
-//! `conclave operator unseal`: submits credentials, entered once, to every sealed node.
+//! `conclave operator unseal`: prompts for credentials once and submits them to every sealed node.
 //!
 //! A sealed node may not know its cluster's members. The first node to unseal reports the others, which then receive
 //! the same credentials.
@@ -19,7 +19,7 @@ use crate::prompt::{self, ShareReader};
 
 /// How long to wait for a newly unsealed node to start serving, which is when it reports the other members.
 const UNSEAL_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long to wait for an unsealed node that reports no cluster, since it may have checked its log too early.
+/// How long to wait for an unsealed node that reports no cluster. The node may have checked its log too early.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval between status polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -165,7 +165,8 @@ impl Unsealing<'_> {
             self.output.print(&json!({ "nodes": nodes }), |_| Ok(()))?;
         }
         let is_silent = |reply: &&NodeSealStatus| reply.is_unreachable() && !self.opened.contains(&reply.address);
-        // A node that is not on the command line may be unreachable, unless its peers report it as sealed.
+        // An unreachable node that was not listed on the command line is not an error, unless its peers report it as
+        // sealed.
         let sealed_by_others = match replies.iter().filter(is_silent).any(|reply| reply.was_found) {
             true => self.nodes.sealed_members().await,
             false => BTreeSet::new(),

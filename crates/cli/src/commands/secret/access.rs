@@ -24,8 +24,8 @@ struct Reader {
     reads: u64,
 }
 
-/// Lists the callers that have read a secret, and the version each one has. Callers without the current version are
-/// flagged, because invalidating the old password would lock them out.
+/// Lists the callers that have read a secret, and the version each one last read. Callers without the current version
+/// are flagged, because invalidating the old password would lock them out.
 pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, output: Output) -> anyhow::Result<()> {
     let described = client.describe_secret(secret_id).await?;
     let events = |event: &str, resource: &str| EventArgs {
@@ -99,7 +99,8 @@ fn in_region(arn: &str, region: &str) -> String {
     parts.collect::<Vec<_>>().join(":")
 }
 
-/// Counts an event if the caller received the value, or may have. Each search yields events newest first.
+/// Counts an event as a read if the caller received, or may have received, the value. Each search yields events newest
+/// first.
 fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
     let members = record_fields(event);
     if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {

@@ -242,7 +242,7 @@ pub(crate) enum SecretCommand {
     Access {
         /// Secret name or ARN.
         secret_id: String,
-        /// Maximum age of the reads, such as 12h or 30d.
+        /// Show only reads within this period, such as 12h or 30d.
         #[arg(long, value_name = "AGE", value_parser = values::parse_duration, default_value = "90d")]
         since: Duration,
         #[command(flatten)]
@@ -269,7 +269,7 @@ pub(crate) enum SecretCommand {
     Recover {
         /// Secret name or ARN.
         secret_id: String,
-        /// Point in time, such as 2026-12-24T02:00Z; the last backup before it is used.
+        /// Point in time to recover, such as 2026-12-24T02:00Z; uses the last backup before that time.
         #[arg(long, value_name = "TIME", value_parser = values::parse_timestamp)]
         at: Timestamp,
         /// Recover into a new secret with this name, leaving the original unchanged.
@@ -423,7 +423,7 @@ enum ConsistencyArg {
     /// See every previously acknowledged write.
     #[default]
     Linearizable,
-    /// Trust the leader's lease without a quorum check; clock errors and pauses may hide writes.
+    /// Trust the leader's lease without a quorum check; clock errors or process pauses may cause stale reads.
     Lease,
     /// Allow out-of-date results.
     Stale,
@@ -489,7 +489,7 @@ pub(crate) struct ValueArgs {
     /// Store the value as binary.
     #[arg(long)]
     pub(crate) binary: bool,
-    /// Remove trailing line breaks and blank lines, which `echo` and editors add.
+    /// Remove trailing line breaks and blank lines, such as those added by `echo` and editors.
     #[arg(long, conflicts_with = "binary")]
     pub(crate) trim: bool,
     #[command(flatten)]

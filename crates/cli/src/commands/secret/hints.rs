@@ -10,7 +10,7 @@ use crate::connection::Connection;
 use crate::error::with_hint;
 use crate::output::format::day;
 
-/// Maximum number of names to compare with the one given.
+/// Maximum number of secret names to compare with the requested name.
 const MAX_CANDIDATES: i32 = 100;
 /// Maximum number of names to suggest.
 const MAX_SUGGESTIONS: usize = 3;
@@ -56,7 +56,7 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
 async fn similar_names(typed: &str, client: &Client) -> Vec<String> {
     for prefix in prefixes(typed) {
         let request = ListSecrets::default().sort_by("name").max_results(MAX_CANDIDATES).filter("name", [prefix]);
-        // The caller may not be allowed to list.
+        // The caller may not be allowed to list secrets.
         let Ok(page) = client.list_secrets(request).await else { break };
         let near = nearest(typed, page.secrets.into_iter().map(|secret| secret.name));
         if !near.is_empty() {
@@ -66,7 +66,8 @@ async fn similar_names(typed: &str, client: &Client) -> Vec<String> {
     Vec::new()
 }
 
-/// Returns prefixes that are likely to be spelled correctly: the first half of the name, then its path or first letter.
+/// Returns prefixes that are likely to be spelled correctly: the first half of the name, followed by its parent path
+/// (or its first letter if it has no path).
 fn prefixes(typed: &str) -> impl Iterator<Item = &str> {
     let half = typed.char_indices().nth(typed.chars().count() / 2).map_or(0, |(place, _)| place);
     let dir = typed.rfind('/').map_or(1, |place| place + 1);

@@ -29,7 +29,10 @@ fn find_by_number<'v>(
 ) -> anyhow::Result<&'v NumberedVersion> {
     let found = versions.iter().find(|version| version.number == number);
     found.with_context(|| {
-        format!("{secret_id} has no version {number}: `conclave secret history {}` lists them", quoted(secret_id))
+        format!(
+            "{secret_id} has no version {number}: run `conclave secret history {}` to list its versions",
+            quoted(secret_id)
+        )
     })
 }
 
@@ -120,8 +123,8 @@ pub(crate) async fn roll_back(
         anyhow::ensure!(
             !is_rotated,
             "{secret_id} has rotation enabled, and the database uses the password from version {}: run `conclave \
-             secret rotation {} --rollback` to revert both during an unfinished rotation, or pass `--label-only` to \
-             move only the label",
+             secret rotation {} --rollback` to revert both the secret and the database during an unfinished \
+             rotation, or pass `--label-only` to move only the label",
             current.number,
             quoted(secret_id)
         );

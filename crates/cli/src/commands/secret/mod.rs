@@ -447,7 +447,7 @@ async fn recover(
     });
     let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
     let sentence =
-        format!("{}: saved as version {version}, with the value from the backup of {at}{policy}", recovered.name);
+        format!("{}: saved as version {version}, with the value from the backup taken at {at}{policy}", recovered.name);
     output.print_done(&json, &sentence, version)
 }
 
@@ -469,7 +469,7 @@ fn print_changed(changed: &ChangedSecret, how: &str, output: Output) -> anyhow::
     output.print_done(&json, &format!("{}: {how}", changed.name), &changed.arn)
 }
 
-/// Lists all versions in creation order. A secret has few enough versions to buffer them.
+/// Lists all versions in creation order. The number of versions per secret is small enough to buffer.
 async fn versions(client: &Client, secret_id: &str, deprecated: bool, output: Output) -> anyhow::Result<()> {
     let mut versions = Vec::new();
     let mut next_token = None;

@@ -42,7 +42,7 @@ pub(crate) struct ProgressArgs {
     /// Cancel the rotation and disable future ones. The version that it created is kept.
     #[arg(long)]
     pub(crate) cancel: bool,
-    /// Reinstate the current value and discard the work of an unfinished rotation.
+    /// Roll back an unfinished rotation: reinstate the current value and discard the rotation's changes.
     #[arg(long)]
     pub(crate) rollback: bool,
     /// Test the current value with the rotation function, without rotating.
@@ -96,7 +96,7 @@ pub(crate) async fn progress(
         return cancel(client, secret_id, output).await;
     }
     if args.dry_run {
-        // Otherwise the request would re-enable rotation or resume an unfinished one.
+        // Without this check, the request would re-enable rotation or resume an unfinished rotation.
         let report = client.describe_rotation(secret_id.as_str()).await?;
         let is_at_rest = report.enabled == Some(true) && report.pending_version_id.is_none();
         anyhow::ensure!(is_at_rest, "{}", DRY_RUN_REFUSED);

@@ -65,8 +65,8 @@ async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
     Ok(None)
 }
 
-/// Starts the watch. `--after` refers to an index in the cluster's current history, so a preliminary watch fetches the
-/// ID of that history.
+/// Starts the watch. `--after` refers to an index in the cluster's current history, so a preliminary watch is used to
+/// fetch the history's ID.
 async fn begin(client: &Client, wanted: &WatchOptions) -> anyhow::Result<Watch> {
     let mut request = WatchSecrets::default();
     for secret_id in &wanted.secret_ids {

@@ -1,7 +1,8 @@
-//! The INI dialect of `~/.aws/config` and `~/.aws/credentials`, which is that of Python's `RawConfigParser`.
+//! Parses `~/.aws/config` and `~/.aws/credentials`, which use the INI dialect of Python's `RawConfigParser`.
 //!
-//! The INI crates differ from it in ways that change the result: they fold the case of sections and keys alike, merge
-//! duplicates, or treat every indented line as a continuation. No error quotes a value, since it may be a secret.
+//! Existing INI crates differ from this dialect in ways that change the result: they fold the case of both sections and
+//! keys, merge duplicates, or treat every indented line as a continuation. Errors never quote a value, since it may be
+//! a secret.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ pub(super) struct Entry {
     pub(super) line: usize,
     /// The text after the delimiter.
     pub(super) value: Zeroizing<String>,
-    /// The indented lines that follow, with their numbers.
+    /// The indented lines that follow, with their line numbers.
     pub(super) continued: Vec<(usize, Zeroizing<String>)>,
 }
 

@@ -35,7 +35,7 @@ const HTTPS_PORT: u16 = 443;
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct AccessKey {
     pub(crate) id: String,
-    /// `None` if only a session for the key was saved.
+    /// `None` if the secret is unavailable because only a session was saved for this key.
     pub(crate) secret: Option<Zeroizing<String>>,
     pub(crate) session_token: Option<Zeroizing<String>>,
     /// Profile that supplied the key, or `None` for the environment.
@@ -69,8 +69,8 @@ impl Settings {
         Self::resolve(environment, |_| false)
     }
 
-    /// Reads the settings. `credential_process` runs only if `needs_key` returns true for the endpoint: it may prompt
-    /// the user, and the profile may be meant for AWS alone.
+    /// Reads the settings. `credential_process` runs only if `needs_key` returns true for the endpoint, because the
+    /// process may prompt the user and the profile may be intended only for AWS.
     pub(super) fn resolve(
         environment: Environment<'_>,
         needs_key: impl FnOnce(Option<&str>) -> bool,
@@ -151,7 +151,8 @@ pub(super) fn endpoint_from_env(environment: Environment<'_>) -> Option<String> 
     address(&CLUSTER_ENDPOINT.iter().find_map(|name| environment.text(name))?)
 }
 
-/// Returns `host:port` of a URL; `None` without TLS, since that is an emulator and not a cluster.
+/// Returns the `host:port` of an HTTPS URL. Returns `None` for a URL without TLS, which points to an emulator rather
+/// than a cluster.
 fn address(url: &str) -> Option<String> {
     let uri: Uri = url.parse().ok()?;
     let host = uri.host().filter(|_| uri.scheme_str() == Some("https"))?;

@@ -22,7 +22,7 @@ struct Output {
     session_token: Option<String>,
 }
 
-/// Runs a command line without a shell. Errors quote neither its arguments nor its output, which may hold secrets.
+/// Runs a command line without a shell. Errors never quote the arguments or the output, which may contain secrets.
 ///
 /// There is no timeout, because the program may prompt for a password or an MFA code.
 pub(super) fn run(command_line: &str, profile: &str) -> Result<AccessKey, String> {
@@ -34,7 +34,7 @@ pub(super) fn run(command_line: &str, profile: &str) -> Result<AccessKey, String
     let mut child =
         Command::new(program).args(arguments).stdin(stdin).stdout(Stdio::piped()).spawn().map_err(failed)?;
     let mut output = Zeroizing::new(Vec::with_capacity(MAX_OUTPUT_BYTES + 1));
-    // Dropping the pipe stops a program that writes more.
+    // Dropping the pipe stops a program that writes more than the limit.
     let read = child.stdout.take().map(|pipe| pipe.take(MAX_OUTPUT_BYTES as u64 + 1).read_to_end(&mut output));
     let status = child.wait().map_err(failed)?;
     read.transpose().map_err(failed)?;

@@ -42,7 +42,7 @@ impl File {
     }
 }
 
-/// Expands `~` and variables that make up a whole path component. Service managers and `.env` files leave them
+/// Expands `~`, and any variable that makes up a whole path component. Service managers and `.env` files leave these
 /// unexpanded.
 fn expand(path: PathBuf, environment: Environment<'_>) -> PathBuf {
     let components = path.iter().enumerate().map(|(position, component)| {
@@ -57,7 +57,7 @@ fn expand(path: PathBuf, environment: Environment<'_>) -> PathBuf {
 
 /// Returns whether a section header is `KIND NAME`, where the name may be quoted as in a shell.
 fn is_header(header: &str, kind: &str, name: &str) -> bool {
-    // For `shlex`, but not for botocore, `#` at the start of a word begins a comment.
+    // Unlike botocore, `shlex` treats `#` at the start of a word as the start of a comment.
     let words = shlex::split(&header.replace(" #", " ''#")).unwrap_or_default();
     header.starts_with(kind) && matches!(&words[..], [_, second] if second == name)
 }
@@ -105,8 +105,8 @@ impl Setting<'_> {
         format!("{}, line {}: {} {problem}", self.path.display(), self.entry.line, self.key)
     }
 
-    /// Returns the value, unless it is empty. The AWS tools would keep quotes, comments and continuation lines as part
-    /// of it and fail later, so those are rejected here.
+    /// Returns the value, or `None` if it is empty. Quotes, comments and continuation lines are rejected here, because
+    /// the AWS tools would treat them as part of the value and fail later.
     pub(super) fn text(&self) -> Result<Option<String>, String> {
         let value = self.entry.value.as_str();
         let is_quoted = value.starts_with(['"', '\'', '“', '‘']) && value.ends_with(['"', '\'', '”', '’']);
@@ -135,7 +135,7 @@ pub(super) struct Profile {
 }
 
 impl Profile {
-    /// Reads both files. Only the default profile may be absent from them.
+    /// Reads both files. Fails if the profile is in neither, unless it is the default profile.
     pub(super) fn read(name: &str, environment: Environment<'_>) -> Result<Self, String> {
         let profile = Self {
             name: name.to_owned(),
@@ -177,7 +177,8 @@ impl Profile {
         self.setting(key).map_or(Ok(None), |setting| setting.text())
     }
 
-    /// Returns the `endpoint_url` for a service: that of the profile's `services` section, or else its own.
+    /// Returns the `endpoint_url` for a service from the profile's `services` section, falling back to the profile's
+    /// own `endpoint_url`.
     pub(super) fn endpoint(&self, service: &'static str) -> Result<Option<Setting<'_>>, String> {
         let mut of_service = None;
         if let Some(services) = self.setting("services")
@@ -198,7 +199,7 @@ impl Profile {
 
     /// Returns the credentials from the first source that botocore would use. This may run `credential_process`.
     ///
-    /// A source that is not supported is an error, so that a request never goes out under another identity or unsigned.
+    /// An unsupported source is an error, so that a request is never sent unsigned or under a different identity.
     pub(super) fn access_key(&self) -> Result<Option<AccessKey>, String> {
         let of = |scope: Option<Scope<'_>>| scope.map_or(Ok(None), |scope| scope.access_key(&self.name));
         self.reject(&["role_arn", "sso_account_id", "sso_role_name"])?;
@@ -234,7 +235,7 @@ impl Profile {
         Err(setting.error(&format!("is not supported: put the credentials into the environment with {export}{login}")))
     }
 
-    /// Explains that the profile has no access key.
+    /// Returns the error message for a profile that has no access key.
     pub(super) fn missing_key(&self) -> String {
         format!(
             "the AWS profile {} has no access key: {}",

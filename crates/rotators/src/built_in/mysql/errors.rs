@@ -10,8 +10,8 @@ pub(super) const EXPIRED: u16 = 1820;
 /// ER_MISSING_CURRENT_PASSWORD: the user must supply the current password.
 pub(super) const MISSING_CURRENT_PASSWORD: u16 = 3892;
 
-/// Describes an error without the server's message. That message names users and hosts or echoes the statement, which
-/// callers who can see a rotation failure must not learn.
+/// Describes an error without the server's message. That message includes user and host names or echoes the statement,
+/// and must not be revealed to callers who can see a rotation failure.
 pub(super) fn describe_error(error: &ServerError) -> String {
     let ServerError { code, state, .. } = error;
     match meaning(*code) {

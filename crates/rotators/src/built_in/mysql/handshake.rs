@@ -146,7 +146,8 @@ impl Packet {
         Ok(has_tls)
     }
 
-    /// Sets the TLS capability in a handshake response, and returns the matching TLS request, which is its prefix.
+    /// Sets the TLS capability in a handshake response and returns the matching TLS request, which is a prefix of the
+    /// response.
     fn request_tls(&mut self) -> io::Result<Self> {
         *self.0.get_mut(HEADER_BYTES + 1).ok_or_else(protocol_error)? |= CLIENT_SSL;
         let body = self.body().get(..REQUEST_BYTES).ok_or_else(protocol_error)?;

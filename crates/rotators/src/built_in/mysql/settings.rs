@@ -8,7 +8,7 @@ use rotation::Failure;
 use super::quoting::{has_unquoted, split_unquoted};
 
 /// Keywords that can start the options in `SHOW CREATE USER`, after the authentication clause. MySQL always prints the
-/// first; MariaDB omits unset options.
+/// first keyword; MariaDB omits unset options.
 const OPTION_KEYWORDS: [&str; 4] = [" REQUIRE ", " WITH ", " ACCOUNT ", " PASSWORD EXPIRE"];
 
 /// Options that the server prints only when set, with the clauses that reset them.
@@ -64,8 +64,8 @@ impl Settings {
         has_unquoted(&self.options, " ACCOUNT LOCK")
     }
 
-    /// Returns the statements that change the settings of the account `to` from `has` to these. The last one also
-    /// clears a lockout caused by failed logins.
+    /// Returns the statements that change the account `to` from its current settings, `has`, to `self`. The last
+    /// statement also clears a lockout caused by failed logins.
     pub(super) fn changes(&self, has: &Self, to: &str) -> Vec<String> {
         let is_missing = |grant: &&String| !has.grants.contains(grant);
         // A partial revoke must be repeated after the grant that it restricts.
@@ -105,7 +105,7 @@ fn rewrite_grant(grant: &str, user: &str) -> Option<String> {
     Some(format!("{rights}{between}{user}{option}"))
 }
 
-/// Selects the host of the alternating accounts, given the hosts of the accounts with each user name.
+/// Selects the host part of the alternating accounts, given the hosts for which each user has an account.
 ///
 /// # Errors
 /// Fails if the application could log in through an account that is not rotated.

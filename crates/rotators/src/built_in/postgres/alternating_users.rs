@@ -1,12 +1,12 @@
 //! Makes two alternating PostgreSQL users indistinguishable to their application.
 //!
-//! The second user is a member of the first, and a role setting starts its sessions with `SET ROLE` to the first. It
-//! therefore has the same privileges, and everything that it creates belongs to the first user, so tables created
-//! before a rotation can be altered after it. The alternatives do not work: membership cannot be mutual, and default
-//! privileges do not allow altering a table.
+//! The second user is a member of the first, and a role setting makes its sessions start with `SET ROLE` to the first
+//! user. It therefore has the same privileges, and everything that it creates belongs to the first user, so tables
+//! created before a rotation can be altered after it. The alternatives do not work: membership cannot be mutual, and
+//! default privileges do not allow altering a table.
 //!
-//! Roles do not inherit settings and attributes, so these are copied from the first user on every rotation to the
-//! second. If an administrator created two users and neither is a member of the other, only their passwords are
+//! Roles do not inherit settings and attributes, so these are copied from the first user whenever a rotation switches
+//! to the second. If an administrator created two users and neither is a member of the other, only their passwords are
 //! changed.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
@@ -90,7 +90,8 @@ impl PostgresSession {
             let column = |column| text(&row, column).unwrap_or_default();
             let limit: i32 = column(1).parse().map_err(|_| Failure::new("the user's limit of connections is none"))?;
             let (user, until) = (escape_identifier(user), escape_literal(column(2)));
-            // Only a master with REPLICATION may specify that attribute, so it is omitted if both users agree.
+            // Only a master user with REPLICATION may specify that attribute, so it is omitted if it is the same for
+            // both users.
             let change = format!("ALTER ROLE {user} WITH {} CONNECTION LIMIT {limit} VALID UNTIL {until}", column(0));
             let changed = self.client.batch_execute(&change).await;
             changed.map_err(|error| not_copied("REPLICATION, CONNECTION LIMIT or VALID UNTIL", &error))?;
@@ -135,7 +136,8 @@ fn not_copied(what: &str, error: &Error) -> Failure {
     failure
 }
 
-/// Returns the statement that sets a role's setting for one database or all. Resets it if `value` is `None`.
+/// Returns the statement that changes a role's setting for one database or for all. Resets the setting if `value` is
+/// `None`.
 fn setting(user: &str, base: &str, name: &str, value: Option<&str>) -> String {
     let base = if base.is_empty() { String::new() } else { format!(" IN DATABASE {}", escape_identifier(base)) };
     let role = format!("ALTER ROLE {}{base}", escape_identifier(user));

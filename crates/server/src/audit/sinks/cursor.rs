@@ -1,6 +1,6 @@
 //! The file that holds a sink's cursor: the sequence number of the last confirmed record, in decimal.
 //!
-//! A cursor that is lost or stale causes duplicates but no loss, so errors here are logged and delivery continues.
+//! A lost or stale cursor causes duplicates but never loses records, so errors here are logged and delivery continues.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ pub(super) struct CursorFile {
 }
 
 impl CursorFile {
-    /// Reads the file. A missing or unreadable one puts the cursor before the oldest record.
+    /// Reads the file. If it is missing or unreadable, the cursor starts before the oldest record.
     pub(super) fn open(path: PathBuf) -> Self {
         let read = match std::fs::read_to_string(&path) {
             Ok(text) => text.trim().parse().context("it is not a sequence number"),

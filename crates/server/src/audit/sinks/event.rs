@@ -1,4 +1,4 @@
-//! An audit record in the form in which sinks send it.
+//! An audit record in the format that sinks send.
 
 use audit::{LocatedRecord, cloudtrail};
 use serde_json::{Map, Value};
@@ -28,7 +28,8 @@ impl Event {
         Self { sequence: place.sequence, id, time: place.time, json: cloudtrail(located) }
     }
 
-    /// Returns a copy without its largest fields that fits in `max_bytes`, or `None` if the record already fits.
+    /// Returns a copy that fits in `max_bytes`, made by dropping the largest fields. Returns `None` if the record
+    /// already fits.
     pub(super) fn shortened(&self, max_bytes: usize) -> Option<Self> {
         if self.json.len() <= max_bytes {
             return None;

@@ -1,4 +1,4 @@
-//! A sink's position in the audit trail, and the counters that its metrics show.
+//! A sink's position in the audit trail, and the counters behind its metrics.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -16,7 +16,8 @@ use super::event::Event;
 const BATCH_RECORDS: usize = 500;
 /// Minimum interval between two writes of the cursor file.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
-/// A new hash chain advances the sequence number by at least this much, so a larger jump is not a count of records.
+/// Starting a new hash chain advances the sequence number by at least this much, so a larger jump does not indicate how
+/// many records are missing.
 const CHAIN_DISTANCE: u64 = 1 << 20;
 
 /// The counters of one sink.
@@ -35,12 +36,12 @@ impl Progress {
         trail.own_count_after(self.delivered.load(Ordering::Relaxed))
     }
 
-    /// Counts the records that the sink has given up on since the process started.
+    /// Returns the number of records that the sink has skipped since the process started.
     pub(crate) fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
     }
 
-    /// Counts the records that were sent without some of their fields since the process started.
+    /// Returns the number of records sent with fields omitted since the process started.
     pub(crate) fn shortened(&self) -> u64 {
         self.shortened.load(Ordering::Relaxed)
     }
@@ -54,13 +55,14 @@ pub(super) struct Feed {
     cursor: u64,
     file: CursorFile,
     saved_at: Instant,
-    /// Records that were read and not consumed: at most one batch and one block of the trail.
+    /// Records that have been read but not yet consumed. Holds at most one batch plus one block of the trail.
     queue: VecDeque<Event>,
     /// Sequence number of the last record that was read.
     read: u64,
     /// True if the last read found no new record.
     has_reached_end: bool,
-    /// The newest records that were checked for gaps and reported as shortened. A rewind must not count them twice.
+    /// Sequence numbers of the last record checked for gaps and the last record reported as shortened. They prevent
+    /// double counting after a rewind.
     checked: u64,
     last_shortened: u64,
 }
@@ -83,7 +85,7 @@ impl Feed {
         }
     }
 
-    /// Resets a cursor that is ahead of the trail. It would hide all new records and report no lag.
+    /// Resets the cursor if it is ahead of the trail. Such a cursor would hide all new records while reporting no lag.
     pub(super) async fn check_cursor(&mut self) {
         // If the trail is unavailable, reading it reports the error.
         let is_open = self.trail.flush().durable().await.is_ok();
@@ -110,7 +112,7 @@ impl Feed {
         while batch.len() < BATCH_RECORDS {
             if batch.len() == self.queue.len() {
                 match self.read_more() {
-                    // The next call runs into the error again, after the records before it were sent.
+                    // Return the records read so far. The next call hits the error again, after they have been sent.
                     Err(_) if !batch.is_empty() => break,
                     read => read?,
                 }
@@ -125,7 +127,8 @@ impl Feed {
         Ok(batch)
     }
 
-    /// Returns true if the last [`Self::peek`] left records behind. Otherwise a pause lets the next batch fill up.
+    /// Returns true if more records remain after the last [`Self::peek`]. If not, the sink can pause to let the next
+    /// batch fill up.
     pub(super) fn has_backlog(&self) -> bool {
         !self.queue.is_empty() || !self.has_reached_end
     }
@@ -140,13 +143,13 @@ impl Feed {
         self.trail.head().map_or(Ok(None), |head| self.first_after(head.sequence.saturating_sub(1)))
     }
 
-    /// Moves past the records up to `sequence`. A rewind brings them back until they are confirmed.
+    /// Advances past the records up to `sequence`. Until they are confirmed, a rewind returns to them.
     pub(super) fn consume(&mut self, sequence: u64) {
         let consumed = self.queue.partition_point(|event| event.sequence <= sequence);
         self.queue.drain(..consumed);
     }
 
-    /// Removes the records up to `sequence` from the lag without moving the cursor. A rewind adds them again.
+    /// Excludes the records up to `sequence` from the lag without moving the cursor. A rewind counts them again.
     pub(super) fn assume_delivered(&self, sequence: u64) {
         self.progress.delivered.store(sequence, Ordering::Relaxed);
     }
@@ -158,7 +161,7 @@ impl Feed {
         self.assume_delivered(sequence);
     }
 
-    /// Gives up on the next record, which the receiver rejects permanently.
+    /// Skips the next record because the receiver has permanently rejected it.
     pub(super) fn skip(&mut self, event: &Event, reason: &str) {
         let (sink, event_id) = (self.progress.sink, event.id.as_str());
         tracing::error!(sink, event_id, reason, "audit sink skipped a rejected record; it remains in the trail");
@@ -171,7 +174,12 @@ impl Feed {
         if event.sequence > self.last_shortened {
             self.last_shortened = event.sequence;
             let (sink, event_id) = (self.progress.sink, event.id.as_str());
-            tracing::warn!(sink, event_id, reason, "audit sink shortened a record; the trail has all of it");
+            tracing::warn!(
+                sink,
+                event_id,
+                reason,
+                "audit sink shortened a record; the full record remains in the trail"
+            );
             self.progress.shortened.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -12,14 +12,14 @@ use super::event::lines;
 use super::feed::Feed;
 use super::{BATCH_BYTES, Step};
 
-/// Mode of a new file. A log shipper reads it as a member of the node's group.
+/// Mode of a new file. It is group-readable so that a log shipper in the node's group can read it.
 const MODE: u32 = 0o640;
 
 /// Appends to a file that other programs may rotate. If the file is renamed or removed, a new one is created.
 pub(super) struct FileSink {
     path: PathBuf,
     open: Option<File>,
-    /// True if a failed write or a crash may have left half a line, which must not swallow the next record.
+    /// True if a failed write or a crash may have left a partial line. The next record must then start on a new line.
     is_mid_line: bool,
 }
 
@@ -33,10 +33,10 @@ impl FileSink {
         let (path, directory) = (self.path.display(), self.directory());
         ensure!(!self.path.as_os_str().is_empty(), "path is empty");
         match fs::metadata(&self.path) {
-            Ok(metadata) if metadata.is_dir() => bail!("path {path} is a directory: name a file in it"),
+            Ok(metadata) if metadata.is_dir() => bail!("path {path} is a directory: specify a file in it"),
             Ok(_) => access(&self.path, Access::WRITE_OK).with_context(|| format!("cannot write {path}")),
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                ensure!(!self.path.to_string_lossy().ends_with('/'), "path {path} ends with a slash: name a file");
+                ensure!(!self.path.to_string_lossy().ends_with('/'), "path {path} ends with a slash: specify a file");
                 access(directory, Access::WRITE_OK | Access::EXEC_OK).with_context(|| {
                     format!("cannot create {path}: {} must exist and be writable by this user", directory.display())
                 })
@@ -79,7 +79,7 @@ impl FileSink {
     fn reopen(&mut self) -> io::Result<File> {
         let file = match OpenOptions::new().append(true).create_new(true).mode(MODE).open(&self.path) {
             Ok(file) => {
-                // The umask of the systemd unit removes the group's bits.
+                // The systemd unit's umask clears the group permission bits.
                 if let Err(error) = file.set_permissions(Permissions::from_mode(MODE)) {
                     tracing::warn!(%error, path = %self.path.display(), "cannot make the audit file group-readable");
                 }
@@ -101,7 +101,8 @@ impl FileSink {
         Ok(file)
     }
 
-    /// Returns false for a write-only file too, where the cost is an empty line.
+    /// Returns whether the byte at `offset` is a newline. Returns false if the file is write-only, which at worst adds
+    /// an empty line.
     fn has_newline_at(&self, offset: u64) -> bool {
         let mut byte = [0];
         File::open(&self.path).and_then(|file| file.read_exact_at(&mut byte, offset)).is_ok() && byte == *b"\n"

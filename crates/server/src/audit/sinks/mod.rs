@@ -1,8 +1,8 @@
-//! Audit sinks: external receivers of this node's audit records, as one CloudTrail JSON object per record.
+//! Audit sinks, which export this node's audit records to external receivers as one CloudTrail JSON object per record.
 //!
-//! Each sink reads the trail on its own thread, so a slow or unreachable receiver delays no request. Delivery is at
-//! least once: a sink's cursor only passes records that the receiver has confirmed, and after a failure or a restart
-//! the sink resumes from the cursor. Each sink's module defines what counts as a confirmation.
+//! Each sink reads the trail on its own thread, so a slow or unreachable receiver never delays requests. Delivery is
+//! at-least-once: a sink's cursor advances only past records that the receiver has confirmed, and after a failure or a
+//! restart the sink resumes from the cursor. Each sink's module defines what counts as a confirmation.
 
 mod cursor;
 mod event;
@@ -205,7 +205,7 @@ impl Sink {
     }
 }
 
-/// The CAs that a receiver's certificate must chain to: those in a file, or the system's.
+/// The CAs that a receiver's certificate must chain to, taken from a file or from the system trust store.
 struct Authorities(Option<String>);
 
 impl Authorities {
@@ -218,12 +218,13 @@ impl Authorities {
     }
 }
 
-/// Reads a file of certificates without parsing it. A binary file gets the parser's error, which names its format.
+/// Reads a certificate file without parsing it. If the file is binary, returns the parser's error, which identifies the
+/// format.
 fn read_pem(path: &Path) -> anyhow::Result<String> {
     files::read_text(path).or_else(|_| read_certificates(path))
 }
 
-/// Checks that `ca`, or else the system, provides usable CA certificates.
+/// Checks that `ca`, or the system trust store if it is `None`, provides usable CA certificates.
 fn validate_authorities(ca: Option<&Path>) -> anyhow::Result<()> {
     match ca {
         Some(path) => read_certificates(path).map(drop).context("ca"),

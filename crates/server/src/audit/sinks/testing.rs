@@ -75,7 +75,7 @@ impl TestTrail {
     }
 }
 
-/// Creates a CA, and a server configuration for 127.0.0.1 that rejects client certificates of other CAs.
+/// Creates a CA, and a server configuration for 127.0.0.1 that rejects client certificates from other CAs.
 pub(super) fn server_tls() -> (CertificateAuthority, ServerTls) {
     let ca = CertificateAuthority::create("receiver", SystemTime::now()).unwrap();
     let own = ca.issue_server(&["127.0.0.1".to_owned()], SystemTime::now()).unwrap();

@@ -20,11 +20,12 @@ use crate::config::{Config, Durable};
 
 /// The audit trail's subdirectory in the data directory.
 pub const AUDIT_DIR: &str = "audit";
-/// Interval between polls for new records on peers. A search on any node finds records of at least this age.
+/// Interval between polls for new records on peers. Records older than this can be found by a search on any node.
 const COPY_INTERVAL: Duration = Duration::from_millis(400);
 /// Interval between anchor proposals.
 const ANCHOR_INTERVAL: Duration = Duration::from_secs(1);
-/// Consecutive failures to anchor or to copy after which a warning is logged. A few are normal during an election.
+/// Number of consecutive anchoring or copy failures after which a warning is logged. A few failures are normal during
+/// an election.
 const WARN_AFTER_FAILURES: u64 = 60;
 /// Maximum number of responses fetched from one peer before moving on to the next.
 const MAX_RESPONSES_PER_ROUND: usize = 64;
@@ -53,8 +54,8 @@ pub(crate) fn enable_intent_records(replica: &Replica, trail: &NodeTrail) {
     trail.enable_intents(move || changes.current().state.level() >= INTENT_RECORDS_LEVEL);
 }
 
-/// Settles witness notes during shutdown, while peers are still reachable. Heartbeats release the node's own notes and
-/// those that it holds for others, and the remaining ones are persisted.
+/// Settles witness notes during shutdown, while peers are still reachable. Heartbeats release both the node's own notes
+/// and the notes it holds for peers. Any remaining notes are persisted.
 pub(crate) async fn settle_notes(trail: Arc<NodeTrail>, durable: Durable) {
     if trail.stop_witnessing() || durable == Durable::TwoMachines {
         // The node's final flush reports any failure.
@@ -154,8 +155,8 @@ pub(crate) async fn run_anchoring(replica: Replica, trail: Arc<NodeTrail>) {
 pub(crate) async fn run_replication(replica: Replica, trail: Arc<NodeTrail>) {
     // Nodes whose trails were modified after they were copied. The local copy is kept as evidence.
     let mut changed = BTreeSet::new();
-    // Members that served their own records in the last round. Fetching those through a third node would force it to
-    // unpack and repack them.
+    // Members that served their own records in the last round. Fetching those records through a third node would force
+    // that node to unpack and repack them.
     let mut answering = BTreeSet::new();
     let (mut has_merged, mut failures) = (false, BTreeMap::new());
     loop {
@@ -189,7 +190,7 @@ pub(crate) async fn run_replication(replica: Replica, trail: Arc<NodeTrail>) {
     }
 }
 
-/// Copies some of a peer's records. Returns true if it has more.
+/// Copies a limited number of records from a peer. Returns true if the peer has more.
 async fn copy_from(
     replica: &Replica,
     trail: &Arc<NodeTrail>,

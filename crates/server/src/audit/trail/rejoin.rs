@@ -1,4 +1,4 @@
-//! Merges audit records that `--rejoin` set aside and that the cluster lacks.
+//! Merges audit records that `--rejoin` set aside and that are missing from the cluster.
 //!
 //! After a restore, a surviving disk holds the only copy of everything that was recorded after the last backup. This
 //! node adds those records to its trail, and the other members copy them from there.

@@ -1,10 +1,10 @@
 //! Admission control for unseal attempts: one per client, and one passphrase at a time.
 //!
-//! Any client with a trusted certificate may try, so no client may be able to lock out the others. An attempt keeps
-//! running, and holds the client's only slot, after the client disconnects. Otherwise a client could disconnect and
-//! immediately guess again, costing up to 1 GiB of memory each time. For the same reason, passphrases are tried one at
-//! a time, in arrival order. Each is tried against every passphrase provider, since nothing identifies the one it
-//! belongs to.
+//! Any client with a trusted certificate may make an attempt, so a single client must not be able to lock out the
+//! others. An attempt keeps running, and holds the client's only slot, after the client disconnects. Otherwise a client
+//! could disconnect and immediately guess again, costing up to 1 GiB of memory each time. For the same reason,
+//! passphrases are tried one at a time, in arrival order. Each passphrase is tried against every passphrase provider,
+//! since there is no way to tell which provider it belongs to.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -164,7 +164,8 @@ async fn auto_unseal(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
                 }
                 attempt => attempt,
             },
-            // Ask the peers first: a local provider might unseal the stale keyring, but that cannot decrypt newer data.
+            // Ask the peers first. A local provider might unseal the stale keyring, but its keys cannot decrypt newer
+            // data.
             Some(reason) => match from_peers(config, dialer).await {
                 Err(from_peers) => {
                     let attempt = unattended(config).await;
@@ -210,11 +211,11 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
     opened.await.map_err(|error| error.to_string())?
 }
 
-/// Returns the advice for a keyring that is not the one that the node last wrote.
+/// Returns the advice to show when the keyring is not the one that the node last wrote.
 fn stale_keyring_advice(keyring: &Path) -> String {
     let keyring = keyring.display();
     format!(
-        "The keyring is not the one that this node last wrote. If it is an older copy, the cluster's current \
+        "The keyring is not the one that this node last wrote. If it is a stale copy, the cluster's current \
          providers may not unseal it: copy `keyring` from another node with `scp NODE:{keyring} {keyring}`"
     )
 }
@@ -343,8 +344,8 @@ impl SealedNode {
         }
     }
 
-    /// Adds a share. Once its set reaches the threshold, removes and returns the set's shares, whether or not they go
-    /// on to unseal the node.
+    /// Adds a share. Once its set reaches the threshold, removes and returns the set's shares, even if they then fail
+    /// to unseal the node.
     ///
     /// # Correctness
     /// Shares are verified before they are stored, so a client without a genuine share can neither consume nor block
@@ -414,8 +415,8 @@ fn sealed<T>() -> Result<T, Status> {
     Err(failed(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED)))
 }
 
-/// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, which
-/// is its own authorization.
+/// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, since
+/// a valid credential is sufficient authorization.
 fn require_client_identity<T>(request: &tonic::Request<T>) -> Result<&ClientIdentity, Status> {
     let connection = request.extensions().get::<ConnectionInfo>();
     let client = connection.and_then(|connection| connection.client_identity.as_ref());

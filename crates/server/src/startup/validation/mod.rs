@@ -3,9 +3,9 @@
 //! Startup and `server --check` both begin with [`Prepared::load`], and startup takes its settings only from the
 //! result. Any new setting that can fail belongs here, so that the check cannot miss it.
 //!
-//! There are three severities. An *error* fails both. A *warning* fails neither. A *defect* is a setting that can never
-//! work but that the node can serve without: it fails the check, while startup logs it and continues, so that an
-//! upgrade or a reboot does not turn a broken sink into an outage.
+//! There are three severities. An *error* fails both startup and the check. A *warning* fails neither. A *defect* is a
+//! setting that can never work but does not prevent the node from serving. It fails the check, but startup only logs it
+//! and continues, so that an upgrade or a reboot does not turn a broken sink into an outage.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

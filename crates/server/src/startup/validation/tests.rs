@@ -36,7 +36,7 @@ fn files() -> TempDir {
     dir
 }
 
-/// Loads the example configuration with more sections. Returns its defects, or its error.
+/// Loads the example configuration with additional sections. Returns the defects found, or the load error.
 fn load(dir: &TempDir, sections: &str) -> Result<String, String> {
     let mut defects = Vec::new();
     let config = example_with(&sections.replace("DIR", &dir.path().display().to_string()));

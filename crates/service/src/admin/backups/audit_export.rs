@@ -1,6 +1,6 @@
 //! Copies the audit trail to the backup schedule's destination.
 //!
-//! The leader has the audit records of all nodes. It continues the series of the newest manifest, and starts a new
+//! The leader has the audit records of all nodes. It appends to the series in the newest manifest, or starts a new
 //! series if that manifest cannot be decrypted or one of its segments is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +27,8 @@ pub(super) struct Request<'a> {
     pub(super) oldest_backup: Option<u64>,
 }
 
-/// The leader's in-memory copy progress. It avoids downloading the manifest, resumes a failed copy, and survives the
-/// retirement of a barrier key term.
+/// The leader's in-memory copy progress. With it, the leader can skip downloading the manifest, resume a failed copy,
+/// and continue after a barrier key term is retired.
 #[derive(Debug, Default)]
 pub(super) struct AuditCopier {
     /// The current series, and the newest manifest in the destination at the time the series last changed.
@@ -129,9 +129,10 @@ async fn delete(place: &BackupDestination, names: Vec<String>) -> Result<(), Str
     for name in names {
         match place.delete_audit_file(&name).await {
             Ok(()) => {}
-            // A remaining manifest still needs its segments, and newer files are locked for even longer.
+            // A manifest that could not be deleted still needs its segments, and newer files are locked for even
+            // longer.
             Err(error) if error.is_locked() => {
-                tracing::info!(name, "obsolete audit files remain: the store does not allow their deletion");
+                tracing::info!(name, "obsolete audit files remain: the object store does not allow deleting them");
                 break;
             }
             Err(error) => return Err(format!("obsolete files cannot be deleted: {}", error.with_causes())),

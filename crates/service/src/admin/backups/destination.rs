@@ -30,7 +30,7 @@ struct AccessKey {
 /// Opens the destination of a schedule.
 ///
 /// # Errors
-/// Returns why it cannot be used. The message never includes credentials.
+/// Returns the reason why the destination cannot be used. The message never includes credentials.
 pub(super) async fn open_destination(
     pipeline: &Pipeline<Replica>,
     terms: &BackupTerms,
@@ -45,7 +45,7 @@ pub(super) async fn open_destination(
     let reach = pipeline.extension::<BackupState>().reach.get().cloned().ok_or("the node is starting")?;
     let nodes = reach.nodes().await;
     let may_reach = Arc::new(move |host: &str, address| reach.allows(host, address, &nodes, true));
-    // A proxy belongs to the network of each node, so it is not part of the replicated schedule.
+    // Proxy settings depend on each node's network, so they are not part of the replicated schedule.
     let store = S3ClientOptions { proxies: net::Proxies::from_env(), ..store(terms) };
     let bucket = Bucket::new(&terms.to, &store, credentials, may_reach);
     bucket.map(|bucket| BackupDestination::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())

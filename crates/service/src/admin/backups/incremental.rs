@@ -13,8 +13,8 @@ use types::{NodeId, Timestamp};
 
 use super::schedule::{Times, is_future_dated};
 
-/// How long beyond two intervals a node remembers a full backup. Allows for the backup's own duration and for a late
-/// leader.
+/// How long a node remembers a full backup, in addition to two backup intervals. Allows for the duration of the backup
+/// and for delays on the leader.
 const GRACE: Duration = Duration::from_mins(10);
 
 /// The full backup that incremental backups are based on.
@@ -36,8 +36,8 @@ impl LastFull {
 
     /// Returns the base for the next incremental backup after `stored`.
     ///
-    /// Returns `None` after an incremental backup of more than half the base's size: further ones would save little,
-    /// and the node that creates them holds all those changes in memory.
+    /// Returns `None` once an incremental backup exceeds half the size of its base: further incremental backups would
+    /// save little space, and the node that creates them holds all those changes in memory.
     pub(super) fn after(
         before: Option<Self>,
         stored: &StoredBackup,

@@ -71,7 +71,7 @@ impl std::fmt::Debug for BackupDownload {
     }
 }
 
-/// Limits on concurrent backup searches: one per principal, since a search reads as fast as it can.
+/// Limits on concurrent backup searches: one per principal, since searches are not rate-limited.
 const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
 
 /// The runtime state of backups.
@@ -114,8 +114,8 @@ impl Service {
         Ok(BackupDownload { secrets, pieces: backup.into_chunks().map(move |piece| piece.map_err(failed)).boxed() })
     }
 
-    /// Spawns the task that runs scheduled backups whenever this node leads, until the service is dropped. `ports`
-    /// lists the node's ports that are not part of its membership entry.
+    /// Spawns the task that runs scheduled backups whenever this node is the leader, until the service is dropped.
+    /// `ports` lists the node's ports that are not part of its membership entry.
     pub fn spawn_backup_scheduler(&self, ports: Vec<u16>) {
         self.pipeline
             .extension::<BackupState>()
@@ -319,7 +319,7 @@ impl Administration for RewrapBackup {
 
 #[derive(Debug)]
 pub(crate) struct SetBackupScheduleRequest {
-    /// Excludes the credentials.
+    /// The schedule's settings, excluding the credentials.
     terms: BackupTerms,
     credentials: Option<SecretTarget>,
 }

@@ -24,7 +24,7 @@ pub(super) struct Times {
 
 /// The cron expression for full backups.
 enum Full {
-    /// An expression that is also valid for rotations. Nodes at level 2 can parse only these.
+    /// An expression that is also valid for rotations. Nodes at cluster version 2 can parse only these.
     Basic(Schedule),
     Extended(Timetable),
 }
@@ -36,7 +36,7 @@ impl Full {
 }
 
 impl Times {
-    /// Parses the times of a schedule.
+    /// Parses a schedule's interval and cron expression.
     pub(super) fn of(terms: &BackupTerms) -> Result<Self, InvalidTimetable> {
         let full = terms.full.as_deref().map(Full::parse).transpose()?;
         Ok(Self { every: terms.every_seconds.map(Duration::from_secs), full })
@@ -90,7 +90,7 @@ pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
     if progress.last.as_ref().is_none_or(|last| last.index >= keyring.index) || has_just_failed(Some(progress), now) {
         return false;
     }
-    // A keyring that cannot be decoded fails the backup, which reports the error.
+    // If the keyring cannot be decoded, let the backup fail and report the error.
     let Ok(keyring) = Keyring::decode(&keyring.sealed) else { return true };
     let opens_last = |id: &str| progress.kept.last().is_some_and(|kept| kept.providers.iter().any(|own| &**own == id));
     !keyring.providers().all(|name| opens_last(&provider_id(name)))
@@ -108,7 +108,7 @@ fn has_just_failed(progress: Option<&BackupProgress>, now: Timestamp) -> bool {
 
 /// Returns whether two consecutive backups were missed, or the schedule will never run again.
 ///
-/// The age of a future-dated backup is unknown, so one failed attempt to replace it is enough.
+/// The age of a future-dated backup is unknown, so it counts as overdue after one failed attempt to replace it.
 pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     let Ok(times) = Times::of(&schedule.terms) else { return true };
     let last = progress.and_then(|progress| progress.last.as_ref()).map_or(schedule.at, |last| last.at);

@@ -27,7 +27,7 @@ use super::{destination, retention_period};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-/// Interval between checks whether a backup is due.
+/// How often to check whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to keep proposing a result. Allows for leader changes.
 const RECORD_RESULT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -39,10 +39,10 @@ const MAX_GROUPS: usize = 50;
 const REASON_CHARS: usize = 500;
 /// Prefix of the failure reason when everything except the audit trail was backed up.
 const AUDIT_FAILURE: &str = "the backup is stored, but copying the audit trail failed: ";
-/// Delay before that copy is retried.
+/// Delay before a failed audit trail copy is retried.
 const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
-/// Runs scheduled backups whenever this node leads. Returns when the service is dropped.
+/// Runs scheduled backups whenever this node is the leader. Returns when the service is dropped.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
     loop {
@@ -172,7 +172,7 @@ async fn copy_audit(
 fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Timestamp) -> Option<BackupFailure> {
     let reason = match copied {
         Err(reason) => format!("{AUDIT_FAILURE}{reason}"),
-        // A retry cannot repair these.
+        // A retry cannot repair damaged records.
         Ok(()) => format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?),
     };
     tracing::warn!(reason, "the audit trail backup is incomplete");
@@ -220,8 +220,9 @@ async fn apply_retention(
     left.problem_summary().map_or_else(|| Ok(left.backups.iter().map(|found| found.name.index).collect()), Err)
 }
 
-/// Updates the groups of retained backups, one per set of unseal providers, after a new backup under `keyring`. Backups
-/// that predate the schedule are not counted. `left` is `None` if the destination could not be listed.
+/// Updates the groups of retained backups after a new backup was encrypted with `keyring`. There is one group per set
+/// of unseal providers. Backups that predate the schedule are not counted. `left` is `None` if the destination could
+/// not be listed.
 fn retained_groups(before: &[KeptBackups], left: Option<&[u64]>, created: u64, keyring: &Keyring) -> Vec<KeptBackups> {
     let mut groups = before.to_vec();
     let providers: Vec<Arc<str>> = keyring.providers().map(|name| provider_id(name).into()).collect();

@@ -62,7 +62,7 @@ pub struct AccessKeyMetadata {
     /// `None` for the root user.
     pub user_name: Option<UserName>,
     pub access_key_id: AccessKeyId,
-    /// `ActivePrincipals` or `Inactive`.
+    /// `Active` or `Inactive`.
     pub status: &'static str,
     pub create_date: Timestamp,
 }
@@ -327,7 +327,7 @@ const NOT_APPLICABLE: &str = "N/A";
 /// A user's or role's permissions boundary in AWS's wire format.
 struct Boundary<'a>(&'a str);
 
-/// The permissions boundary's part in a simulated decision, in AWS's wire format.
+/// The effect of the permissions boundary on a simulated decision, in AWS's wire format.
 struct BoundaryDecisionDetail(bool);
 
 /// An access key and its secret in AWS's wire format.
@@ -552,7 +552,7 @@ impl IdentityName {
         }
     }
 
-    /// Returns the names of the name and ID fields for this kind of identity.
+    /// Returns the response field names for this kind of identity's name and ID.
     const fn members(&self) -> (&'static str, &'static str) {
         match self {
             Self::User(_) => ("UserName", "UserId"),

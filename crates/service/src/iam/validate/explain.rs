@@ -23,10 +23,10 @@ const CROSS_ACCOUNT_RESOURCE: &str =
 #[derive(Debug)]
 pub(crate) struct ExplainParams {
     pub(crate) action: Action,
-    /// The account and region of the request. The region comes from the resource's ARN, if that has one.
+    /// The account and region of the request. The region is taken from the resource's ARN, if the ARN includes one.
     pub(crate) namespace: Namespace,
     pub(crate) object: ExplainedResource,
-    /// The resource as the request would name it.
+    /// The resource identifier as it would appear in the request.
     pub(crate) given: Option<String>,
     /// The request's condition keys and their values.
     pub(crate) entries: Vec<(String, Vec<String>)>,

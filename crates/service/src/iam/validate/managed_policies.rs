@@ -67,7 +67,7 @@ pub(crate) struct NewVersion {
 pub(crate) struct PolicyVersionParams {
     /// The version ID as given in the request.
     pub(crate) given: String,
-    /// `None` if the ID is not a possible version number.
+    /// `None` if the ID cannot be parsed as a version number.
     pub(crate) number: Option<u32>,
 }
 
@@ -245,7 +245,7 @@ pub(crate) fn list_entities_for_policy(
     input: ListEntitiesForPolicyInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<ListEntitiesParams>, ApiError> {
-    /// AWS's entity types. The last two never hold a policy here, so they match nothing.
+    /// AWS's entity types. Policies are never attached to the last two, so they match nothing.
     const KINDS: &[(&str, IdentityKind)] = &[
         ("User", IdentityKind::User),
         ("Role", IdentityKind::Role),

@@ -89,7 +89,7 @@ pub(crate) use users::{NewUserParams, RenamedUser, create_user, delete_user, get
 const SESSION_SECS: std::ops::RangeInclusive<i64> = 3_600..=43_200;
 const DEFAULT_SESSION_SECS: u32 = 3_600;
 pub(crate) const ARN_CHARS: std::ops::RangeInclusive<usize> = 20..=2_048;
-/// The allowed length of a user name in a request. It exceeds the limit for creating a user.
+/// The allowed length of a user name in a request. This is longer than the limit for creating a user.
 const USER_NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=128;
 const DOCUMENT_CHARS: std::ops::RangeInclusive<usize> = 1..=131_072;
 const DESCRIPTION_CHARS: std::ops::RangeInclusive<usize> = 0..=1_000;

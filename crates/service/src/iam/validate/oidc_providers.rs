@@ -99,7 +99,7 @@ pub(crate) fn create_open_id_connect_provider(
     let asked = NewProviderParams {
         arn: arn.as_str().into(),
         source: key_source(input.keys, input.keys_url, input.authorities)?,
-        // Normalize: an issuer equal to the URL is the same as none.
+        // An issuer equal to the URL is normalized to `None`.
         token_issuer: input.token_issuer.filter(|issuer| *issuer != url).map(Arc::from),
         url: url.into(),
         client_ids: unique,
@@ -244,7 +244,7 @@ fn take_thumbprints(constraints: &mut Constraints, given: Vec<String>) -> Vec<Ar
     given.into_iter().map(Arc::from).collect()
 }
 
-/// Validates the source of a provider's keys, rejecting a provider whose tokens could never be verified.
+/// Validates the source of a provider's keys, rejecting it if the provider's tokens could never be verified.
 fn key_source(
     keys: Option<String>,
     keys_url: Option<String>,

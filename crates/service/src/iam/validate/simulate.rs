@@ -10,10 +10,11 @@ use crate::iam::messages::{
     GetContextKeysForPrincipalPolicyInput, SimulateCustomPolicyInput, SimulatePrincipalPolicyInput,
 };
 
-/// The maximum numbers of actions and resources in a simulation. These limits are ours; AWS's model has none.
+/// The maximum numbers of actions and resources in a simulation. These limits are specific to Conclave; AWS's API model
+/// defines none.
 const ACTIONS: usize = 1_000;
 const RESOURCES: usize = 1_000;
-/// The maximum number of policies in a simulation. This limit is also ours.
+/// The maximum number of policies in a simulation. This limit is also specific to Conclave.
 const POLICIES: usize = 100;
 /// The maximum number of action and resource pairs in a simulation.
 const COMBINATIONS: usize = 10_000;
@@ -27,8 +28,8 @@ const ONE_BOUNDARY: &str = "Only one permissions boundary policy can be specifie
 const TOO_MANY: &str =
     "The simulation has too many combinations of actions and resources. Specify fewer actions or resources.";
 
-/// The parameters of a simulation. Policies are not parsed yet, because parsing as many as fit in a request takes many
-/// time slices.
+/// The parameters of a simulation. Policies are not parsed yet, because a request can contain so many that parsing them
+/// takes several time slices.
 #[derive(Debug)]
 pub(crate) struct SimulationParams {
     /// The policies supplied in the request.

@@ -14,7 +14,7 @@ const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
 /// A request for a resource that never exists.
 #[derive(Debug)]
 pub(crate) struct AbsentResourceParams {
-    /// `None` for listings, and for resources of which the subject has at most one.
+    /// `None` for list operations, and for resource types that are limited to one per subject.
     pub(crate) name: Option<String>,
 }
 

@@ -9,7 +9,7 @@ use types::{AccessKeyId, AccountId, GroupName, IamPath, PolicyName, RoleName, Us
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entity {
     User(UserName),
-    /// The caller, if the request names no user.
+    /// The caller. Used when the request does not specify a user.
     Caller,
     Group(GroupName),
     Role(RoleName),
@@ -29,7 +29,7 @@ pub(crate) enum Entity {
     MfaDevice(String),
     /// An existing or new identity provider, by ARN.
     OidcProvider(String),
-    /// A resource of a type that never exists in a cluster, by the ARN that it would have.
+    /// A resource of a type that never exists in a cluster, identified by the ARN it would have.
     Absent(String),
     /// No specific entity. Used for listings and summaries.
     Account,

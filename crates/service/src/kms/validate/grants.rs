@@ -72,7 +72,7 @@ pub(crate) struct ListGrantsRequest {
     pub(crate) grant: Option<Result<GrantId, ApiError>>,
     /// If set, lists only this grantee's grants.
     pub(crate) grantee: Option<Arc<str>>,
-    /// Whether to list only grants to an AWS service, which never exist.
+    /// Whether to list only grants to an AWS service. Such grants never exist.
     pub(crate) of_service: bool,
     pub(crate) page: Page,
 }
@@ -113,7 +113,7 @@ pub(crate) struct RetireGrantRequest {
 
 #[derive(Debug)]
 pub(crate) struct ListRetirableGrantsRequest {
-    /// `None` for a service principal, which can retire no grants.
+    /// `None` for a service principal, which cannot retire any grants.
     pub(crate) retiring: Option<Arc<str>>,
     pub(crate) page: Page,
 }
@@ -269,7 +269,8 @@ fn take_constraints(constraints: &mut Constraints, given: Option<GrantConstraint
     }
 }
 
-/// Enforces the size limits on a grant constraint, which AWS documents outside its model.
+/// Enforces the size limits on a grant constraint. AWS documents these limits but does not include them in its API
+/// model.
 fn check_constraint_size(constraints: &mut Constraints, path: &str, pairs: &BTreeMap<String, String>) {
     let most = limits::GRANT_CONSTRAINT_PAIRS;
     if pairs.len() > most {

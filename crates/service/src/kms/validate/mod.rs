@@ -87,10 +87,10 @@ pub(crate) struct KeyRequest {
 }
 
 impl KeyTarget {
-    /// Parses a `KeyId` in any form, as accepted by Secrets Manager requests.
+    /// Parses a `KeyId` in any of the forms that Secrets Manager requests accept.
     ///
     /// # Errors
-    /// NotFound if it cannot identify a key in this account and region.
+    /// NotFound if the value cannot refer to a key in this account and region.
     pub(crate) fn parse(given: String, namespace: &Namespace) -> Result<Self, ApiError> {
         Self::parse_accepting(given, namespace, AcceptedKeyIds::All)
     }

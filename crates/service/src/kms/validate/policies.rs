@@ -118,8 +118,8 @@ pub(super) fn parse_key_policy(text: String) -> Result<ParsedPolicy, ApiError> {
     Ok(ParsedPolicy { text: text.into(), policy })
 }
 
-/// Builds the error for a malformed key policy. It starts with AWS's wording, because clients match on the message
-/// about invalid principals.
+/// Builds the error for a malformed key policy. The message starts with AWS's wording, because clients match on the
+/// text about invalid principals.
 pub(crate) fn malformed(error: &Malformed) -> ApiError {
     let message = match error.is_principal {
         true => format!("Policy contains a statement with one or more invalid principals. Details: {error}."),

@@ -6,10 +6,11 @@ use types::{Principal, Timestamp};
 use crate::pipeline::authenticate::session::{Federation, Session};
 use crate::pipeline::caller::{Caller, Credential};
 
-/// The name under which searches find root, which has no user name.
+/// The user name recorded for root, which has none of its own, so that searches can find it.
 const ROOT: &str = "root";
 
-/// Describes the caller. Without a principal, the caller is unauthenticated and the identifiers are only claims.
+/// Describes the caller. If `principal` is `None`, the caller is unauthenticated and its identifiers are unverified
+/// claims.
 pub(super) fn actor(
     caller: &Caller,
     principal: Option<&Principal>,
@@ -63,7 +64,8 @@ pub(super) fn authenticated_actor(mut actor: Actor, principal: &Principal, now: 
     actor
 }
 
-/// Describes the subject of a web identity token that is requesting a session. It belongs to no account.
+/// Describes the subject of a web identity token when it requests a session. The subject does not belong to any
+/// account.
 pub(super) fn web_identity_actor(actor: Actor, federation: &Federation) -> Actor {
     let Federation { provider, issuer, subject, audience } = federation;
     Actor {

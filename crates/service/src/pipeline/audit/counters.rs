@@ -17,7 +17,8 @@ const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0
 pub struct RequestMetrics {
     requests: IntCounterVec,
     durations: HistogramVec,
-    /// Totals across all operations. They exist from startup, so that an alert catches the first request too.
+    /// Totals across all operations. These series exist from startup, so that alerts also catch the first matching
+    /// request.
     failed: IntCounter,
     denied: IntCounter,
     unauthenticated: IntCounter,

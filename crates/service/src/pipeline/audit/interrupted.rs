@@ -1,7 +1,8 @@
-//! Completes the audit records of requests that a crash interrupted between the intent record and the final record.
+//! Completes the audit records of requests that were interrupted by a crash after the intent record was written but
+//! before the final record.
 //!
-//! An intent record names the caller's credential and the request parameters. The principal and the secret are resolved
-//! from the state after the restart.
+//! An intent record contains the caller's credential and the request parameters. The principal and the secret are
+//! resolved from the state after the restart.
 
 use audit::{Actor, ActorKind, Failure, Record, Resource, Value};
 use state::{CertificateName, State};
@@ -36,7 +37,7 @@ impl Recording {
     }
 }
 
-/// Resolves the credential that the caller claimed to its principal.
+/// Returns the principal that owns the caller's claimed credential.
 fn principal_of(actor: &Actor, state: &State) -> Option<Principal> {
     if let Some(id) = &actor.access_key {
         let key = state.access_key(&AccessKeyId::parse(id)?)?;
@@ -46,7 +47,7 @@ fn principal_of(actor: &Actor, state: &State) -> Option<Principal> {
     state.principal_of_binding(state.binding(&CertificateName::Uri(uri.into()))?)
 }
 
-/// Returns the secrets that a request named or was going to create.
+/// Returns the secrets that a request referred to or was about to create.
 fn secrets_of(record: &Record, state: &State) -> Vec<Resource> {
     let (Some(account), Ok(region)) = (record.account, Region::parse(&record.region)) else { return Vec::new() };
     let namespace = Namespace { account, region };

@@ -5,14 +5,14 @@
 //! harmless. Each secret in a batch gets its own record. Requests rejected before the pipeline and the cluster's own
 //! actions are recorded too, and floods of unauthenticated requests are summarized.
 //!
-//! A response that contains a secret, and the response to every change, waits until the request is durable in the audit
-//! trail. If that fails, no value leaves the node. While the trail cannot accept records, changes are rejected before
-//! they are made.
+//! If a request returns a secret or makes a change, its response is held until the request is durable in the audit
+//! trail. If recording fails, no secret value leaves the node. While the trail cannot accept records, changes are
+//! rejected before they are made.
 //!
 //! To hide this latency, such a request writes an intent record on arrival, which is synced while the request waits for
-//! the cluster. The response waits only for the intent, and the final record follows a few milliseconds later. Only a
-//! late response waits for the final record. Intents left behind by a crash are completed after the restart. With
-//! `durable = "two-machines"`, a read's intent need not be on disk if another member holds it.
+//! the cluster. The response waits only for the intent record, and the final record follows a few milliseconds later.
+//! Only slow requests wait for the final record. Intent records left behind by a crash are completed after the restart.
+//! With `durable = "two-machines"`, a read's intent record need not be on disk if another member has a copy.
 
 mod actor;
 mod batch;
@@ -53,7 +53,7 @@ pub(crate) use recorder::{DeletionEvent, Recording, flush_pending_records};
 #[cfg(test)]
 pub(crate) use resources::{Subject, subject};
 
-/// The target of log events. Log filters name it, so it does not follow the module path.
+/// The target of log events. Log filters refer to it, so it is independent of the module path.
 const LOG_TARGET: &str = "service::record";
 
 /// False only in the baseline build for `cargo xtask bench audit-cost`.
@@ -121,8 +121,8 @@ pub struct Record<'a> {
     pub duration: Duration,
 }
 
-/// Logs a change to root, to administrators, to the cluster, or to anything else that only administrators change.
-/// `subject` names the affected identities and objects, and must not contain a secret.
+/// Logs a change to root, to administrators, to the cluster, or to anything else that only administrators can change.
+/// `subject` identifies the affected identities and objects, and must not contain a secret.
 ///
 /// Called once per change, after it has been applied. The request itself is recorded in the audit trail.
 pub(crate) fn administration(action: Action, ctx: &RequestContext<'_>, subject: &str) {
@@ -141,7 +141,7 @@ pub struct TracingRecorder;
 
 impl TracingRecorder {
     /// Returns whether the request may have changed the cluster or its administrators without anyone observing the
-    /// outcome. Disconnecting must not let a caller avoid the log.
+    /// outcome. A caller must not be able to avoid being logged by disconnecting.
     fn is_administration_in_doubt(record: &Record<'_>) -> bool {
         let is_allowed = record.decision.is_some_and(|decision| decision.effect == Effect::Allow);
         let is_unknown =
@@ -215,7 +215,7 @@ pub(crate) struct OpenRecord<'a> {
     recording: &'a Recording,
     action: Action,
     operation: Option<&'static Operation>,
-    /// The event name, if there is no operation and the name differs from the action's.
+    /// Overrides the action's name as the event name. Used only if `operation` is `None`.
     pub(crate) event_name: Option<&'static str>,
     caller: &'a Caller,
     pub(crate) principal: Option<Principal>,
@@ -229,7 +229,7 @@ pub(crate) struct OpenRecord<'a> {
     pub(crate) subject: Option<String>,
     /// Resources in addition to the one in the authorization decision.
     pub(crate) resources: Vec<Resource>,
-    /// Facts about the request that are not parameters of an operation.
+    /// Additional details about the request that are not operation parameters.
     pub(crate) details: Vec<(String, Value)>,
     /// The request's work budget.
     pub(crate) work: Arc<RequestBudget>,
@@ -242,7 +242,7 @@ pub(crate) struct OpenRecord<'a> {
     begun: Option<Box<audit::Record>>,
     /// Durability ticket for the intent record, if the trail accepted it.
     beginning: Option<Ticket>,
-    /// True for commands that must work even when auditing fails. Each is also logged.
+    /// True for commands that must work even when auditing fails. These commands are also logged.
     may_go_without: bool,
     is_written: bool,
 }
@@ -275,8 +275,8 @@ impl<'a> OpenRecord<'a> {
         }
     }
 
-    /// Marks this as an administrative command, which succeeds even if its record cannot be written, because it may be
-    /// what repairs the trail.
+    /// Marks this as an administrative command. Such a command succeeds even if its record cannot be written, because
+    /// it may be needed to repair the audit trail.
     pub(crate) fn for_administration(mut self) -> Self {
         self.may_go_without = true;
         self
@@ -296,8 +296,8 @@ impl<'a> OpenRecord<'a> {
         }
     }
 
-    /// Returns whether this read's response may contain a secret. Reads not listed here write no intent, so they wait
-    /// for their final record if they do return one.
+    /// Returns whether this read's response may contain a secret. Other reads write no intent record, so if they do
+    /// return a secret, they wait for their final record.
     pub(crate) const fn may_return_secrets(&self) -> bool {
         matches!(
             self.action,
@@ -310,8 +310,8 @@ impl<'a> OpenRecord<'a> {
         )
     }
 
-    /// Writes the intent record. The trail syncs it when the next batch of reads waits for the quorum. `claimed` is the
-    /// principal named by a session token.
+    /// Writes the intent record. The trail syncs it while the next batch of reads waits for a quorum. `claimed` is the
+    /// principal identified by a session token.
     pub(crate) fn begin(&mut self, claimed: Option<Authenticated>) {
         let mut record = self.bare();
         let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
@@ -337,8 +337,8 @@ impl<'a> OpenRecord<'a> {
         record
     }
 
-    /// Syncs a write's intent record while the write is replicated. Writes do not wait for a read index, which would
-    /// otherwise trigger the sync.
+    /// Syncs a write's intent record while the write is being replicated. For reads, waiting for the read index
+    /// triggers the sync, but writes skip that step.
     pub(crate) async fn flush_soon(&self) {
         if self.beginning.is_some() {
             // Yield so that requests that arrived together share a sync.
@@ -501,7 +501,7 @@ impl<'a> OpenRecord<'a> {
             let mut resource = found.unwrap_or_else(|| Resource::from_arn(asked.secret.clone()));
             resource.kind = SECRET.to_owned();
             resource.name = asked.name.or(resource.name);
-            // An account that denied the access gets no copy of the record.
+            // If access was denied, the owning account gets no copy of the record.
             let is_read = asked.failure.is_none();
             resource.account = resource.account.filter(|owner| is_read || Some(*owner) == batch.account);
             audit::Record {
@@ -527,8 +527,8 @@ impl Drop for OpenRecord<'_> {
     }
 }
 
-/// Returns a copy of the record for the resource's owner, if that is another account and access was not denied. Neither
-/// account sees the other's policies.
+/// Returns a copy of the record for the resource's owner, if the owner is another account and access was not denied.
+/// Neither account sees the other's policies.
 fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
     let owner = record.resources.first()?.account?;
     let caller = record.actor.account?;
@@ -550,7 +550,7 @@ fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
     Some(copy)
 }
 
-/// Builds a resource from a full ARN issued by this cluster, which for a secret includes the suffix.
+/// Builds a resource from a full ARN issued by this cluster. A secret's full ARN includes the random suffix.
 fn issued_resource(arn: String) -> Resource {
     let mut created = Resource::from_arn(arn);
     if created.kind == SECRET {
@@ -560,7 +560,7 @@ fn issued_resource(arn: String) -> Resource {
     created
 }
 
-/// Builds a failure with CloudTrail's error code, which for denials is shorter than on the wire.
+/// Builds a failure with CloudTrail's error code. For denials, this code is shorter than the one in the API response.
 fn failure(code: &str, message: &str) -> Failure {
     let code = if code == ErrorCode::AccessDenied.aws_name() { ACCESS_DENIED } else { code };
     Failure { code: code.to_owned(), message: shortened(message) }
@@ -580,8 +580,8 @@ fn shortened(text: &str) -> String {
     text[..text.floor_char_boundary(limits::RECORDED_TEXT_BYTES)].to_owned()
 }
 
-/// Returns whether CloudTrail marks an operation as read-only. It does so for new role sessions, but not for user
-/// sessions.
+/// Returns whether CloudTrail marks an operation as read-only. CloudTrail treats creating a role session as read-only,
+/// but not creating a user session.
 fn is_read_only(name: &str) -> bool {
     const READS: [&str; 19] = [
         "AssumeRole",
@@ -604,7 +604,7 @@ fn is_read_only(name: &str) -> bool {
         "Validate",
         "Verify",
     ];
-    // This runs several times for each request. The first letter rules out most names without a call.
+    // This runs several times per request. Comparing the first letter rules out most names without a function call.
     let begins_with = |read: &&str| name.as_bytes().first() == read.as_bytes().first() && name.starts_with(read);
     name != "GetSessionToken" && READS.iter().any(begins_with)
 }

@@ -20,9 +20,10 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::resource_id::key_arn;
 
-/// The region in which AWS shows the events of global services. If it is not served, the first region is used.
+/// The region in which AWS shows the events of global services. If the cluster does not serve it, the first served
+/// region is used.
 const GLOBAL_REGION: &str = "us-east-1";
-/// Event name for a request that names no known operation.
+/// Event name for a request that does not specify a known operation.
 const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
 
 /// The audit sinks, and the node information needed to build records.
@@ -62,18 +63,18 @@ impl DeletionEvent {
 /// A request that a frontend rejected because no operation can handle it. None of its fields are authenticated.
 #[derive(Clone, Copy, Debug)]
 pub struct Rejected<'a> {
-    /// The operation, if the request names one.
+    /// The operation, if the request specifies one.
     pub operation: Option<&'a Operation>,
     /// The request ID returned in the response.
     pub request_id: &'a str,
     pub peer: Option<IpAddr>,
     pub user_agent: Option<&'a str>,
     pub tls: Option<TlsDetails>,
-    /// The host that the client named, for AWS API requests.
+    /// The host specified by the client, for AWS API requests.
     pub host: Option<&'a str>,
     /// URI in the client certificate.
     pub certificate: Option<&'a str>,
-    /// The access key that the request claims.
+    /// The access key that the request claims to be signed with.
     pub access_key: Option<&'a str>,
 }
 
@@ -114,8 +115,8 @@ impl Recording {
         self.strangers.take(record).into_iter().map(|record| self.trail.add(record)).collect()
     }
 
-    /// Returns the account that sees an unauthenticated request: the owner of the claimed access key, or else the
-    /// operators' account.
+    /// Returns the account in which an unauthenticated request is recorded: the owner of the claimed access key,
+    /// falling back to the operators' account.
     pub(super) fn unauthenticated_account(&self, caller: &Caller) -> Option<AccountId> {
         let published = (self.state)();
         let state = &published.state;
@@ -134,7 +135,7 @@ impl Recording {
         region.as_str().to_owned()
     }
 
-    /// Records a request that a frontend rejected. `action` is the action of its operation.
+    /// Records a request that a frontend rejected. `action` is the action for the request's operation.
     pub(crate) fn record_rejected(&self, request: &Rejected<'_>, action: Option<Action>, error: &ApiError) {
         let event = action.zip(request.operation).and_then(|(action, operation)| {
             match action.name().split_once(':')? {
@@ -167,7 +168,7 @@ impl Recording {
         self.recorder.rotation(event);
         let mut record = self.secret_event(event.kind.name(), event.secret);
         record.request_id = format!("Rotation-{}-{}", event.secret.as_str(), event.version);
-        // AWS names the function and the step, but gives no error code.
+        // AWS reports the function and the step, but no error code.
         record.failure = event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason) });
         drop(self.trail.add(record));
     }
@@ -254,8 +255,8 @@ impl Drop for Recording {
     }
 }
 
-/// Until the service is dropped, writes each second's summaries of unauthenticated requests and completes the records
-/// of requests interrupted by a crash.
+/// Writes the summaries of unauthenticated requests once a second, and completes the records of requests interrupted by
+/// a crash. Runs until the service is dropped.
 pub(crate) async fn flush_pending_records(pipeline: Weak<Pipeline<Replica>>) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -1,5 +1,5 @@
-//! Extracts the request fields that an audit record shows. The API definition has the allowlist; all other fields are
-//! omitted.
+//! Extracts the request fields to include in an audit record. The allowlist is part of the API definition; all other
+//! fields are omitted.
 
 use api::{Input, Message, Slot};
 use audit::{Record, Value};

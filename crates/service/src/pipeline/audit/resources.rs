@@ -1,17 +1,18 @@
-//! The resources that a record names.
+//! Determines the resources listed in an audit record.
 //!
-//! The authorizer reports the one object that policies were evaluated on. Administrative actions have none, a request
-//! may fail before authorization, and some operations change several objects. All of those are derived here from the
-//! recorded parameters, so no use case has to remember it.
+//! The authorizer reports the single object that policies were evaluated against. This is not always enough:
+//! administrative actions have no such object, a request may fail before authorization, and some operations change
+//! several objects. In these cases the resources are derived here from the recorded parameters, so that individual use
+//! cases need not report them.
 //!
-//! A test runs every operation through [`add`]. It fails for one whose record names nothing, unless
-//! [`Subject::Nothing`] is declared for it.
+//! A test runs every operation through [`add`], and fails if an operation's record lists no resources, unless
+//! [`Subject::Nothing`] is declared for that operation.
 
 use audit::{Record, Resource, Value};
 
 use super::{SECRET, shortened};
 
-/// Size limit for the names added to one record. The rest remain in the parameters.
+/// Size limit for the resource names added to one record. Any further names appear only in the parameters.
 const ADDED_BYTES: usize = 4_096;
 /// Detail key marking a request that was authorized against `*` rather than its first resource.
 const POLICY_RESOURCE: &str = "policyResource";
@@ -25,7 +26,8 @@ const MFA_DEVICE: &str = "AWS::IAM::MFADevice";
 const PROVIDER: &str = "AWS::IAM::OIDCProvider";
 const OTHER: &str = "Conclave::Object";
 
-/// Parameters that name a resource in every operation, with the type that it has unless it is given as an ARN.
+/// Parameters that identify a resource in every operation, each with the resource type to assume if the value is not an
+/// ARN.
 const PARAMETERS: &[(&str, &str)] = &[
     ("secretId", SECRET),
     ("aliasName", "AWS::KMS::Alias"),
@@ -61,17 +63,17 @@ const PARAMETERS: &[(&str, &str)] = &[
 /// The resource of an action, where [`PARAMETERS`] does not determine it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
-    /// A resource of this type, which this parameter names.
+    /// A resource type, and the parameter that identifies the resource.
     Parameter(&'static str, &'static str),
     /// A part of the cluster, `arn:aws:conclave:::KIND`. The parameter at this path, if present, adds `/NAME`.
     Cluster(&'static str, &'static [&'static str]),
-    /// The caller, unless the request names another identity.
+    /// The caller, unless the request specifies another identity.
     Caller,
     /// No resource: the action lists a collection, computes something, or failed to create an unnamed object.
     Nothing,
 }
 
-/// Returns the declaration for an action, given as `service:Name`.
+/// Returns the subject declared for an action, which is given as `service:Name`.
 pub(crate) fn subject(action: &str) -> Option<Subject> {
     use Subject::{Caller, Cluster, Nothing, Parameter};
     Some(match action.split_once(':')? {
@@ -166,13 +168,15 @@ pub(super) fn add(record: &mut Record, action: &str) {
             }
         }
     }
-    // An IAM request that failed before authorization may have named somebody else in parameters that were not read.
+    // An IAM request that failed before authorization may have specified another identity in parameters that were never
+    // read.
     let is_understood = record.decision.is_some() || record.failure.is_none() || !action.starts_with("iam:");
     if subject == Some(Subject::Caller) && authorized == 0 && found.is_empty() && is_understood {
         found.extend(record.actor.arn.clone().map(Resource::from_arn));
     }
     for mut resource in found {
-        // The owner of a resource gets a copy of the record, so a caller must not be able to name any owner.
+        // The owner of a resource gets a copy of the record, so a caller must not be able to specify an arbitrary
+        // owner.
         resource.account = resource.account.filter(|owner| Some(*owner) == record.actor.account);
         let is_same =
             |known: &Resource| known.arn == resource.arn || known.kind == resource.kind && known.name == resource.name;

@@ -1,4 +1,4 @@
-//! Extracts the response fields that an audit record shows. Secret values are skipped.
+//! Extracts the response fields to include in an audit record. Secret values are skipped.
 
 use api::{Output, Value as Told, Writer, recorded};
 use audit::Value;
@@ -23,12 +23,13 @@ pub(super) struct RecordedResponse {
     pub(super) arn: Option<String>,
     /// The secret version that was read or created.
     pub(super) version_id: Option<String>,
-    /// ARN of the key that `ReEncrypt` decrypted with. The request need not name it.
+    /// ARN of the key that `ReEncrypt` decrypted with. The request need not specify it.
     pub(super) source_key: Option<String>,
 }
 
 impl RecordedResponse {
-    /// Scans a response. Its fields are retained only if `is_kept`, that is, if the operation's records show them.
+    /// Scans a response. Its fields are retained only if `is_kept` is set, meaning that the operation's audit records
+    /// include them.
     pub(super) fn of(service: &str, output: &dyn Output, is_kept: bool) -> Self {
         let date_form = if service == "iam" { IAM_DATE } else { DATE };
         let mut reader = Reader { answered: Self::default(), members: Vec::new(), is_kept, date_form, depth: 0 };

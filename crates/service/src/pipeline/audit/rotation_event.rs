@@ -1,4 +1,4 @@
-//! Events of rotations, as the audit trail records them.
+//! Rotation events, as recorded in the audit trail.
 
 use state::{RotationJob, RotationResult, RotationTask};
 use types::{SecretArn, VersionId};

@@ -1,5 +1,5 @@
-//! Summaries of request fields that a record must identify but cannot show: URLs may contain tokens, and
-//! certificates and key sets are long.
+//! Summaries of request fields that cannot be recorded verbatim: URLs may contain tokens, and certificates and key sets
+//! are too long.
 
 use audit::Value;
 use aws_lc_rs::digest::{SHA256, digest};
@@ -28,8 +28,8 @@ pub(super) fn summary(field: &str, text: &str) -> Option<(&'static str, Value)> 
     }
 }
 
-/// Masks the user and password if a recorded field is a URL that has them. Rejected requests are recorded too, so the
-/// URL need not be well-formed.
+/// Masks the user name and password if a recorded field is a URL that contains them. Rejected requests are recorded
+/// too, so the URL need not be well-formed.
 pub(super) fn without_credentials(text: &str) -> String {
     if let Some((scheme, rest)) = text.split_once("://")
         && scheme.trim().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
@@ -58,7 +58,7 @@ fn certificates(pem: &str) -> Option<Vec<Value>> {
         let fields = [("sha256Fingerprint", fingerprint), ("subject", shortened(&subject))];
         Value::Map(fields.map(|(name, text)| (name.to_owned(), Value::Text(text))).into())
     };
-    // This runs before authorization, so the work has to be small.
+    // This runs before authorization, so it must be cheap.
     let is_acceptable = pem.len() <= CERTIFICATES_BYTES;
     is_acceptable.then(|| net::pki::fingerprints_and_subjects(pem).into_iter().map(describe).collect())
 }

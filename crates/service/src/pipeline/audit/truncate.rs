@@ -1,6 +1,6 @@
-//! Shortens request parameters that are too large for a record, so that they still say what was requested.
+//! Shortens request parameters that are too large for an audit record, while preserving what was requested.
 //!
-//! Callers choose the padding, so simply cutting off the end would let them hide the part that matters.
+//! Callers can pad a request, so simply cutting off the end would let them hide the part that matters.
 
 use audit::Value;
 
@@ -22,8 +22,9 @@ pub(super) fn size(members: &[(String, Value)]) -> usize {
 
 /// Shortens parameters to about `budget` bytes.
 ///
-/// Documents are condensed first. That alone fits every policy that can be accepted, with all of its statements,
-/// because policy limits count characters. If it is not enough, the largest values are cut and small ones stay whole.
+/// Documents are condensed first. This is enough for any valid policy to fit with all of its statements, because policy
+/// size limits are measured in characters. If the parameters are still too large, the largest values are truncated and
+/// small ones are left intact.
 pub(super) fn fit(members: &mut Members, budget: usize) {
     members.iter_mut().for_each(|(_, value)| condense(value));
     if size(members) > budget {
@@ -41,7 +42,7 @@ fn size_of_value(value: &Value) -> usize {
         }
 }
 
-/// In long texts, collapses whitespace and replaces each non-ASCII character with `?`.
+/// Collapses whitespace in long strings and replaces each non-ASCII character with `?`.
 fn condense(value: &mut Value) {
     match value {
         Value::Text(text) if text.len() > NAME_BYTES => {
@@ -61,7 +62,7 @@ fn condense(value: &mut Value) {
     }
 }
 
-/// Divides the budget equally among the entries. Larger entries get what smaller ones leave.
+/// Divides the budget equally among the entries. Any budget that smaller entries do not use goes to larger ones.
 fn cut_map(members: &mut Members, mut budget: usize) {
     members.truncate((budget / ENTRY_BYTES).max(1));
     members.shrink_to_fit();

@@ -5,9 +5,9 @@
 //!
 //! A request that gets no record of its own is added to the most specific summary available:
 //!
-//! 1. that of identical requests, if one of them had its own record;
-//! 2. that of its source, account, action and error;
-//! 3. that of its account.
+//! 1. the summary of identical requests, if one of them had its own record;
+//! 2. the summary for its source, account, action and error;
+//! 3. the summary for its account.
 
 use std::collections::HashMap;
 use std::mem::take;
@@ -35,7 +35,7 @@ pub(super) struct UnauthenticatedLimiter(Mutex<Second>);
 #[derive(Default)]
 struct Second {
     number: u64,
-    /// Individual records in total, by source, and by group of equal requests.
+    /// Counts of individual records: in total, by source, and by group of identical requests.
     records: usize,
     by_source: HashMap<Option<Source>, usize>,
     by_group: HashMap<Group, u64>,
@@ -43,7 +43,7 @@ struct Second {
     summaries: HashMap<Group, Record>,
 }
 
-/// The fields that the requests of a summary have in common.
+/// The fields shared by all requests in a summary.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Group {
     source: Option<Source>,
@@ -174,7 +174,7 @@ mod tests {
         assert_eq!(strangers.take(refused([10, 0, 0, 1], 6_100)).len(), 1);
     }
 
-    /// Returns the records of 3,000 requests within one second, which must all be counted.
+    /// Sends 3,000 requests within one second and returns their records. Every request must be counted.
     fn flood(vary: impl Fn(u32, &mut Record)) -> Vec<Record> {
         let (strangers, mut written) = (UnauthenticatedLimiter::default(), Vec::new());
         for number in 0..3_000 {

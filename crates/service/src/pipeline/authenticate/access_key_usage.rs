@@ -1,7 +1,8 @@
 //! Tracks when each access key was last used, so that administrators can find unused keys.
 //!
-//! The timestamp is accurate to one hour: each key is updated at most once an hour, batched into one command with other
-//! keys used shortly after it. Requests do not wait for the update, and a node that stops loses its pending batch.
+//! The timestamp is accurate to one hour: each key is updated at most once an hour, and updates for keys used at about
+//! the same time are batched into one command. Requests do not wait for the update, and a node that stops loses its
+//! pending batch.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,9 +1,9 @@
 //! Authentication: resolves a request's credential to a principal, using one snapshot of the state.
 //!
-//! A session created with a client certificate depends on that certificate in both APIs, as do sessions derived from
-//! it. Over gRPC, a session token is valid only together with that certificate, because there is no signature to show
-//! that the sender knows the secret access key. A session created through the AWS API is therefore usable over gRPC
-//! only if it depends on a certificate, and only with that certificate.
+//! A session created with a client certificate is tied to that certificate in both APIs, as are sessions derived from
+//! it. Over gRPC, a session token is valid only together with that certificate, because there is no signature to prove
+//! that the sender knows the secret access key. A session created through the AWS API can therefore be used over gRPC
+//! only if it is tied to a certificate and that certificate is presented.
 
 pub(crate) mod access_key_usage;
 pub(crate) mod session;
@@ -105,7 +105,7 @@ impl Authenticator {
         match credential {
             Credential::Certificate(uri) => {
                 let binding = binding(uri, state).ok_or_else(|| not_bound(uri))?;
-                // A certificate of a closed account is still bound, but has no principal.
+                // A certificate that belongs to a closed account is still bound, but has no principal.
                 let principal = state.principal_of_binding(binding).ok_or(ErrorCode::UnrecognizedClient)?;
                 Ok(Authenticated::long_term(principal))
             }
@@ -144,7 +144,7 @@ impl Authenticator {
     }
 
     fn authenticate_access_key(&self, check: &dyn SignatureCheck, state: &State) -> Result<Authenticated, ApiError> {
-        // A key of a closed account is treated as if it did not exist.
+        // Treat an access key in a closed account as if it did not exist.
         let is_in_use = |key: &&Arc<AccessKey>| key.active && state.principal_of_key(key).is_some();
         let Some(key) = state.access_key(check.access_key_id()).filter(is_in_use) else {
             check.verify(None)?;
@@ -210,7 +210,12 @@ pub(crate) fn must_be_bound(credential: &Credential, state: &State) -> Result<()
     match credential.certificate() {
         Some(uri) if binding(uri, state).is_none() => {
             let ApiError { code, message } = not_bound(uri);
-            Err(ApiError::new(code, format!("{message} Or connect without the certificate: the token is sufficient.")))
+            Err(ApiError::new(
+                code,
+                format!(
+                    "{message} Alternatively, connect without the certificate, because the token alone is sufficient."
+                ),
+            ))
         }
         _ => Ok(()),
     }
@@ -218,8 +223,8 @@ pub(crate) fn must_be_bound(credential: &Credential, state: &State) -> Result<()
 
 fn not_bound(uri: &str) -> ApiError {
     let text = format!(
-        "The client certificate {uri} is not bound to a user or role. Bind it: `conclave iam bind-certificate \
-         --certificate-uri {} --user-name NAME`.",
+        "The client certificate {uri} is not bound to a user or role. To bind it, run `conclave iam \
+         bind-certificate --certificate-uri {} --user-name NAME`.",
         quoted(uri)
     );
     ApiError::new(ErrorCode::UnrecognizedClient, text)

@@ -25,8 +25,8 @@ pub(crate) struct AccessConditions {
     pub(crate) reason: String,
 }
 
-/// Returns the access conditions for the principal of `ctx`, or `None` if it is never allowed. `asker` is the caller's
-/// request context.
+/// Returns the access conditions for the principal of `ctx`, or `None` if access is never allowed. `asker` is the
+/// context of the caller who requested the analysis.
 pub(crate) fn access_conditions(
     asker: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
@@ -75,8 +75,9 @@ fn access_conditions_on(ctx: &RequestContext<'_>, action: Action, object: &Objec
         .map(describe_access)
 }
 
-/// Returns the conditions that a secret's policy imposes on a principal in another account, assuming that its own
-/// account allows everything. Nothing is known about that principal, so only time conditions are evaluated.
+/// Returns the conditions that a secret's policy imposes on a principal in another account, assuming that the
+/// principal's own account allows everything. Nothing is known about that principal, so only time conditions are
+/// evaluated.
 pub(crate) fn cross_account_conditions(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -99,8 +100,8 @@ pub(crate) fn cross_account_conditions(
     Some(terms)
 }
 
-/// Returns the conditions under which a principal in another account may use a key, or `None` if it never may, as with
-/// the default key.
+/// Returns the conditions under which a principal in another account may use a key, or `None` if access is never
+/// allowed, as with the default key.
 fn cross_account_key_conditions(
     ctx: &RequestContext<'_>,
     used: &KeyUse<'_>,

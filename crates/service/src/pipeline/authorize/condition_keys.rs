@@ -66,7 +66,7 @@ impl<'c, 'v> Conditions<'c, 'v> {
         self.0.set_many("aws:TagKeys", tags.iter().map(|tag| &*tag.key));
     }
 
-    /// Sets an identity provider's key `ISSUER:key`.
+    /// Sets the identity provider condition key `ISSUER:key`.
     pub(crate) fn set_issuer_key(&mut self, issuer: &str, key: &str, value: impl Into<Cow<'v, str>>) {
         self.0.set(format!("{issuer}:{key}"), value);
     }
@@ -152,8 +152,7 @@ fn set_secret_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretOb
 fn set_kms_keys<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ctx: &'v RequestContext<'_>) {
     conditions.set_some("kms:CallerAccount", ctx.principal.account().map(|account| account.to_string()));
     if object.is_via_secrets {
-        // The calling service is the one in the key's region, which differs from the request's region for a replica's
-        // key.
+        // Use the service endpoint in the key's region. For a replica's key, this differs from the request's region.
         let region = object.key.and_then(|key| key.region.as_ref()).unwrap_or(&ctx.namespace.region);
         conditions.set("kms:ViaService", format!("secretsmanager.{region}.amazonaws.com"));
         conditions.flag("aws:ViaAWSService", true);

@@ -1,13 +1,13 @@
-//! Account isolation and cross-account access. A caller can observe nothing in another account unless that account
+//! Account isolation and cross-account access. A caller cannot observe anything in another account unless that account
 //! grants access.
 //!
-//! A request that names another account's resource by full ARN is authorized in that account, against both the caller's
-//! policies and the resource's policy. If both allow it, the request proceeds in the owner's account. Otherwise it
-//! proceeds in the caller's own account, where the resource does not exist. It then takes the same code path as a
-//! request for a nonexistent resource, so the caller learns nothing.
+//! A request that refers to another account's resource by full ARN is authorized in that account, against both the
+//! caller's policies and the resource's policy. If both allow it, the request proceeds in the owner's account.
+//! Otherwise it proceeds in the caller's own account, where the resource does not exist. It then takes the same code
+//! path as a request for a nonexistent resource, so the caller learns nothing.
 //!
-//! Only full ARNs cross accounts, and in KMS only for the operations for which AWS supports it. A test calls every
-//! operation on another account's resources.
+//! Cross-account access requires a full ARN, and in KMS it is limited to the operations that support it in AWS. A test
+//! calls every operation on another account's resources.
 
 use policy::Scope;
 use types::{AccountId, ApiError, Principal};
@@ -43,7 +43,7 @@ impl RequestContext<'_> {
         is_let_in.then_some(there)
     }
 
-    /// Returns this request context in the caller's own account.
+    /// Returns a copy of this request context for the caller's own account.
     pub(crate) fn in_own_account(&self) -> Self {
         self.in_account(self.principal.account().unwrap_or(self.namespace.account))
     }

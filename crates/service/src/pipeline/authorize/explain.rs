@@ -20,7 +20,7 @@ use crate::pipeline::RequestContext;
 use crate::secrets::{KeyUse, key_uses};
 
 /// Explains the decision that the principal of `ctx` would get. `given` holds the request's condition keys, which
-/// override the defaults. `asker` is the caller's request context.
+/// override the defaults. `asker` is the context of the caller who requested the explanation.
 ///
 /// # Errors
 /// InternalService for a principal that cannot make requests.

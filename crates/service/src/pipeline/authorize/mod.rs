@@ -1,20 +1,20 @@
 //! Authorization. Only this module can construct an [`Authorized`] request, and every use case requires one.
 //!
-//! Each request type declares its resource and condition keys by implementing [`Target`]. A decision uses one snapshot
-//! of the state: the one on which the request is served or planned. It evaluates the caller's policies, the permissions
-//! boundary, the resource policy and grants, following the rules of the `policy` crate. It is made before any check
-//! that the resource exists.
+//! Each request type declares its resource and condition keys by implementing [`Target`]. A decision uses the same
+//! state snapshot that is used to serve or plan the request. It evaluates the caller's policies, the permissions
+//! boundary, the resource policy and grants, following the rules of the `policy` crate. The decision is made before
+//! checking whether the resource exists.
 //!
 //! # Decisions
 //! * Secondary resources are authorized here too: each secret in a batch, the source of a ReEncrypt, the target key of
-//!   an alias, and the key of a secret value, for which AWS calls KMS on the caller's behalf.
+//!   an alias, and the KMS key of a secret value (AWS calls KMS on the caller's behalf to use that key).
 //! * A key policy applies to every principal, including root. Service-managed keys can be used through the service by
 //!   any principal that may use the secret.
 //! * Side effects need their own permission: tagging a new resource ([`may_tag`]), replicating a new secret, and
-//!   deleting a secret that a replica forcibly overwrites ([`may_overwrite`]). AWS requires the first two. Its rule for
-//!   the third is unknown, but without this check a secret could be deleted immediately, with no recovery window. The
-//!   command lists the secrets to overwrite, and `apply` returns Conflict if it finds different secrets or their
-//!   policies have changed.
+//!   deleting a secret that a replica forcibly overwrites ([`may_overwrite`]). AWS requires the first two permissions.
+//!   It is not known whether AWS requires the third, but without this check a secret could be deleted immediately, with
+//!   no recovery window. The command lists the secrets to overwrite, and `apply` returns Conflict if it finds different
+//!   secrets or their policies have changed.
 
 pub(crate) mod access_analysis;
 mod condition_keys;
@@ -94,8 +94,8 @@ impl Decision {
 
 /// Declares the resource and condition keys of a request.
 pub(crate) trait Target {
-    /// Returns the resource as the caller wrote it, so that a denial reveals nothing new. `None` for actions without a
-    /// resource.
+    /// Returns the resource exactly as the caller specified it, so that a denial reveals nothing new. `None` for
+    /// actions without a resource.
     fn resource(&self) -> Option<&str>;
 
     /// Resolves the resource that the request acts on in the current state.
@@ -177,13 +177,14 @@ pub(crate) fn authorize_any(
     }
 }
 
-/// Returns the request's resource for the audit trail, when the decision was made on a different resource.
+/// Returns the request's resource for the audit trail, for cases where authorization was evaluated against a different
+/// resource.
 pub(crate) fn recorded_resource(ctx: &RequestContext<'_>, request: &dyn Target) -> Option<Resource> {
     request.object(ctx).recorded(ctx, false)
 }
 
-/// Returns whether an applicable policy depends on secret tags, or on other secret metadata that changes in the same
-/// way.
+/// Returns whether an applicable policy depends on secret tags, or on other secret metadata that can change in the same
+/// way as tags.
 pub(crate) fn depends_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) -> bool {
     let of_secret = || match request.object(ctx) {
         Object::Secret(SecretObject { secret: Some(secret), .. }) => {
@@ -196,8 +197,8 @@ pub(crate) fn depends_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) ->
 
 /// Checks that Secrets Manager may use a key on the caller's behalf.
 ///
-/// Service-managed keys are available to every principal in the account that may use secrets, and to no other. The
-/// system principal is always allowed, because it rotates a secret at the request of a caller that may use the key.
+/// Service-managed keys are available only to principals in the same account that may use secrets. The system principal
+/// is always allowed, because it rotates secrets only at the request of a caller that may use the key.
 ///
 /// # Errors
 /// AccessDenied, without details of the key policy; InvalidRequest for another account's service-managed key.
@@ -234,7 +235,7 @@ fn key_via_secrets<'v>(
 }
 
 /// Returns whether `policy` would prevent the caller from replacing it. The check assumes that `BlockPublicPolicy` is
-/// set, since some callers are allowed only such requests.
+/// set, since some callers may only make requests that set it.
 pub(crate) fn locks_out(ctx: &RequestContext<'_>, target: &SecretTarget, policy: &Policy) -> bool {
     let policy = Arc::new(policy.clone().resolve(|arn| ctx.state().id_of_arn(arn)));
     let object = Object::Secret(SecretObject { policy: Some(&policy), ..SecretObject::of(target, ctx) });
@@ -252,8 +253,8 @@ pub(crate) fn also_allowed(ctx: &RequestContext<'_>, action: Action, request: &d
     decided.map(drop).map_err(|denied| denied.error)
 }
 
-/// Allows a request to tag the resource that it creates only if the caller could also tag it later, since other
-/// decisions depend on tags.
+/// Checks that the caller may tag the resource that the request creates. This requires the same permission as tagging
+/// it later, since other authorization decisions depend on tags.
 ///
 /// Source: the dependent actions in "Actions, resources, and condition keys" of the service authorization reference.
 ///
@@ -378,7 +379,8 @@ fn decide<'v>(
     if !weighed.is_certain {
         return Err(Denied { error: budget_exceeded(), decision });
     }
-    // The key's ARN is no secret from a caller that holds the ciphertext, which names the key.
+    // It is safe to reveal the key's ARN to a caller that holds the ciphertext, because the ciphertext identifies the
+    // key.
     let of_ciphertext = || match object {
         Object::Key(KeyObject { retired: None, key: Some(_), arn, .. }) => Some(arn.as_str()),
         _ => None,
@@ -523,7 +525,7 @@ fn is_granted_to(
     let wanted = GrantUse { operation, context: *context, granting: *granting };
     let caller = grantee();
     if let Some(grant) = retired {
-        // A grant's retiring principal may retire that grant only.
+        // Being a grant's retiring principal permits retiring only that grant.
         let may_retire = grant.terms.retiring.as_deref().is_some_and(|arn| caller.is(arn, grant));
         let is_own = || caller.is(&grant.terms.grantee, grant) && wanted.is_permitted_by(&grant.terms);
         return if may_retire || is_own() { Granted::Yes } else { Granted::No };

@@ -1,4 +1,4 @@
-//! The resource of a request, resolved against one snapshot of the state: its ARN and its own policy.
+//! The resource of a request, resolved against one snapshot of the state: its ARN and its resource policy.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub(crate) enum Object<'v> {
     Topic { arn: &'v str, topic: &'v Topic },
     /// A key alias, an IAM identity, or any other resource with an ARN but no resource policy.
     Named { arn: Cow<'v, str>, tags: &'v [Tag] },
-    /// The request names something that cannot exist. Any authenticated caller may learn that.
+    /// The request refers to something that cannot exist. This may be revealed to any authenticated caller.
     Nothing,
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct SecretObject<'v> {
 }
 
 impl<'v> SecretObject<'v> {
-    /// Resolves the secret that a request names.
+    /// Resolves the secret specified in a request.
     pub(crate) fn of(target: &'v SecretTarget, ctx: &'v RequestContext<'_>) -> Self {
         match ctx.state().find(&ctx.namespace, &target.id) {
             Some(secret) => Self { arn: Cow::Borrowed(secret.arn.as_str()), secret: Some(secret), policy: None },
@@ -110,7 +110,7 @@ pub(crate) struct KeyObject<'v> {
 }
 
 impl<'v> KeyObject<'v> {
-    /// Resolves the key that a request names.
+    /// Resolves the key specified in a request.
     pub(crate) fn of(target: &'v KeyTarget, ctx: &'v RequestContext<'_>) -> Self {
         let alias = match &target.name {
             KeyName::Alias(name) => Some(name),
@@ -130,8 +130,8 @@ impl<'v> KeyObject<'v> {
         Self::new(key_arn(&namespace, key.id), Some(key))
     }
 
-    /// Returns the ARN of the key that a request names. If there is no such key, returns the ARN of the given key ID or
-    /// alias.
+    /// Returns the ARN of the key specified in a request. If there is no such key, returns the ARN of the given key ID
+    /// or alias.
     pub(crate) fn arn_of(target: &KeyTarget, ctx: &RequestContext<'_>) -> String {
         let namespace = target.namespace(&ctx.namespace.region);
         match (crate::pipeline::resource_id::find(target, ctx), &target.name) {

@@ -18,7 +18,7 @@ const NOT_IN_SESSION: &str =
 /// A role that a caller wants to assume.
 #[derive(Debug)]
 pub(crate) struct RoleObject<'v> {
-    /// The ARN as the caller wrote it.
+    /// The ARN exactly as the caller specified it.
     pub(crate) arn: Cow<'v, str>,
     /// `None` if the role does not exist.
     pub(crate) role: Option<&'v Arc<Role>>,

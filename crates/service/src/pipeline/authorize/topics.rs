@@ -1,4 +1,4 @@
-//! Authorization of the messages that alarms publish to topics with a policy.
+//! Authorization of the messages that alarms publish to topics that have a policy.
 
 use policy::{AlarmMessage, Context};
 use state::{Alarm, AlarmState, Monitoring, PublishDecision, Topic};
@@ -11,7 +11,8 @@ const PARSE_STEPS_PER_BYTE: u64 = 64;
 
 /// Evaluates the policies of the topics to which an alarm publishes when it enters the state `next`.
 ///
-/// The work is charged to `spent`. Each decision has its own budget, so the outcome does not depend on what is left.
+/// The work is charged to `spent`. Each decision has its own budget, so the outcome does not depend on how many steps
+/// remain in `spent`.
 pub(crate) fn authorize_alarm(
     all: &Monitoring,
     alarm: &Alarm,

@@ -1,4 +1,4 @@
-//! Evaluation of trust policies for the tokens of identity providers.
+//! Evaluation of trust policies for identity provider tokens.
 
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ pub(crate) fn may_assume_with_web_identity(
     for action in required.into_iter().flatten() {
         let decided =
             policy::evaluate_with_budget(steps, &subject, action.name(), Some(&arn), &context, &layers).decision;
-        // The trace shows the denial, or else the statement that admitted the caller.
+        // The trace records the denial if there is one, and otherwise the statement that allowed the caller.
         if !decided.is_allowed() || action == Action::AssumeRoleWithWebIdentity {
             let resource = Some(audit::Resource::from_arn(arn.clone()));
             *trace = Some(Decision { resource, ..Decision::of(&decided) });
@@ -118,7 +118,8 @@ fn add_claims<'v>(context: &mut Context<'v>, trust: &'v Policy, identity: &WebId
             Some(Claim::Ambiguous) => context.set_ambiguous(key),
             Some(_) if longer.iter().any(|other| claim_name(key, other).is_some()) => context.set_ambiguous(key),
             Some(_) if name.eq_ignore_ascii_case("aud") => {
-                // AWS puts the authorized party into `aud`. Only the provider's client IDs count in either claim.
+                // AWS puts the authorized party into `aud`. In either claim, only the provider's client IDs are
+                // considered.
                 let party = match claims.keys.get("azp") {
                     Some(Claim::Values(parties)) => parties.first().map(String::as_str),
                     Some(Claim::Ambiguous) | None => None,

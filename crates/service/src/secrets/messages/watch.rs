@@ -13,7 +13,7 @@ pub struct WatchSecretsInput {
     pub name_prefixes: Vec<String>,
     /// Resumes an earlier stream after the message with this index.
     pub after_index: Option<u64>,
-    /// The history ID of that stream.
+    /// The history ID of the stream being resumed.
     pub history: Vec<u8>,
     /// Whether to send the current value with each change.
     pub include_values: bool,

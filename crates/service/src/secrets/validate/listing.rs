@@ -79,8 +79,8 @@ pub(crate) fn list_secret_version_ids(
     })
 }
 
-/// Parses BatchGetSecretValue, for which AWS reports limit violations with custom messages instead of the standard
-/// validation errors.
+/// Parses a BatchGetSecretValue request. For this operation, AWS reports limit violations with custom messages instead
+/// of the standard validation errors.
 pub(crate) fn batch_get_secret_value(
     input: BatchGetSecretValueInput,
     namespace: &Namespace,

@@ -25,7 +25,7 @@ const REGION: Pattern = Pattern {
 /// A region to replicate to.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestedReplica {
-    /// A syntactically valid region, or `None` if the entry names none.
+    /// A syntactically valid region, or `None` if the entry does not specify one.
     pub(crate) region: Option<Region>,
     /// The key identifier. Never empty.
     pub(crate) kms_key_id: Option<String>,
@@ -98,7 +98,7 @@ pub(crate) fn remove_regions_from_replication(
     let removed = regions.iter().flat_map(|text| Region::parse(text)).filter(|region| seen.insert(region.clone()));
     let removed: Vec<Region> = removed.take(limits::REGIONS_PER_REQUEST + 1).collect();
     if removed.len() > limits::REGIONS_PER_REQUEST {
-        let message = format!("A request can name at most {} regions.", limits::REGIONS_PER_REQUEST);
+        let message = format!("A request can specify at most {} regions.", limits::REGIONS_PER_REQUEST);
         return Err(ApiError::new(ErrorCode::InvalidParameter, message));
     }
     Ok(RemoveRegionsFromReplicationRequest { secret: target(secret_id, namespace)?, regions: removed })

@@ -12,7 +12,7 @@ use crate::pipeline::resource_id::SecretTarget;
 #[derive(Debug)]
 pub(crate) struct CreateSecretRequest {
     pub(crate) name: SecretName,
-    /// The random suffix is generated during parsing, so that the ARN that is authorized is the one that is created.
+    /// The random suffix is generated during parsing, so that authorization and creation use the same ARN.
     pub(crate) arn: SecretArn,
     /// The ClientRequestToken.
     pub(crate) token: VersionId,
@@ -25,7 +25,7 @@ pub(crate) struct CreateSecretRequest {
     /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
     pub(crate) replicas: RequestedReplicas,
-    /// Whether the secret is to be a replica of another account's secret.
+    /// Whether the new secret is a replica of another account's secret.
     pub(crate) of_other_account: bool,
 }
 

@@ -145,8 +145,8 @@ fn parse_resource_policy(text: String) -> Result<ParsedPolicy, ApiError> {
     Ok(ParsedPolicy { text: text.into(), policy })
 }
 
-/// Builds the error for a malformed policy: AWS's wording, then the problem and its location. Clients match on AWS's
-/// message about principals.
+/// Builds the error for a malformed policy: AWS's wording, followed by the problem and its location. Clients match on
+/// AWS's message about principals.
 pub(crate) fn malformed(error: &Malformed) -> ApiError {
     let message = match error.is_principal {
         true => format!("This resource policy contains an {error}."),

@@ -215,7 +215,8 @@ fn take_stages(constraints: &mut Constraints, given: Option<Vec<String>>) -> Vec
     stages
 }
 
-/// Checks value lengths as AWS's model does, in characters for a string. [`one_value`] checks a string's size in bytes.
+/// Checks value lengths as AWS's model does, which measures strings in characters. [`one_value`] checks a string's size
+/// in bytes.
 fn check_value_lengths(constraints: &mut Constraints, string: Option<&Plaintext>, binary: Option<&Plaintext>) {
     let allowed = 1..=limits::SECRET_VALUE_BYTES;
     // Count characters by skipping UTF-8 continuation bytes (`10xxxxxx`).

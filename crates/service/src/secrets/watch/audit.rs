@@ -1,4 +1,4 @@
-//! The audit records of a watch, other than those of the values that it reads.
+//! Audit records for watches, apart from the records of the values that a watch reads.
 
 use ::audit::{Resource, Value};
 use state::Secret;
@@ -17,10 +17,10 @@ const SECRET_TYPE: &str = "AWS::SecretsManager::Secret";
 /// Size of a resource entry in a record, excluding its ARN and name.
 const RESOURCE_OVERHEAD_BYTES: usize = 64;
 
-/// Lists the watched secrets and prefixes in the audit record that opens a watch.
+/// Lists the watched secrets and prefixes in the audit record for the start of a watch.
 ///
-/// Records have a size limit, so secrets that do not fit are only counted. Existing secrets come first, so that
-/// invented names cannot displace them.
+/// Records have a size limit, so secrets that do not fit are only counted. Existing secrets come first, so that made-up
+/// names cannot displace them.
 pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record: &mut OpenRecord<'_>) {
     let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, ctx)).collect();
     resources.sort_by(|(exists, one), (other_exists, other)| (other_exists, &one.arn).cmp(&(exists, &other.arn)));
@@ -43,8 +43,8 @@ pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record:
     record.details.push(("watch".to_owned(), Value::Map(details)));
 }
 
-/// Returns whether a secret exists in the caller's account, and its entry in the record. Secrets of other accounts are
-/// not looked up: the record must not reveal whether they exist.
+/// Returns whether a secret exists in the caller's account, along with its entry in the audit record. Secrets in other
+/// accounts are not looked up, because the record must not reveal whether they exist.
 fn resource(target: &SecretTarget, ctx: &RequestContext<'_>) -> (bool, Resource) {
     let (kind, account) = (SECRET_TYPE.to_owned(), Some(ctx.namespace.account));
     match ctx.secret(target) {
@@ -55,7 +55,8 @@ fn resource(target: &SecretTarget, ctx: &RequestContext<'_>) -> (bool, Resource)
     }
 }
 
-/// Records that the watcher may not describe a secret of its own account, and so does not get its value.
+/// Records that the watcher was denied permission to describe a secret in its own account, and therefore does not
+/// receive its value.
 pub(super) async fn record_denial<R: Replicated>(pipeline: &Pipeline<R>, secret: &Secret, ctx: &RequestContext<'_>) {
     let mut record = pipeline.open_record(Action::DescribeSecret, ctx.caller);
     (record.principal, record.session) = (Some(ctx.principal.clone()), ctx.session.clone());

@@ -1,7 +1,7 @@
 //! Limits on the slots and memory that open watches hold.
 //!
-//! A watch by name needs no permission, so any principal can open one. Each account is therefore limited to a share of
-//! every pool, and each principal to a smaller share of the memory.
+//! Watching a secret by name requires no permission, so any principal can open a watch. Each account is therefore
+//! limited to a share of every pool, and each principal to a smaller share of the memory.
 
 use tasks::{FairPool, Permit, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Principal, limits};
@@ -13,7 +13,7 @@ const ACCOUNT_SHARE_PERCENT: u8 = 90;
 /// The share of [`WATCH_BYTES`] for the requests of one principal.
 const PRINCIPAL_SHARE_PERCENT: u8 = 75;
 
-const NO_SLOT: &str = "The node has no capacity for another watch of this account. Try another node.";
+const NO_SLOT: &str = "The node has no capacity for another watch from this account. Try another node.";
 const NO_MEMORY: &str = "The caller's watches on this node have used up their share of memory. Watch a prefix instead \
                          of many names, or try another node.";
 const TOO_MANY_SECRETS: &str = "This account's watches have reached the node's limit on tracked secrets. Try another node, or watch fewer \
@@ -38,7 +38,7 @@ pub(super) struct Reservation {
     secret_count: usize,
 }
 
-/// The bytes of one watch's marks.
+/// The memory reserved for one watch's marks.
 pub(super) type MarkBytes = Permit<Account>;
 
 impl Default for Capacity {
@@ -57,7 +57,7 @@ impl Capacity {
     /// Reserves a slot and `bytes` for a new watch.
     ///
     /// # Errors
-    /// ServiceUnavailable if there is no slot, Throttling if there is no memory.
+    /// ServiceUnavailable if no slot is free, or Throttling if there is not enough memory.
     pub(super) fn reserve(&self, principal: &Principal, bytes: usize) -> Result<(Reservation, MarkBytes), ApiError> {
         let account = principal.account();
         let no_slot = |_| ApiError::new(ErrorCode::ServiceUnavailable, NO_SLOT);
@@ -84,7 +84,7 @@ impl Reservation {
     /// Sets the number of secrets that the watch tracks.
     ///
     /// # Errors
-    /// ServiceUnavailable if the account's share cannot cover them.
+    /// ServiceUnavailable if that number would exceed the account's share.
     pub(super) fn track(&mut self, secrets: usize) -> Result<(), ApiError> {
         self.track_at_least(secrets)?;
         self.secrets.shrink(self.secret_count - secrets);

@@ -16,8 +16,8 @@ use crate::pipeline::replicated::Replicated;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Minimum interval between reauthorizations of all watched secrets after permissions change.
 const REAUTHORIZE_INTERVAL: Duration = Duration::from_secs(2);
-/// If the log advanced by more entries than this between polls, everything is marked without a diff. Such a state came
-/// from another node and shares no structure with the previous one.
+/// If the log advanced by more entries than this between polls, everything is marked without computing a diff. After
+/// such a jump, the state came from another node and shares no structure with the previous state.
 const MAX_DIFF_ENTRIES: u64 = 1_000;
 
 /// Marks changes and runs read barriers until no watchers remain.
@@ -57,8 +57,8 @@ fn changed(state: &Published, seen: &Published) -> Option<Vec<Arc<Secret>>> {
     Some(changed.cloned().collect::<Vec<_>>()).filter(|changed| changed.len() <= limits::WATCH_PENDING_CHANGES)
 }
 
-/// Runs a periodic read barrier on behalf of all watchers. A watcher that gets no message for a while knows that it may
-/// be missing changes.
+/// Runs a periodic read barrier on behalf of all watchers. A watcher that receives no message for a while can then tell
+/// that it may be missing changes.
 async fn confirm_progress<R: Replicated>(pipeline: &Pipeline<R>) {
     loop {
         sleep(limits::WATCH_PROGRESS).await;

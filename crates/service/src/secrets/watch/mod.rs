@@ -1,8 +1,8 @@
 //! Watches: streaming notifications of changes to secrets, as an alternative to polling.
 //!
-//! A watch reports state, not history: each secret once, with its latest change. Log compaction therefore never loses
-//! events, and a slow reader builds up no backlog. The state itself records what changed since a log index, so a watch
-//! can resume on any node.
+//! A watch reports state, not history: each secret is reported once, with its latest change. Log compaction therefore
+//! never loses events, and a slow reader builds up no backlog. The state itself records what changed since a log index,
+//! so a watch can resume on any node.
 //!
 //! ```text
 //! change_feed  one task per node: diffs states while there are watchers, and runs a read barrier every 10 s
@@ -18,8 +18,8 @@
 //! * A secret is authorized and reported from the same state. Once a revocation has been acknowledged, no node reports
 //!   later changes.
 //! * Messages arrive in index order, and everything up to a message's index has been reported. If several changes share
-//!   an index, only the last message carries it, and the others carry the preceding index. A Reset restarts the
-//!   indexes.
+//!   an index, only the last message carries that index, and the others carry the preceding one. A Reset restarts the
+//!   index sequence.
 
 mod audit;
 mod capacity;
@@ -64,7 +64,7 @@ const SCAN_INTERVAL: Duration = Duration::from_millis(50);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 /// Number of secrets to authorize before yielding to the runtime.
 const SECRETS_PER_YIELD: u32 = 64;
-/// Steps for checking whether a deleted secret was watched.
+/// Steps charged for checking whether a deleted secret was watched.
 const STEPS_PER_GONE_SECRET: u64 = 256;
 
 /// The messages of a watch. The stream ends after an error.
@@ -91,9 +91,9 @@ pub(crate) struct Watch<R: Replicated + 'static> {
     /// ID of the history that the indexes belong to. It is sent with the first message.
     history: Option<Vec<u8>>,
     stage: Stage,
-    /// Log index through which the watcher is up to date, or `None` if it knows nothing yet.
+    /// Log index up to which the watcher is current, or `None` if it has received nothing yet.
     known_through: Option<u64>,
-    /// Log index of the last state against which every secret was authorized.
+    /// Log index of the state used the last time all secrets were authorized.
     decided_at: u64,
     /// Secrets that the watcher knows of, and whether it may read their values.
     told: BTreeMap<SecretUid, bool>,
@@ -312,7 +312,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
                 let gone = ctx.state().gone(due.uid).map(|gone| gone_event(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
-                    // Later deletions have pushed the record of this one out of the state.
+                    // The tombstone for this secret has been evicted from the state by later deletions.
                     self.reset();
                 }
                 return Ok(gone.filter(|_| was_known));
@@ -322,7 +322,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 return Ok(was_known.then(|| gone_event(&secret.arn, secret.name.as_str())));
             }
             SecretVisibility::Denied(secret) => {
-                // A caller that may list secrets may know all their names.
+                // A caller that may list secrets is allowed to know all their names.
                 let may_know = due.may_be_known && due.is_news && self.request.has_prefix_of(&secret.name);
                 let was_told = self.told.remove(&due.uid).is_some();
                 // Only the start of the watch and the loss of access are recorded, not each later change.
@@ -340,7 +340,7 @@ impl<R: Replicated + 'static> Watch<R> {
         }
         let described = describe(&secret, ctx.state());
         let current_version_id = secret.version_with_label(&StagingLabel::Current).cloned();
-        // A value that the watcher may not read is requested too, so that the denial has a record.
+        // Request the value even if the watcher may not read it, so that the denial is audited.
         let with_value = self.request.with_values && (is_readable || current_version_id.is_some());
         let value = if with_value { read_value(&self.pipeline, &self.caller, state, &secret.arn).await? } else { None };
         let value = value.filter(|_| is_readable);
@@ -414,21 +414,22 @@ async fn begin_history<R: Replicated>(pipeline: &Pipeline<R>, ctx: &RequestConte
     proposed.map(drop).map_err(|_| ErrorCode::ServiceUnavailable.into())
 }
 
-/// Returns the history ID for one principal. Another principal may see other secrets, so it must not resume from the
-/// same index.
+/// Returns the history ID for one principal. Different principals may see different secrets, so one must not resume
+/// from another's index.
 fn history_name(history: &History, principal: &Principal) -> Vec<u8> {
     [&history.id[..], &stable_hash(&quota_key(principal)).to_be_bytes()].concat()
 }
 
 /// Returns the log index of the secret's last change that is relevant to the watcher. Changes that predate the history
-/// are dated at its start.
+/// are treated as if they happened at its start.
 fn changed_at(secret: &Secret, request: &WatchRequest, history: Option<&History>) -> u64 {
     let changed = if request.with_metadata { secret.changed_at } else { secret.value_changed_at };
     changed.max(history.map_or(0, |history| history.since))
 }
 
-/// Splits a request's names and ARNs into those that the caller may describe and those that it may not. A resuming
-/// watcher may still know the latter, so they are reported as gone whether or not they exist, which reveals nothing.
+/// Splits a request's names and ARNs into allowed and denied, by whether the caller may describe them. A resuming
+/// watcher may still know about the denied secrets, so they are reported as gone whether or not they exist. This
+/// reveals nothing.
 async fn authorize_targets<'r>(
     request: &'r WatchRequest,
     ctx: &RequestContext<'_>,
@@ -473,10 +474,10 @@ async fn gone_since(
     Ok(due)
 }
 
-/// Sorts secrets into reporting order. Of several changes with the same index only the last keeps it, so that a watch
-/// interrupted between them receives them all again.
+/// Sorts secrets into reporting order. If several changes have the same index, only the last one keeps it, so that a
+/// watch interrupted between them receives them all again.
 fn in_order(mut due: Vec<PendingEvent>) -> VecDeque<PendingEvent> {
-    // A deleted secret comes before the one that reuses its name.
+    // A deleted secret is reported before a new secret that reuses its name.
     due.sort_unstable_by_key(|due| (due.index, due.is_there, due.uid));
     let next: Vec<u64> = due.iter().skip(1).map(|due| due.index).collect();
     for (due, next) in due.iter_mut().zip(next) {

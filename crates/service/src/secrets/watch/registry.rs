@@ -1,11 +1,11 @@
-//! A node's watchers, and for each the secrets that changed since it last checked.
+//! Tracks a node's watchers and, for each watcher, the secrets that changed since its last check.
 //!
 //! A watcher has a set of marked (dirty) secrets instead of an event queue. A slow watcher therefore builds up no
-//! backlog, and gets one event per secret however often that secret changed.
+//! backlog, and gets one event per secret no matter how often that secret changed.
 //!
 //! # Correctness
 //! The marks and the state that they refer to change together, under one lock. A watcher that has processed all its
-//! marks against that state is therefore up to date through the state's log index.
+//! marks against that state is therefore up to date as of the state's log index.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ use super::capacity::{Capacity, MarkBytes, Reservation};
 const PRINCIPAL_LIMIT_REACHED: &str = "The caller has reached the per-principal limit of watches on this node.";
 /// Marks are charged in batches of this many. A watch's fixed cost covers the first batch.
 const MARKS_PER_CHARGE: usize = 64;
-/// Bytes of one mark in its set.
+/// Memory used by one mark in its set, in bytes.
 const MARK_BYTES: usize = 16;
 
 /// The secrets that a watcher subscribes to.
@@ -117,8 +117,8 @@ impl Watchers {
     /// state. `state` is the node's local state, and `bytes` is the memory that the watch holds for its request.
     ///
     /// # Errors
-    /// Throttling if the principal's watches are too many or too large, and ServiceUnavailable if the account has too
-    /// many.
+    /// Throttling if the principal has too many watches or they use too much memory, and ServiceUnavailable if the
+    /// account has too many watches.
     pub(super) fn join(
         self: &Arc<Self>,
         state: Arc<Published>,
@@ -215,7 +215,7 @@ impl Inner {
 }
 
 impl Watcher {
-    /// Marks a secret. If there is no memory for the mark, marks everything, which needs none.
+    /// Marks a secret. If there is no memory for the mark, marks everything instead, which needs no memory.
     fn mark(&mut self, uid: SecretUid) {
         if !self.marks.all && self.marks.secrets.insert(uid) {
             let count = self.marks.secrets.len();

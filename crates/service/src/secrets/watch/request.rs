@@ -14,14 +14,14 @@ use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::name_bounds;
 use crate::secrets::validate::DescribeSecretRequest;
 
-const EMPTY_WATCH: &str = "A watch needs a secret ID or a name prefix. An empty prefix matches all secrets.";
+const EMPTY_WATCH: &str = "A watch requires a secret ID or a name prefix. An empty prefix matches all secrets.";
 /// Number of secrets to look up before yielding to the runtime.
 pub(super) const SECRETS_PER_YIELD: usize = 1_000;
-/// Bytes that every watch holds, including its first marks.
+/// Fixed memory cost of a watch in bytes, including its first batch of marks.
 const WATCH_OVERHEAD_BYTES: usize = 2 << 10;
-/// Bytes of the sets and indexes for one name, ARN or prefix.
+/// Memory used by the sets and indexes for one name, ARN or prefix, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 512;
-/// Copies that a watch can hold of a name, ARN or prefix.
+/// Maximum number of copies that a watch holds of each name, ARN or prefix.
 const ENTRY_COPIES: usize = 3;
 
 /// The secrets to watch, and what to report about them.
@@ -82,7 +82,7 @@ impl WatchRequest {
         })
     }
 
-    /// Returns an upper estimate of the memory that a watch holds for this request.
+    /// Returns an upper bound on the memory that a watch holds for this request.
     pub(super) fn bytes(&self) -> usize {
         let entries = self.targets.iter().map(|target| &target.secret.given).chain(&self.prefixes);
         WATCH_OVERHEAD_BYTES + entries.map(|text| ENTRY_OVERHEAD_BYTES + ENTRY_COPIES * text.len()).sum::<usize>()

@@ -62,8 +62,8 @@ pub(super) fn require_list_permission(request: &WatchRequest, ctx: &RequestConte
     must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None).map(drop)
 }
 
-/// Returns whether the caller may describe a secret that it named. This is decided before checking whether the secret
-/// exists.
+/// Returns whether the caller may describe a secret that it specified. This is decided before checking whether the
+/// secret exists.
 pub(super) fn may_describe(target: &DescribeSecretRequest, ctx: &RequestContext<'_>) -> bool {
     let abroad = ctx.cross_account(Action::DescribeSecret, target);
     authorize(abroad.as_ref().unwrap_or(ctx), Action::DescribeSecret, target, &mut None).is_ok()
@@ -78,7 +78,8 @@ pub(super) fn visibility_of(request: &WatchRequest, uid: SecretUid, ctx: &Reques
     let target = DescribeSecretRequest { secret: target(&secret.arn) };
     let abroad = ctx.cross_account(Action::DescribeSecret, &target);
     let here = abroad.as_ref().unwrap_or(ctx);
-    // If another account's secret denies the caller, the lookup runs in the caller's own account and finds nothing.
+    // If the caller is denied access to another account's secret, the lookup runs in the caller's own account and finds
+    // nothing.
     let is_allowed = authorize(here, Action::DescribeSecret, &target, &mut None).is_ok();
     if !is_allowed || here.secret(&target.secret).is_err() {
         return SecretVisibility::Denied(secret);

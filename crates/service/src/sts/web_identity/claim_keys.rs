@@ -1,9 +1,11 @@
 //! The claims of a verified token, flattened into the names and values of condition keys.
 //!
-//! A string, number or boolean is one value, and a list is several. A field of an object is named `object/field`; the
-//! object itself has an empty value, so that `Null` can test for it. `null` is absent.
+//! A string, number or boolean becomes a single value, and a list becomes multiple values. A field of an object is
+//! named `object/field`; the object itself has an empty value, so that `Null` can test for it. A `null` claim is
+//! treated as absent.
 //!
-//! A claim whose value is not known for certain is *ambiguous*: no Allow that tests it applies, and every Deny does.
+//! A claim whose value is not known for certain is *ambiguous*: an Allow that tests it never applies, and a Deny that
+//! tests it always applies.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +18,7 @@ use super::jwt::invalid;
 
 /// Maximum number of distinct claim names in a token, nested ones included.
 const MAX_CLAIMS: usize = 1_024;
-/// Maximum length of a claim name, including the names of the objects around it.
+/// Maximum length of a claim name, including the names of its enclosing objects.
 const MAX_NAME_BYTES: usize = 512;
 /// Maximum nesting of objects and lists in a claim.
 const MAX_DEPTH: usize = 16;
@@ -49,7 +51,7 @@ impl ClaimKeys {
         let mut keys = Self(BTreeMap::new());
         keys.add_object(&mut Vec::new(), claims, 0)?;
         // Distributed claims (OpenID Connect Core, 5.6.2) have a value that is not in the token. Entra ID sends
-        // `groups` that way for a member of more than 200 groups.
+        // `groups` this way for users who belong to more than 200 groups.
         for name in claims.get("_claim_names").and_then(Value::as_object).into_iter().flat_map(Map::keys) {
             *keys.entry(&[name.as_str()])? = Claim::Ambiguous;
         }
@@ -133,12 +135,12 @@ fn decimal(number: &Number) -> Option<String> {
 /// Parses the payload of a token.
 ///
 /// # Errors
-/// InvalidIdentityToken if an object repeats a name. RFC 7519 allows rejecting these, and parsers disagree on which
-/// value wins.
+/// InvalidIdentityToken if an object has duplicate keys. RFC 7519 allows rejecting such tokens, and parsers disagree on
+/// which value wins.
 pub(super) fn parse_payload(payload: &[u8]) -> Result<Map<String, Value>, ApiError> {
     match serde_json::from_slice(payload) {
         Ok(Unique(Value::Object(claims))) => Ok(claims),
-        _ => Err(invalid("The token's payload must be a JSON object in which no claim name is repeated.")),
+        _ => Err(invalid("The token's payload must be a JSON object without duplicate claim names.")),
     }
 }
 

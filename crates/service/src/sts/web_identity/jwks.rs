@@ -19,7 +19,7 @@ pub(crate) struct Keys(Vec<Key>);
 #[derive(Debug)]
 struct Key {
     id: Option<String>,
-    /// The algorithm that the provider declares for the key, or else all algorithms for its key type.
+    /// The algorithm that the provider declares for the key. If none is declared, all algorithms for its key type.
     algorithms: Vec<Algorithm>,
     material: Material,
 }

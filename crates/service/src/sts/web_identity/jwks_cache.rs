@@ -1,8 +1,8 @@
 //! Cache of identity providers' signing keys, whether configured statically or fetched.
 //!
 //! Anyone can send a token, and a token can trigger a fetch of its provider's keys. Fetches are therefore limited to
-//! one at a time per provider, with a cooldown in between, whatever key IDs the tokens name. Cached keys are returned
-//! immediately, however slow the provider is.
+//! one at a time per provider, with a cooldown in between, regardless of the key IDs in the tokens. Cached keys are
+//! returned immediately, no matter how slow the provider is.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -26,8 +26,8 @@ use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy, Nodes};
 const MAX_CACHED_PROVIDERS: usize = 1_024;
 /// The maximum number of requests waiting for one provider. Further requests queue for up to [`QUEUE_TIME`].
 const MAX_WAITERS_PER_PROVIDER: usize = 64;
-/// How long a request queues for a provider's wait slot, which absorbs bursts. After that, it fails as if the provider
-/// were unreachable.
+/// How long a request queues for one of a provider's waiter slots. Queueing absorbs bursts. After this time, the
+/// request fails as if the provider were unreachable.
 const QUEUE_TIME: Duration = Duration::from_secs(1);
 /// The maximum number of requests waiting or queued across all providers, so that an account with many providers cannot
 /// fill the node with waiting requests. Further requests are rejected immediately.
@@ -89,8 +89,8 @@ impl IdentityProviders {
         _ = self.reach.set(Arc::new(reach));
     }
 
-    /// Returns a provider's keys, fetching them if they are stale or lack the ID `key`. `may_be_here` allows the
-    /// provider to be on this machine.
+    /// Returns a provider's keys, fetching them if they are stale or do not include the key ID `key`. `may_be_here`
+    /// allows the provider to be on this machine.
     ///
     /// # Errors
     /// IdentityProviderUnreachable.

@@ -80,7 +80,7 @@ pub(crate) struct TokenClaims {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct VerifiedIdentity {
     pub(crate) subject: String,
-    /// The token's first audience that is one of the provider's client IDs.
+    /// The first audience in the token that matches one of the provider's client IDs.
     pub(crate) audience: String,
 }
 
@@ -169,7 +169,8 @@ impl<'t> Token<'t> {
         Ok(VerifiedIdentity { subject, audience })
     }
 
-    /// Returns all claims. Call [`Self::verify`] first, so that an unauthenticated client cannot cause this work.
+    /// Returns all claims. Call [`Self::verify`] first, so that an unauthenticated client cannot trigger the parsing
+    /// work.
     ///
     /// # Errors
     /// InvalidIdentityToken if a claim cannot be honored.

@@ -3,8 +3,8 @@
 //!
 //! One issuer may map to several providers in an account, because Kubernetes clusters share a default issuer. Each
 //! Kubernetes cluster signs with its own keys, and policies identify its provider by a distinct URL. A session is
-//! issued if a provider verifies the token and the role trusts that same provider. So no cluster can impersonate
-//! another, and one that is down or serves wrong keys does not affect the others.
+//! issued if a provider verifies the token and the role trusts that same provider. As a result, no cluster can
+//! impersonate another, and a cluster that is down or serves the wrong keys does not affect the others.
 
 mod claim_keys;
 mod jwks;
@@ -93,8 +93,8 @@ impl<R: Replicated> Pipeline<R> {
         let request = assume_role_with_web_identity(input)?;
         let token =
             Token::parse(request.token.expose_secret()).map_err(|error| self.reject_anonymous(caller.peer, error))?;
-        // Many pods share one address, so throttle only the claimed identities that keep failing, before any lookup or
-        // verification.
+        // Many pods share one address, so throttle only the claimed identities that keep failing. This happens before
+        // any lookup or verification.
         let claimed = (&request.role_arn, token.issuer(), token.claimed_subject());
         let claim = self.throttle.enter_claim(caller, &claimed)?;
         let result = self.assume_with_token(caller, &request, token, record).await;
@@ -243,7 +243,7 @@ fn providers(state: &State, role_arn: &str, issuer: &str) -> impl Iterator<Item 
 }
 
 /// Ranks errors from several providers by how informative they are. A provider that lacks the token's key ranks lowest,
-/// and an unreachable one ranks below one that checked the token.
+/// and an unreachable provider ranks below one that was able to check the token.
 fn error_rank(error: &ApiError) -> u8 {
     match error.code {
         ErrorCode::InvalidIdentityToken if error.message == jwt::NO_KEY => 0,
@@ -256,8 +256,8 @@ fn not_authorized(action: Action) -> ApiError {
     ApiError::new(ErrorCode::AccessDenied, format!("Not authorized to perform {}", action.name()))
 }
 
-/// Returns whether the error counts as a failed authentication attempt, as an attacker guessing tokens would see. An
-/// expired token costs as much to verify as a valid one.
+/// Returns whether the error counts as a failed authentication attempt, that is, whether an attacker guessing tokens
+/// would get it. Expired tokens count because they cost as much to verify as valid ones.
 const fn is_authentication_failure(code: ErrorCode) -> bool {
     matches!(
         code,

@@ -12,13 +12,13 @@ use crate::secrets::messages::TagInput;
 use crate::sts::validate::SessionAttributes;
 
 const NAMESPACE: &str = "https://aws.amazon.com/";
-/// The prefix of a tag in the flattened format, which issuers without nested claims use.
+/// The prefix of a tag in the flattened format, used by issuers that do not support nested claims.
 const FLAT_TAG_PREFIX: &str = "tags/principal_tags/";
 
 /// The session claims of a verified token.
 pub(crate) struct SessionClaims {
     pub(crate) attributes: SessionAttributes,
-    /// The ARNs of the only roles that the token may assume; `None` if it does not restrict them.
+    /// If set, the token may assume only the roles with these ARNs.
     roles: Option<Vec<String>>,
 }
 
@@ -85,7 +85,8 @@ impl SessionClaims {
 }
 
 impl RawSessionClaims {
-    /// Adds a claim, named without the namespace; `None` if it is unknown or has the wrong type.
+    /// Adds a claim, given its name without the namespace. Returns `None` if the claim is unknown or has the wrong
+    /// type.
     fn add(&mut self, claim: &str, value: &Value) -> Option<()> {
         match claim {
             "role_session_name" => self.name = Some(single(value)?),
@@ -123,13 +124,13 @@ fn is_in_namespace(name: &str) -> bool {
     name.get(..NAMESPACE.len()).is_some_and(|start| start.eq_ignore_ascii_case(NAMESPACE))
 }
 
-/// A string, or a list of strings.
+/// Parses a string or a list of strings.
 fn strings(value: &Value) -> Option<Vec<String>> {
     let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     items.iter().map(|item| item.as_str().map(str::to_owned)).collect()
 }
 
-/// A string, or a list of exactly one.
+/// Parses a string or a list of exactly one string.
 fn single(value: &Value) -> Option<String> {
     let [text] = <[String; 1]>::try_from(strings(value)?).ok()?;
     Some(text)

@@ -1,8 +1,8 @@
 //! Token validation through the Kubernetes TokenReview API.
 //!
-//! A signature says nothing about what happened after the token was issued, whereas the API server rejects the tokens
-//! of deleted pods and service accounts. Only tokens with a valid signature from the provider are submitted, and the
-//! result is cached for a few seconds.
+//! A valid signature does not show whether a token has been invalidated since it was issued, whereas the API server
+//! rejects the tokens of deleted pods and service accounts. Only tokens with a valid signature from the provider are
+//! submitted, and the result is cached for a few seconds.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -249,7 +249,7 @@ async fn old_term_is_rotated_and_retired_without_data_loss() {
     assert_eq!((leader.oldest_and_newest(), leader.world.barrier.active_term()), ((1, 2), 2));
     assert_eq!(leader.terms_of_keys(), [1]);
 
-    // The test keyring dates every new term at `START`, so disable the age limit from here on.
+    // The test keyring sets the creation time of every new term to `START`, so disable the age limit from here on.
     leader.turns = TermMaintenance::new(
         leader.keeper.clone(),
         TermBounds { age: Duration::MAX, ..TermBounds::default() },
@@ -330,7 +330,7 @@ async fn blocked_rotation_is_reported_until_done() {
     assert_eq!((leader.health.is_overdue(), leader.terms().newest), (false, 2));
 }
 
-/// Returns a leader whose keyring has two terms and whose state holds nothing encrypted under the first.
+/// Returns a leader with two terms in its keyring. Nothing in its state is encrypted under the first term.
 async fn with_two_terms() -> Leader {
     let mut leader = Leader::new(TermBounds { records: 15, age: Duration::MAX });
     assert!(leader.turn().await);

@@ -1,5 +1,5 @@
-//! Certificate authorities that operators add to the cluster: their keys are encrypted, and no change may remove a CA
-//! that a member needs.
+//! Tests of certificate authorities that operators add to the cluster: their keys are encrypted, and no change may
+//! remove a CA that a member needs.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -111,7 +111,7 @@ async fn client_ca_is_required_and_separate() {
 
 #[tokio::test]
 async fn ca_drop_requires_node_reports() {
-    // As right after bootstrap, the state has no nodes yet.
+    // The state has no nodes yet, as is the case right after bootstrap.
     let world = World::new();
     let [first, clients] = ["one", "clients"].map(authority);
     rotate_server_ca(&world).await;

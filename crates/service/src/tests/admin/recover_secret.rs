@@ -38,7 +38,7 @@ fn named(name: &str) -> impl Fn(&Secret) -> bool {
     move |secret| secret.name.as_str() == name
 }
 
-/// Recovers a secret as RecoverSecret does once it has the file. Returns whether a policy was restored.
+/// Recovers a secret as RecoverSecret does after reading the backup file. Returns whether a policy was restored.
 async fn recover(
     world: &World,
     caller: &Caller,
@@ -71,7 +71,7 @@ fn deny_ann(action: &str, resource: &str) -> String {
     format!(r#"{{"Effect":"Deny","Principal":{{"AWS":"{ANN}"}},"Action":"{action}","Resource":"{resource}"}}"#)
 }
 
-/// A user who may recover anything, and a secret `db`, with its ARN.
+/// Creates a user who may recover anything and a secret `db`. Also returns the secret's ARN.
 async fn people_with_secret() -> (People, String) {
     let people = People::new();
     people.allow_all(RECOVERS);

@@ -19,7 +19,8 @@ async fn put_rule(world: &World, name: &str, rule: &str) -> Result<(), ApiError>
     world.write::<PutCompositeAlarm>(input).await
 }
 
-/// Creates the alarm `base`, and `length` alarms with long rules that each name `base` and the previous one.
+/// Creates the alarm `base` and `length` more alarms, each with a long rule that refers to `base` and to the previous
+/// alarm.
 async fn chain(world: &World, length: usize) {
     put_rule(world, "base", "FALSE").await.unwrap();
     let mut previous = "base".to_owned();
@@ -103,7 +104,7 @@ async fn state_computed_from_an_outdated_child_is_corrected() {
 async fn stored_cycle_is_not_evaluated() {
     let world = World::new();
     chain(&world, 2).await;
-    // Two concurrent requests can store what a single one cannot.
+    // Two concurrent requests can store a cycle that a single request could not.
     let base = world.state().monitoring().alarm(&home(), "base").unwrap().clone();
     let terms = AlarmTerms { watched: Watched::Rule("NOT ALARM(link-01)".into()), ..base.terms.clone() };
     let edits = vec![base.edit(AlarmChange::Put(NewAlarm { terms, tags: Vec::new() }))];

@@ -1,4 +1,4 @@
-//! The monitoring filters of the CIS AWS Foundations Benchmark find the records of real requests.
+//! Tests that the monitoring filters of the CIS AWS Foundations Benchmark match the records of real requests.
 //!
 //! The filters for S3, AWS Config, Organizations and networks are left out, since a cluster has none of those.
 
@@ -39,7 +39,7 @@ fn any_event(names: &str) -> String {
     format!("{{{}}}", conditions.join("||"))
 }
 
-/// Returns the events that a filter finds, and checks that it would be accepted.
+/// Returns the events that a filter matches, and checks that the filter would be accepted.
 fn found(people: &People, filter: &str) -> Vec<Value> {
     let pattern = Pattern::parse(filter).unwrap();
     pattern.check_against_records().unwrap();

@@ -1,4 +1,5 @@
-//! Counting the audit trail: rejected input creates no keys, and metric filters lose no point unreported.
+//! Tests of metrics derived from the audit trail: rejected input creates no keys, and metric filters never drop a data
+//! point without reporting it.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ async fn count_trail(world: &World) {
     count(&world.pipeline, node, end).await;
 }
 
-/// Creates a filter whose metric has the filter's name.
+/// Creates a filter and gives its metric the same name.
 async fn put_filter(world: &World, name: &str, pattern: &str, dimension: Option<&str>) {
     let transformation = MetricTransformationInput {
         metric_namespace: text("Filters"),
@@ -57,7 +58,7 @@ fn sum(world: &World, name: &str) -> f64 {
     points.map(|point| float(point.sum)).sum()
 }
 
-/// A record of the first account, some seconds after its filters were created.
+/// Returns a record in the first account, dated `seconds` after the account's filters were created.
 fn located(seconds: u64, request_id: String) -> LocatedRecord {
     let time = Timestamp::from_millis(START.plus_days(10).start_of_day().as_millis() + seconds * 1_000);
     let mut record = Record::new(time, Kind::Call, "secretsmanager:DescribeSecret".to_owned());

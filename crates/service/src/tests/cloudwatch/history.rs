@@ -35,7 +35,7 @@ async fn fire(world: &World, name: &str) {
     world.write::<SetAlarmState>(input).await.unwrap();
 }
 
-/// A report on the message at this position of the queue.
+/// Returns a delivery report for the message at this position in the queue.
 fn report(
     world: &World,
     position: usize,

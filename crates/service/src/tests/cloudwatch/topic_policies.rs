@@ -95,7 +95,7 @@ fn is_denied<T>(result: Result<T, ApiError>) -> bool {
     result.is_err_and(|error| error.code == ErrorCode::AccessDenied)
 }
 
-/// Raises an alarm with the topic as its action, and returns whether it published.
+/// Triggers an alarm whose action is the topic, and returns whether the alarm published to it.
 async fn alarm_publishes(world: &World, name: &str) -> bool {
     let alarm = PutCompositeAlarmInput {
         alarm_name: text(name),

@@ -30,7 +30,7 @@ async fn tag(world: &World, name: &str, team: &str) {
     world.write::<TagResource>(TagResourceInput { secret_id: text(name), tags }).await.unwrap();
 }
 
-/// Counts the audit trail twice, as two leaders unaware of each other would.
+/// Counts the audit trail twice, as two leaders would if they were unaware of each other.
 async fn count_twice(world: &World) {
     let (node, end): (NodeId, u64) = world.trail.last_sequences().pop_first().unwrap();
     tokio::join!(count(&world.pipeline, node, end), count(&world.pipeline, node, end));

@@ -34,7 +34,7 @@ async fn world() -> World {
     world
 }
 
-/// Returns the names from all pages, two per page, and checks that every page reports the full total.
+/// Returns the names from all pages, with a page size of two, and checks that every page reports the full total.
 async fn names(world: &World, search: impl Fn(&mut SearchSecretsInput)) -> String {
     let (mut names, mut totals, mut next_token) = (Vec::new(), Vec::new(), None);
     loop {

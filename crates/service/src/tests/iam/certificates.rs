@@ -62,7 +62,7 @@ async fn binding_requires_permission_on_its_principal() {
 
     people.write::<UnbindCertificate>(unbind(APP)).await.unwrap();
     assert_eq!(get().await.unwrap_err().code, ErrorCode::UnrecognizedClient);
-    // A caller without permission on the former principal does not learn that the certificate is unbound.
+    // A caller without permission on the previously bound principal does not learn that the certificate is unbound.
     assert!(denied(people.write::<UnbindCertificate>(unbind(APP)).await).is_some());
     let gone = people.world.write::<UnbindCertificate>(unbind(APP)).await.unwrap_err();
     assert_eq!(gone.code, ErrorCode::NoSuchEntity);

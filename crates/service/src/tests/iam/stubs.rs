@@ -88,7 +88,7 @@ async fn unsupported_resources_behave_like_empty_aws_account() {
     assert!(call_absent_operation(world, &people.ann, "ListSSHPublicKeys", &[("UserName", "bert")]).await.is_err());
 }
 
-/// Returns a policy that allows root and the given principal everything.
+/// Returns a policy that grants full access to root and the given principal.
 fn allowing(principal: &str, more: &str) -> Option<String> {
     let statement =
         |principal: &str| format!(r#"{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":{more}}}"#);
@@ -155,7 +155,8 @@ async fn policies_track_renamed_and_deleted_principals() {
     let namesake = world.write::<CreateUser>(user("anna")).await.unwrap().user;
     assert_eq!(displayed_principals(&world, &key).await, [&*id; 4]);
 
-    // A policy that names the deleted user is rejected, but one that names her namesake by ID is accepted.
+    // A policy that refers to the deleted user is rejected, but one that refers by ID to a new user with the same name
+    // is accepted.
     let policy = |principal: &str| PutKeyPolicyInput {
         key_id: text(&key),
         policy: allowing(principal, EVERYTHING),

@@ -159,7 +159,8 @@ async fn unusable_replica_key_defers_wraps_not_writes() {
     assert_eq!(run_key_maintenance(&world).await, Turn::Nothing, "its key is still disabled");
     switch_region(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
-    // A version with no replica wrap is decrypted through the primary's wrap, as long as both keys are usable.
+    // A version with no wrapped key for the replica is decrypted with the primary's wrapped key, as long as both KMS
+    // keys are usable.
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
     switch_region(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
@@ -200,7 +201,8 @@ async fn promotion_adds_missing_wraps() {
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 }
 
-/// Otherwise the value would stay readable, through a further replica, after the promoted secret's key was disabled.
+/// Without this guarantee, the value would stay readable through a further replica after the promoted secret's key was
+/// disabled.
 #[tokio::test]
 async fn promoted_replica_never_depends_on_primary_key() {
     let (mut world, here, there) = replicated().await;

@@ -96,7 +96,7 @@ async fn failed_audit_blocks_reads_and_writes() {
     assert_eq!(world.cluster.lock().proposals, before + 1);
 }
 
-/// An audit trail whose process crashes after writing intent records and before writing outcomes.
+/// An audit trail that simulates a crash after the intent records are written but before the outcomes are.
 struct CrashingTrail(NodeTrail);
 
 impl Trail for CrashingTrail {
@@ -197,7 +197,7 @@ async fn read_record_has_caller_version_and_decision() {
     let decision = record.decision.unwrap();
     assert!(decision.is_allowed && decision.policy.as_deref() == Some("own"), "{decision:?}");
 
-    // A request by name that is denied can still be found by the secret's ARN.
+    // A denied request that specified the secret by name can still be found by the secret's ARN.
     people.allow_all(r#"{"Sid":"NoProd","Effect":"Deny","Action":"*","Resource":"*"}"#);
     people.get("prod/db").await.unwrap_err();
     let denied = last(&people.world);

@@ -1,4 +1,4 @@
-//! Every audit record names its resource and says what was changed.
+//! Tests that every audit record identifies its resource and what was changed.
 
 use std::time::SystemTime;
 
@@ -47,7 +47,7 @@ fn fill(message: &Message, input: &mut dyn Input, value: &str) {
     }
 }
 
-/// Returns the record of a denied request for which the authorizer reported no resource, which is the worst case.
+/// Returns the worst-case record: a denied request for which the authorizer reported no resource.
 async fn denied_record(world: &World, operation: &'static Operation, value: &str) -> Record {
     let mut request = Request::new(operation);
     fill(operation.request, request.input(), value);

@@ -36,7 +36,7 @@ async fn removed_tag_does_not_authorize_write() {
     let red = tag("red");
     people.world.before_next_proposal(move |cluster| drop(cluster.commit(red).unwrap()));
     assert!(denied(people.put_value("db", "third").await).is_some());
-    // A tag change does not invalidate the write of a caller whose policies do not test tags.
+    // A tag change does not invalidate a write if the caller's policies do not test tags.
     people.allow("secretsmanager:*", "*");
     let (proposals, blue) = (people.world.cluster.lock().proposals, tag("blue"));
     people.world.before_next_proposal(move |cluster| drop(cluster.commit(blue).unwrap()));

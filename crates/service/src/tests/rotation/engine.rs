@@ -97,13 +97,13 @@ async fn changed_password_is_retried_before_next_window() {
 async fn fast_leader_clock_neither_starts_nor_blocks_rotation() {
     let stage = RotationFixture::new().await;
     stage.schedule_every(30).await;
-    // Advance only the clocks of the nodes that can lead, not the quorum's.
+    // Advance only the clocks of the nodes that can become leader, not those of the quorum.
     stage.world.pass_days_locally(31);
     stage.settle().await;
     assert_eq!(stage.job().unwrap().task, RotationTask::Test);
     stage.assert_consistent(1).await;
 
-    // Once the clock is corrected, a change stamped 400 days ahead counts as long past.
+    // Once the clock is corrected, a change timestamped 400 days ahead is treated as being in the distant past.
     let stage = RotationFixture::new().await;
     stage.schedule_every(30).await;
     stage.world.set_leader_ahead(400);

@@ -124,7 +124,7 @@ async fn rollback_consumes_the_rotation_window() {
     assert_ne!(stage.value().await, b"v1");
 }
 
-/// Without the label the rotation cannot resume, and no change to the rotation job signals that.
+/// Without the label, the rotation cannot resume, but nothing in the rotation job changes to indicate that.
 #[tokio::test(start_paused = true)]
 async fn removing_pending_label_preserves_schedule() {
     let stage = RotationFixture::new().await;
@@ -200,7 +200,7 @@ async fn rollback_sets_value_again_after_failed_test() {
     stage.assert_value_and_password(b"v1").await;
 }
 
-/// The new schedule sets a later rotation time, but the database has a password that no application receives.
+/// The new schedule sets a later rotation time, but the database has a password that applications cannot retrieve.
 #[tokio::test(start_paused = true)]
 async fn reenabling_rotation_resumes_cancelled_one() {
     let stage = RotationFixture::new().await;

@@ -218,7 +218,7 @@ async fn scan_per_call_is_bounded() {
         }
     }
     let last = format!("s{:05}", limits::LIST_SCAN_ENTRIES);
-    // This filter matches only the last secret and offers no prefix to seek to.
+    // This filter matches only the last secret and has no prefix that would narrow the scan.
     let words = vec![FilterInput { key: Some("all".to_owned()), values: Some(vec![last.clone()]) }];
     for sort_by in ["created-date", "name"] {
         let input = ListSecretsInput { filters: Some(words.clone()), ..sorted(sort_by, "asc") };

@@ -275,7 +275,7 @@ async fn regions_removed_per_request_are_bounded() {
     };
     world.write::<RemoveRegionsFromReplication>(often).await.unwrap();
     let proposals = world.cluster.lock().proposals;
-    // Regions that the cluster does not serve are rejected, however few there are.
+    // Regions that the cluster does not serve are rejected, no matter how few there are.
     for past in [1, most + 1, limits::REQUEST_BODY_BYTES / 10] {
         let rejected = world.write::<RemoveRegionsFromReplication>(remove(past)).await;
         assert_rejected(rejected, ErrorCode::InvalidParameter);

@@ -144,7 +144,7 @@ async fn replica_rejects_every_write() {
         DisassociateCrossAccountReplicaInput { secret_id: id(), cross_account_replica_arn: text(OTHER_ACCOUNT) };
     let refusals = [
         world.put("s", &token("new"), "new", &[]).await.map(drop),
-        // A retry of a request to the primary addresses a different secret here.
+        // In this region, a retry of a request to the primary refers to a different secret.
         world.put("s", &token("second"), "two", &[]).await.map(drop),
         world.write::<UpdateSecret>(update).await.map(drop),
         world.write::<UpdateSecretVersionStage>(stage).await.map(drop),
@@ -205,7 +205,7 @@ async fn promoted_replica_keeps_versions_and_accepts_writes() {
         ErrorCode::ResourceNotFound
     );
 
-    // A retry for one of its versions is recognized, and reusing the token for another value is rejected.
+    // A retried write of one of its versions is recognized, and reusing the token for another value is rejected.
     let again = world.put("s", &token("second"), "two", &[]).await.unwrap();
     assert_eq!(again.version_stages, [StagingLabel::Current]);
     let misuse = world.put("s", &token("second"), "other", &[]).await.unwrap_err();

@@ -14,7 +14,7 @@ use crate::secrets::{
 };
 use crate::tests::support::world::{World, text, token};
 
-/// Deliberately formatted as no serializer would format it.
+/// Deliberately formatted in a way that no serializer would produce.
 const NARROW: &str = "{ \"Version\":\"2012-10-17\",\"Id\":\"ä\",\n\t\"Statement\": {\"Effect\":\"Allow\",\"Principal\":{\"AWS\":\
                       \"arn:aws:iam::123456789012:root\"},\"Action\":\"secretsmanager:Get*\",\"Resource\":\"*\"}}\n";
 const BROAD: &str = r#"{"Statement":[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]}"#;

@@ -468,7 +468,7 @@ async fn session_policy_sees_current_resource_tags() {
 async fn mfa_codes_are_single_use_and_throttled() {
     let people = People::new().await;
     let phone = people.device().await;
-    // The second code that enabled the device is also spent.
+    // The second code used to enable the device is also consumed.
     assert_eq!(code_of(people.session_token(phone.session(0)).await), Some(ErrorCode::AccessDenied));
     people.session_token(phone.session(30)).await.unwrap();
     assert_eq!(code_of(people.session_token(phone.session(30)).await), Some(ErrorCode::AccessDenied));

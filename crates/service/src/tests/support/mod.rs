@@ -1,4 +1,4 @@
-//! Fixtures that the tests share.
+//! Shared test fixtures.
 
 pub(crate) mod principals;
 pub(crate) mod rotation;

@@ -41,7 +41,7 @@ pub(crate) const AGE: Duration = Duration::from_secs(5);
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Returns the start of the day that is `days` after the first.
+/// Returns the start of the day `days` days after the first day.
 pub(crate) fn day(days: u64) -> Timestamp {
     Timestamp::from_millis(START.start_of_day().as_millis() + days * DAY_MS)
 }
@@ -412,7 +412,7 @@ impl World {
         self.cluster.lock().fate_unknown = true;
     }
 
-    /// Lets another node make a change between the planning and the application of the next proposal.
+    /// Lets another node make a change after the next proposal is planned but before it is applied.
     pub(crate) fn before_next_proposal(&self, change: impl FnOnce(&mut Replication) + Send + 'static) {
         self.cluster.lock().before_proposals.push_back(Box::new(change));
     }

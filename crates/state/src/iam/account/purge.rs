@@ -23,11 +23,11 @@ impl State {
         self.accounts.values().filter(is_due).map(|account| account.id)
     }
 
-    /// Deletes one batch of the data of an account whose recovery window has expired. After the last batch, only the
+    /// Deletes one batch of data from an account whose recovery window has expired. After the last batch, only the
     /// account record remains, to reserve its ID.
     ///
     /// As with deleted secrets, the window must have expired according to both the leader that appended the command and
-    /// the quorum behind `not_after`.
+    /// the quorum that agreed on `not_after`.
     pub(crate) fn purge_account(&mut self, index: u64, command: &PurgeAccount) -> Applied {
         let now = self.stamped.min(command.not_after);
         let Some(account) = self.accounts.get(&command.account).cloned() else { return Applied::Purged };

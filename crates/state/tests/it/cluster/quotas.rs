@@ -108,7 +108,7 @@ fn lowered_version_quota_applies_on_next_put() {
     assert!(secret.version(&token("4")).is_none());
 
     set(&mut node, Quota::VersionsPerSecret, 200);
-    // There is capacity for 190 more, and 8 old unlabelled versions can be evicted.
+    // There is capacity for 190 more versions, and 8 old unlabelled versions can be evicted.
     for version in 21..=218 {
         node.put("a", &version.to_string(), "v", "AWSCURRENT").unwrap();
     }

@@ -216,8 +216,8 @@ fn closed_account_is_frozen_until_reopened() {
     }
     let certificate = CertificateName::Uri("conclave://cluster/tenant/AKIATENANT".into());
     assert_eq!(node.state.principal_of_binding(node.state.binding(&certificate).unwrap()), None);
-    // These commands were authorized before the closure, for a user of the account and for a user with cross-account
-    // access.
+    // These commands were authorized before the closure: one for a user of the account, and one for a user with
+    // cross-account access.
     for proposal in early {
         assert_eq!(node.apply(proposal), Err(Refusal::Conflict));
     }

@@ -453,7 +453,8 @@ struct DecisionFixture {
     group: UniqueId,
     free_group: UniqueId,
     role: UniqueId,
-    /// In order: attached to anna, to her group and to the role; then the boundaries of anna and of the role.
+    /// In order: the policies attached to anna, to her group and to the role, followed by the boundaries of anna and of
+    /// the role.
     policies: [UniqueId; 5],
     unused: UniqueId,
 }
@@ -623,7 +624,7 @@ fn unrelated_changes_keep_decisions_valid() {
     }
 }
 
-/// A command that targets an identity conflicts if the identity has changed since it was decided.
+/// A command that targets an identity fails with Conflict if the identity has changed since the command was authorized.
 #[test]
 fn identity_change_invalidates_commands_targeting_it() {
     let basis = DecisionFixture::new();

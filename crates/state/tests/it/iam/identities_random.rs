@@ -124,7 +124,7 @@ fn length(text: &str) -> usize {
 }
 
 impl Model {
-    /// Returns whether the principal exists and nothing that its decisions depend on has changed since `at`.
+    /// Returns whether the principal exists and the state used to authorize it is unchanged since `at`.
     fn is_settled(&self, principal: &Principal, at: u64) -> bool {
         let Some(id) = principal.unique_id() else {
             return *principal == Principal::System || self.root_touched <= at;
@@ -494,7 +494,7 @@ impl World {
         let Draft { what, ids: [one, two], name, path: at, inline, key: key_text, uri, tag: tag_key, .. } = *draft;
         let Draft { text, flag, number, .. } = *draft;
         let fresh = |kind| id(kind, self.node.index + 1);
-        // One size exceeds a user's limit by itself, the other only together with a second policy.
+        // The larger size exceeds a user's limit on its own, and the smaller one only together with a second policy.
         let filler = if text == 0 { "x".repeat(if flag { 2_100 } else { 1_100 }) } else { String::new() };
         let document = document(&format!("s:A{text}{filler}"));
         let at = at.map(path);
@@ -701,8 +701,8 @@ impl World {
             for at in now.saturating_sub(6)..=now {
                 let unchanged = state.principal_unchanged_since(principal, at);
                 assert_eq!(unchanged, self.model.is_settled(principal, at), "{principal:?} since {at} at {now}");
-                // Independently of the model's rules, a principal whose permissions differed then must be reported as
-                // changed.
+                // Regardless of the model's rules, a principal whose permissions were different at `at` must be
+                // reported as changed.
                 let then = history.iter().rev().find(|(index, _)| *index <= at);
                 assert!(!unchanged || then.is_none_or(|(_, then)| *then == expected), "{principal:?} since {at}");
             }

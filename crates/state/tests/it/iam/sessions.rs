@@ -98,7 +98,7 @@ fn mfa_codes_are_single_use_and_ordered() {
     for step in [101, 102] {
         assert_eq!(refusal(&node.change_identity(used(step))), R::MfaCodeUsed);
     }
-    // Two nodes accepted the same code on the same state.
+    // Two nodes accepted the same code at the same log index.
     let decided_at = node.index;
     let root = Principal::Root(crate::support::node::account());
     let outcomes = [0; 2].map(|_| {
@@ -224,7 +224,7 @@ fn oidc_provider_create_update_delete() {
     let decided_at = node.index;
     node.change_identity(I::ChangeOidcProvider(changed.clone())).unwrap();
     assert_eq!(node.state.oidc_provider(&facts.arn).unwrap().facts, changed);
-    // This change was decided on the previous version of the provider.
+    // This change was authorized against the previous version of the provider.
     let root = Principal::Root(crate::support::node::account());
     let late = node.proposal_of(root, decided_at, command(I::ChangeOidcProvider(facts.clone())));
     assert_eq!(node.apply(late), Err(Refusal::Conflict));

@@ -44,7 +44,7 @@ fn named_grant_is_idempotent() {
     node.change_key(one, grant(1, &named)).unwrap();
     assert_eq!(node.change_key(one, grant(2, &named)), Ok(Applied::Granted { key: one, grant: grant_id(1) }));
     assert_eq!(node.state.grant_count(&one), 1);
-    // Different terms, no name or a different key each create a separate grant.
+    // A grant with different terms, without a name or on a different key is a separate grant.
     node.change_key(one, grant(3, &terms(Some("n"), "b", None))).unwrap();
     node.change_key(one, grant(4, &terms(None, "a", None))).unwrap();
     node.change_key(one, grant(5, &terms(None, "a", None))).unwrap();
@@ -168,7 +168,8 @@ fn grant_lookup_matches_exactly_the_permitted_uses() {
     assert!(!finds(&node, all, "anna", &GrantUse { operation: Decrypt, context: None, granting: None }, None));
 }
 
-/// Returns the number of lookup steps among `count` grants to one principal, each with a different encryption context.
+/// Returns the number of steps that a lookup takes when one principal has `count` grants, each with a different
+/// encryption context.
 fn steps_among(count: u32) -> u64 {
     let mut node = Node::new();
     let key = node.create_key(1);

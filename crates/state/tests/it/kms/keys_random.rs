@@ -62,7 +62,7 @@ enum Step {
     },
     /// Advances the clock by this many days.
     Pass(u64),
-    /// Makes the next decision this many log entries behind.
+    /// Authorizes the next command against a state that is this many log entries old.
     Lag(u64),
     Checkpoint,
 }
@@ -109,7 +109,7 @@ struct ModelKey {
     life: ModelKeyState,
     materials: u32,
     on_demand: usize,
-    /// The rotation period and the time it counts from.
+    /// The rotation period and its start time.
     rotation: Option<(u32, Timestamp)>,
     grants: BTreeMap<u32, bool>,
     changed_at: u64,
@@ -145,8 +145,8 @@ impl World {
         Self { node, keys, destroyed, aliases, secrets, lag: 0, checkpoint, store }
     }
 
-    /// Returns the log index at which the next command is decided: after bootstrap, and not before the oldest retained
-    /// result.
+    /// Returns the log index at which the next command is authorized. It is never before bootstrap or the oldest
+    /// retained result.
     fn decided_at(&self) -> u64 {
         let oldest = self.node.state.proposals().forgotten_through().max(1);
         self.node.index.saturating_sub(self.lag).max(oldest)

@@ -208,7 +208,7 @@ fn rotation_adds_material_and_keeps_old() {
     let rotations: Vec<_> =
         rotated.rotation_history().map(|(number, rotation)| (number, rotation.at, rotation.kind)).collect();
     assert_eq!(rotations, [(2, node.now, RotationKind::OnDemand)]);
-    // Two proposers sealed material for the same version number.
+    // Two proposers encrypted key material for the same version number.
     for number in [0, 1, 2, 4, u32::MAX] {
         assert_eq!(node.change_key(id, rotate(number, RotationKind::OnDemand)), Err(Refusal::Conflict));
     }
@@ -230,7 +230,7 @@ fn enabled_key_rotates_when_due() {
     assert_eq!(node.key(id).next_rotation(), Some(due));
     node.pass(90 * DAY_MS - 1);
     assert_eq!(node.change_key(id, rotate(2, RotationKind::Automatic)), Err(Refusal::Conflict), "not due");
-    // Changing the period does not restart it.
+    // Changing the period does not restart the countdown.
     node.change_key(id, KeyChange::Rotation(Some(100))).unwrap();
     assert_eq!(node.key(id).next_rotation(), Some(START.plus_days(100)));
     node.change_key(id, KeyChange::Rotation(Some(90))).unwrap();
@@ -418,7 +418,7 @@ fn reseal_does_not_count_as_change() {
     assert_eq!(node.state.invariants(), Ok(()));
     assert_eq!(rebuilt(node.state.records()).unwrap(), node.state);
 
-    // A reseal has no effect if the ciphertext it replaces is gone, or if the key material does not exist.
+    // A reseal has no effect if the expected ciphertext has changed, or if the key material does not exist.
     let state = node.state.clone();
     let mut late: Vec<_> = all.iter().map(|(key, from)| resealed(key.clone(), from, "late")).collect();
     late.push(resealed(SealedKey::Material { key: own, number: 0 }, &bytes("x"), "late"));
@@ -461,7 +461,7 @@ fn data_sealed_under_retired_term_conflicts() {
     let reseal = |node: &Node, to| {
         Command::Reseal(Reseal { keys: vec![resealed(material.clone(), &sealed_of(node, &material), to)] })
     };
-    // Adding a barrier key term invalidates no command.
+    // Adding a barrier key term does not invalidate any command.
     let command = reseal(&node, "second");
     assert_eq!(node.apply(late(&node, command)), Ok(Applied::Resealed));
 
@@ -472,7 +472,7 @@ fn data_sealed_under_retired_term_conflicts() {
         assert_eq!(node.apply(late(&node, command.clone())), Err(Refusal::Conflict), "{command}");
         assert!(node.run(command.clone()).is_ok(), "{command}");
     }
-    // A command with nothing sealed under a barrier key term still applies.
+    // A command that carries nothing encrypted under a barrier key term still applies.
     let description = KeyChange::Description("late".into());
     let command = Command::ChangeKey(state::ChangeKey { key: key(2), change: description });
     let decided_at = node.state.keyring().unwrap().retired_at;

@@ -25,7 +25,7 @@ fn wrapped_by(node: &Node, secret: &str, version: &str) -> KeyVersion {
     value(node, secret, version).wrapped_by()
 }
 
-/// Builds new wraps for versions that are under the default key.
+/// Builds new wrapped keys for versions that are under the default key.
 fn rewrap(by: KeyVersion, versions: &[&str]) -> VersionWraps {
     let rewrapped = |version: &&str| VersionWrap {
         version: token(version),
@@ -213,7 +213,7 @@ fn replica_sees_new_wraps() {
     assert_eq!(shown.versions[0].version.value.as_ref().unwrap().wrapped_by(), own);
 }
 
-/// Returns every command that wraps data with a key, decided on the current state.
+/// Returns every command that wraps data with a key, authorized against the current state.
 fn writes_under(node: &Node, by: KeyVersion) -> Vec<Proposal> {
     let create = state::CreateSecret { value: Some(sealed_under("v", by)), ..node.create_command("new", "1", None) };
     let put = PutSecretValue { value: sealed_under("w", by), ..node.put_command("s", "7", "w", "AWSCURRENT") };
@@ -272,8 +272,8 @@ fn disabled_key_blocks_rewrap_to_another_key() {
     assert_eq!(wrapped_by(&node, "s", "1"), to);
 }
 
-/// Lists key changes, and whether each invalidates root's earlier writes under the key. All of them invalidate root's
-/// earlier changes to the key itself.
+/// Checks which key changes invalidate root's previously authorized writes under the key. All of them invalidate root's
+/// previously authorized changes to the key itself.
 #[test]
 fn restrictive_key_changes_invalidate_earlier_writes() {
     let changes = [
@@ -321,7 +321,8 @@ fn unrelated_key_changes_never_invalidate_writes() {
     }
     assert_eq!(node.key(id).ended_grants.len(), 10);
     node.apply(late).unwrap();
-    // The writer's own grant, an account-wide grant and tags that the policy depends on do invalidate the write.
+    // Revoking the writer's own grant or an account-wide grant does invalidate the write, as does changing tags that
+    // the policy depends on.
     let root = types::Principal::Root(crate::support::node::account()).arn();
     for (number, grantee) in [(1, &*root), (2, "123456789012")] {
         let grantee = crate::support::kms::terms(None, grantee, None);
@@ -336,7 +337,7 @@ fn unrelated_key_changes_never_invalidate_writes() {
     let late = writes_under(&node, of(id, 1)).swap_remove(1);
     node.change_key(id, KeyChange::Untag(vec!["k".into()])).unwrap();
     assert_eq!(node.apply(Proposal { id: types::ProposalId([3; 16]), ..late }), Err(Refusal::Conflict));
-    // A revoked grant that has dropped off the list counts against every principal.
+    // Once a revoked grant is evicted from the list, it invalidates the writes of every principal.
     let late = writes_under(&node, of(id, 1)).swap_remove(1);
     for number in 0..20 {
         let reader = format!("arn:aws:iam::123456789012:role/s{number}");

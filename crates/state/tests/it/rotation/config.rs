@@ -163,7 +163,7 @@ fn configuration_alone_creates_no_version() {
     node.pass(5_000);
     node.run(Command::RotateSecret(later.clone())).unwrap();
     assert_eq!(*node.secret("a"), before);
-    // New rules count from the time they are set.
+    // The schedule for new rules starts when they are set.
     node.run(Command::RotateSecret(RotateSecret { rules: days(7), ..later })).unwrap();
     assert_eq!(rotation(&node).counted_from, node.secret("a").last_changed);
     assert!(rotation(&node).counted_from > before.last_changed);
@@ -193,8 +193,8 @@ fn manual_write_abandons_placeholder() {
     assert_eq!(rotation(&node).last_rotated, None);
     rotate_again(&mut node, "4").unwrap();
 
-    // A version with a value is also abandoned, unless the rotation has set that value. A write with a different label
-    // abandons nothing.
+    // A pending version with a value is also abandoned, unless the rotation has set that value on the target service. A
+    // write with a different label does not abandon it.
     let mut node = self::node();
     rotate(&mut node, "2", days(30)).unwrap();
     node.put("a", "3", "v3", "blue").unwrap();
@@ -250,7 +250,7 @@ fn cancel_keeps_configuration_and_pending_version() {
     assert_eq!(written(&rotate_again(&mut node, "3")).1, Some(token("2")));
     assert_eq!(refused(&rotate_again(&mut node, "4")), (ErrorCode::InvalidRequest, INCOMPLETE));
 
-    // A configuration-only request leaves the pending version to the next window.
+    // A configuration-only request leaves the pending version for the next rotation window.
     cancel(&mut node).unwrap();
     let later = RotateSecret { immediately: false, ..command(&node, "4", days(7)) };
     assert_eq!(written(&node.run(Command::RotateSecret(later))).1, None);

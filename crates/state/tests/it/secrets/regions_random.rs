@@ -52,7 +52,7 @@ enum Step {
         secret: &'static str,
         region: &'static str,
     },
-    /// Runs the leader's command that adds a replica's missing wraps.
+    /// Runs the leader's command that adds a replica's missing wrapped keys.
     WrapMissing {
         secret: &'static str,
         region: &'static str,
@@ -62,7 +62,7 @@ enum Step {
     Rotate(u8),
     /// Runs one rewrap step over all secrets.
     Rewrap(u8),
-    /// Makes the next decision this many log entries behind.
+    /// Authorizes the next command against a state that is this many log entries old.
     Lag(u64),
     Checkpoint,
 }
@@ -99,7 +99,7 @@ struct ModelVersion {
 
 #[derive(Clone, Debug, Default)]
 struct ModelSecret {
-    /// The last is AWSCURRENT, and the one before it is AWSPREVIOUS.
+    /// The last version is AWSCURRENT, and the one before it is AWSPREVIOUS.
     versions: Vec<ModelVersion>,
     replicas: BTreeMap<&'static str, u8>,
     /// Replicas that were not created because the name was in use.
@@ -178,7 +178,7 @@ impl World {
         self.keys[&number].enabled
     }
 
-    /// Returns the key identifier as a replica region specifies it.
+    /// Returns the key identifier in the form used for a replica region.
     fn named(&self, number: u8) -> Option<KmsKeyId> {
         Some(format!("arn:aws:kms:us-east-1:000000000042:key/{}", key(number)).as_str().into())
     }
@@ -255,7 +255,7 @@ impl World {
         }
     }
 
-    /// Builds a value under a key, with wraps for the replicas whose keys are usable.
+    /// Builds a value under a key, with wrapped keys for the replicas whose keys are usable.
     fn value(&self, number: u8, replicas: &BTreeMap<&'static str, u8>) -> (SealedValue, ModelVersion) {
         let own = self.newest(number);
         let usable = replicas.iter().filter(|(_, key)| self.is_enabled(**key));
@@ -353,12 +353,12 @@ impl World {
         let wraps = changes.then(|| VersionWraps { by: version_of(by), versions });
         let opened = || model.versions.iter().map(|version| version.own.0);
         if changes && !is_new && !opened().all(|key| self.is_enabled(key)) {
-            // The proposer also never discards wraps that it cannot replace.
+            // The proposer also never discards wrapped keys that it cannot replace.
             return;
         }
         let is_void = |key| match self.is_enabled(key) {
             true => self.is_narrowed(key),
-            // The key was unusable and must still be.
+            // The key was unusable and must still be unusable.
             false => self.is_stale(key),
         };
         let expected = match model.replicas.get(to) {
@@ -502,8 +502,8 @@ impl World {
         self.checkpoint = self.node.state.clone();
     }
 
-    /// Returns the key that decrypts each version according to the state, and whether the wrap is borrowed from the
-    /// primary.
+    /// Returns the key that decrypts each version according to the state, and whether the primary's wrapped key is
+    /// used.
     fn seen(&self, at: &str, secret: &str) -> Vec<(KeyVersion, bool)> {
         let state = &self.node.state;
         let secret = state.secret_named(&namespace_of(at), &name(secret)).unwrap();
@@ -539,7 +539,7 @@ impl World {
             let seen: Vec<_> = self.seen(at, secret).into_iter().map(|(by, _)| by).collect();
             assert_eq!(seen, wraps.iter().map(|by| version_of(*by)).collect::<Vec<_>>(), "{secret} in {at}");
         }
-        // No wrap is retained for a region without a replica.
+        // No wrapped key is retained for a region without a replica.
         for secret in state.secrets_from(SecretUid(0)) {
             let values = secret.versions.iter().filter_map(|entry| entry.version.value.as_ref());
             let kept: BTreeSet<_> =

@@ -47,7 +47,7 @@ fn promote(node: &mut Node, region: &str, name: &str) -> Outcome {
     node.run(Command::StopReplicationToReplica(StopReplicationToReplica { target }))
 }
 
-/// Adds a replica's missing wraps, except for its oldest version.
+/// Adds a replica's missing wrapped keys for all versions except the oldest.
 fn wrap_newer(node: &mut Node, region: &str, name: &str) {
     let replica = secret(node, region, name);
     let newer = replica.versions.iter().skip(1).map(|entry| &entry.version);
@@ -148,13 +148,13 @@ fn name_collision_fails_unless_forced() {
     assert_eq!(node.secret("a").last_changed, changed);
 }
 
-/// Overwriting a secret requires permission to delete it. The command therefore conflicts if a different secret now has
-/// the name, or if the secret's policy or tags have changed.
+/// Overwriting a secret requires permission to delete it. The command therefore fails with Conflict if a different
+/// secret now has the name, or if the secret's policy or tags have changed.
 #[test]
 fn force_overwrites_only_authorized_secrets() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
-    // Each needs its own proposal ID, because other proposals are applied in between.
+    // Each command needs its own proposal ID, because other proposals are applied in between.
     let over = |node: &Node, id: u8, force: &[&SecretArn]| {
         let add = add(&[WEST], Some(force.iter().map(|arn| (*arn).clone()).collect()));
         let target = node.secret("a").arn.clone();

@@ -133,10 +133,10 @@ fn policy_change_invalidates_earlier_decisions() {
             assert_eq!(node.apply(early), Err(Refusal::Conflict), "{kind}");
             assert_eq!(node.state.secret_by_arn(&target), before.secret_by_arn(&target), "{kind}");
         }
-        // Commands on another secret, or on no secret, are unaffected.
+        // Commands that target another secret, or no secret at all, are unaffected.
         let elsewhere = decided_then(&node, Command::PutSecretValue(node.put_command("b", "x", "v", "AWSCURRENT")));
         assert!(written(&node.apply(elsewhere)).1.is_some());
-        // The same command succeeds when decided on the current policy.
+        // The same command succeeds when authorized against the current policy.
         let now = Command::UpdateSecret(node.update_command("a", "new", None));
         written(&node.run(now));
     }

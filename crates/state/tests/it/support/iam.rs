@@ -180,7 +180,7 @@ impl Node {
         }))
     }
 
-    /// Builds a proposal from `principal`, decided at log index `decided_at`.
+    /// Builds a proposal from `principal`, authorized at log index `decided_at`.
     pub(crate) fn proposal_of(&self, principal: Principal, decided_at: u64, command: Command) -> Proposal {
         Proposal { principal, decided_at, ..self.proposal(command) }
     }

@@ -108,7 +108,7 @@ impl Node {
         Self { index: 0, now: START, checkpoint: state.clone(), records: records_of(&state), state }
     }
 
-    /// Builds a proposal with a fresh ID, decided on the current state.
+    /// Builds a proposal with a fresh ID, authorized against the current state.
     pub(crate) fn proposal(&self, command: Command) -> Proposal {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&(self.index + 1).to_be_bytes());
@@ -134,8 +134,8 @@ impl Node {
         outcome
     }
 
-    /// Applies a proposal without a checkpoint, which costs several times as much as the rest. Randomized tests take
-    /// their own checkpoints.
+    /// Applies a proposal without writing a checkpoint, which is several times more expensive than the other steps.
+    /// Randomized tests take their own checkpoints.
     #[track_caller]
     pub(crate) fn apply_without_checkpoint(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
         let before = self.state.time();

@@ -59,7 +59,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     disk.calls() >= crash_at
 }
 
-/// Submits one call. A change that has no callback of its own is followed by an empty append that carries `done`.
+/// Submits one call. If the change has no callback of its own, it is followed by an empty append that carries `done`.
 fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::IoCallback) {
     let mut entries = Vec::new();
     for change in call {

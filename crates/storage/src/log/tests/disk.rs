@@ -57,7 +57,7 @@ enum Undo {
 }
 
 impl FaultyDisk {
-    /// Injects `fault` at the call with the given one-based number.
+    /// Injects `fault` at the given call number, counting from 1.
     pub(super) fn fail_at(&self, call: u64, fault: Fault) {
         self.state.lock().unwrap().fault = Some((call, fault));
     }

@@ -6,8 +6,8 @@ use std::env;
 use super::disk::Random;
 use super::*;
 
-/// A change applied to both the log and the model. Each entry is a separate change, because a crash can keep part of an
-/// append.
+/// A change applied to both the log and the model. Each entry is a separate change, because only part of an append may
+/// survive a crash.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Append(crate::log::LogEntry),
@@ -27,7 +27,8 @@ impl Change {
     }
 }
 
-/// Generates the changes of one call that is valid in the state of `model`. Only an append yields more than one.
+/// Generates the changes for one call that is valid in the current state of `model`. Only an append yields more than
+/// one change.
 pub(super) fn next_call(random: &mut Random, model: &MemoryLog) -> Vec<Change> {
     let state = model.state();
     let start = state.purged.map_or(0, |purged| purged.index + 1);

@@ -59,7 +59,7 @@ fn queued_changes_share_one_sync() {
 #[test]
 fn full_queue_blocks_callers() {
     let frame = entry_frame_bytes("payload 1".len());
-    // Capacity is checked before a change is queued, so the last one can exceed the byte limit.
+    // Capacity is checked before a change is queued, so the last change can exceed the byte limit.
     for bound in
         [LogOptions { queue_changes: 4, ..sectors(64) }, LogOptions { queue_bytes: 3 * frame + 1, ..sectors(64) }]
     {

@@ -10,7 +10,7 @@ fn names(directory: &TempDir) -> Vec<String> {
     files(directory.path()).into_iter().map(|(name, _)| name).collect()
 }
 
-/// Returns the files of a log with one full segment, and of the same log after the next segment was started.
+/// Returns two sets of files: a log with one full segment, and the same log after the next segment was started.
 fn before_and_after_roll_over() -> [Vec<(String, Vec<u8>)>; 2] {
     let directory = directory();
     let log = open(&directory, sectors(4)).unwrap();

@@ -390,7 +390,7 @@ pub(crate) enum CertificateCommand {
     ///
     /// The certificate then authenticates as that principal. If neither is given, it is bound to the caller.
     BindCertificate {
-        /// The certificate's only URI, as passed to `operator issue-client`.
+        /// The certificate's URI, as passed to `operator issue-client`. The certificate must have exactly one URI.
         #[arg(long)]
         certificate_uri: String,
         /// User name.
@@ -407,7 +407,7 @@ pub(crate) enum CertificateCommand {
     },
     /// Remove a client certificate binding.
     UnbindCertificate {
-        /// The certificate's only URI.
+        /// The certificate's URI. The certificate must have exactly one URI.
         #[arg(long)]
         certificate_uri: String,
         #[command(flatten)]

@@ -149,7 +149,8 @@ objects! {
     GetAccountSummaryResponse(it) { "SummaryMap": it.summary_map }
 }
 
-/// AWS nests the secret inside `AccessKey`. The top-level copy is kept for scripts written against earlier releases.
+/// AWS nests the secret access key inside `AccessKey`. The top-level copy is kept for scripts written against earlier
+/// releases.
 impl Json for CreateAccessKeyResponse {
     fn json(&self) -> Value {
         let mut key = self.access_key.json();

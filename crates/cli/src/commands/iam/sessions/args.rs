@@ -176,8 +176,8 @@ pub(crate) enum OidcProviderCommand {
         /// Issuer URL as it appears in tokens (`https://...`).
         #[arg(long)]
         url: String,
-        /// Issuer in the tokens, if another provider already uses that URL, as when Kubernetes clusters share an
-        /// issuer.
+        /// Issuer that appears in the tokens, if another provider is already registered with that URL (for example,
+        /// when Kubernetes clusters share an issuer).
         #[arg(long, value_name = "URL")]
         token_issuer: Option<String>,
         /// Client ID (audience) to accept (repeatable).

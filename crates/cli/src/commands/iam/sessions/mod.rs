@@ -136,7 +136,8 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             let created = devices.create_virtual_mfa_device(request).await?;
             let serial_number = created.serial_number.clone();
             let read_codes = || {
-                // Flatten the error: a bare broken pipe would exit 0, although MFA was not enabled.
+                // Convert the error to a plain message. Otherwise a broken pipe would exit with status 0 even though
+                // MFA was not enabled.
                 print_seed(&name, &created.base32_string_seed)
                     .map_err(|error| anyhow::anyhow!("cannot show the seed: {error:#}"))?;
                 // A signal exits the process without running the cleanup.
@@ -159,7 +160,7 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
             };
             let delete = async || {
                 let request = DeleteVirtualMfaDeviceRequest { serial_number: serial_number.clone() };
-                // Report the original failure, not that of the cleanup.
+                // Ignore cleanup errors, so that the original failure is reported.
                 let _ = devices.delete_virtual_mfa_device(request).await;
             };
             enable_or_delete(read_codes, enable, delete).await?;
@@ -190,8 +191,8 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
     })
 }
 
-/// Enables a new MFA device, or deletes it if any step fails. Its seed cannot be shown again, and its name would block
-/// the next attempt.
+/// Enables a new MFA device, or deletes it if any step fails. A leftover device would be unusable because its seed
+/// cannot be shown again, and its name would block the next attempt.
 async fn enable_or_delete(
     read_codes: impl FnOnce() -> anyhow::Result<(String, String)>,
     enable: impl AsyncFnOnce(String, String) -> Result<(), client::Error>,

@@ -1,8 +1,8 @@
 //! The HTTPS sink: batches of newline-delimited JSON, sent by POST. A 2xx response confirms a batch.
 //!
 //! A batch that is rejected for its content (400, 413 or 422) is halved until it is accepted or is a single record. The
-//! status alone does not distinguish a bad record from a misconfigured collector that rejects everything, so a record
-//! is only skipped after the collector has accepted a different one and has then rejected this one again. All other
+//! status alone does not distinguish a bad record from a misconfigured collector that rejects everything. A record is
+//! therefore skipped only if the collector accepts a different record and then rejects the original again. All other
 //! failures are retried indefinitely.
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -22,9 +22,9 @@ const REJECTIONS: [StatusCode; 3] =
     [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE, StatusCode::UNPROCESSABLE_ENTITY];
 /// Size to which a rejected record is shortened for its last attempt.
 const SHORTENED_BYTES: usize = 2 << 10;
-/// Accepted batches after which a size limit that was learned from a 413 is forgotten.
+/// Number of accepted batches after which a size limit learned from a 413 response is reset.
 const CEILING_BATCHES: u32 = 1_000;
-/// Later records that are offered per attempt while the collector has not accepted any.
+/// Number of later records sent as probes in each attempt, until the collector accepts one.
 const PROBES: usize = 4;
 
 pub(super) struct HttpsSink {
@@ -34,7 +34,7 @@ pub(super) struct HttpsSink {
     /// Upper bound of `batch_bytes`, and the number of batches until it is reset.
     ceiling: (usize, u32),
     last_accepted: Option<Event>,
-    /// Sequence number of the last record that was offered as a probe.
+    /// Sequence number of the last record sent as a probe.
     probed: u64,
 }
 
@@ -129,7 +129,8 @@ impl HttpsSink {
         Ok(())
     }
 
-    /// Offers other records until the collector accepts one. That record is therefore delivered more than once.
+    /// Sends other records as probes until the collector accepts one. The accepted record is therefore delivered more
+    /// than once.
     async fn accepts_another(&mut self, feed: &Feed, rejected: &Event) -> anyhow::Result<bool> {
         let mut probes: Vec<Event> = self.last_accepted.iter().cloned().collect();
         for _ in 0..PROBES {

@@ -1,13 +1,13 @@
 //! The syslog sink: RFC 5424 messages over TLS (RFC 5425).
 //!
-//! Syslog has no acknowledgements, and a successful write only proves that the local kernel has the data. The one
-//! signal that a server gives is how it closes the connection: it sees our `close_notify` only after it has read all
-//! earlier messages, and closing a socket with unread data resets the connection. So the sink closes each connection
-//! after a while, and an orderly close by the server confirms its records. If a connection ends in any other way, all
-//! of its records are sent again.
+//! Syslog has no acknowledgements, and a successful write only proves that the local kernel has the data. The only
+//! feedback from a server is how it closes the connection: it sees our `close_notify` only after it has read all
+//! earlier messages, and closing a socket with unread data resets the connection. The sink therefore closes each
+//! connection periodically and treats a clean close by the server as confirmation of the records sent on it. If a
+//! connection ends in any other way, all of its records are sent again.
 //!
-//! The lag metric does not wait for the close. It counts a record as delivered once the connection has outlived it by
-//! a short time, and counts it again if the connection then fails.
+//! The lag metric does not wait for the close. A record counts as delivered once the connection has stayed open for a
+//! short time after it was written, and counts as lag again if the connection then fails.
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
@@ -34,17 +34,18 @@ use crate::config::{SyslogServer, host_and_port};
 const PRIORITY: u8 = 13 * 8 + 6;
 /// Maximum length of the HOSTNAME field.
 const HOSTNAME_BYTES: usize = 255;
-/// Consecutive lost connections after which each connection carries one batch and is closed at once. Otherwise a
-/// server with a short idle timeout would never confirm anything.
+/// After this many consecutive lost connections, each connection carries one batch and is closed immediately. Otherwise
+/// a server with a short idle timeout would never confirm anything.
 const UNSTABLE_AFTER: u32 = 2;
 /// Minimum time to wait for a reset that may be in flight.
 const MIN_GRACE: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy)]
 struct Timing {
-    /// Time after which a record on an open connection leaves the lag metric.
+    /// Time after which a record sent on an open connection no longer counts as lag.
     settle: Duration,
-    /// Idle time and age at which a connection is closed. The age bounds the duplicates after a failure.
+    /// Idle time and age at which a connection is closed. The age limit bounds the number of duplicates after a
+    /// failure.
     idle: Duration,
     lifetime: Duration,
     /// Time for the server to read the remaining messages and close the connection.
@@ -63,15 +64,15 @@ pub(super) struct SyslogSink {
     hostname: String,
     timing: Timing,
     connection: Option<Connection>,
-    /// Connections that were lost since the last confirmation.
+    /// Number of connections lost since the last confirmation.
     lost: u32,
 }
 
 impl SyslogSink {
-    /// Creates a sink whose messages carry the host of `advertised`, which is this node's `host:port`.
+    /// Creates a sink. The HOSTNAME field of its messages is taken from `advertised`, which is this node's `host:port`.
     ///
     /// # Errors
-    /// A file that the configuration names cannot be read, or the client certificate is unusable.
+    /// Fails if a configured file cannot be read or the client certificate is unusable.
     pub(super) fn new(config: SyslogServer, advertised: &str) -> anyhow::Result<Self> {
         let is_valid = |host: &String| host.len() <= HOSTNAME_BYTES && host.bytes().all(|byte| byte.is_ascii_graphic());
         let hostname = host_and_port(advertised).map(|(host, _)| host).filter(is_valid).unwrap_or_else(|| "-".into());
@@ -137,7 +138,8 @@ impl SyslogSink {
         let mut frames = String::new();
         for event in batch {
             let header = header(event, &self.hostname);
-            // A server splits or drops an oversized message, or closes the connection each time it is resent.
+            // A server would split or drop an oversized message, or close the connection every time the message is
+            // resent.
             let shortened = event.shortened(self.config.max_message_bytes.saturating_sub(header.len()));
             if shortened.is_some() {
                 feed.report_shortened(event, "it exceeds max_message_bytes in [audit.syslog]");
@@ -182,7 +184,7 @@ fn header(event: &Event, hostname: &str) -> String {
 /// A connection with unconfirmed records.
 struct Connection {
     stream: TlsStream<TcpStream>,
-    /// Time in which a rejection or a reset reaches us. It is at least the two round trips of the handshakes.
+    /// How long a rejection or a reset may take to reach us. At least as long as the two round trips of the handshakes.
     grace: Duration,
     opened_at: Instant,
     written_at: Instant,
@@ -198,7 +200,7 @@ impl Connection {
             self.stream.flush().await
         };
         if let Err(error) = timeout(SEND_TIMEOUT, write).await.context("the server has stopped reading")? {
-            // A TLS alert names the cause better than a broken pipe does.
+            // Check for a TLS alert first, since it explains the failure better than a broken pipe.
             self.expect_silence(Duration::ZERO).await?;
             return Err(error).context("cannot write to the server");
         }
@@ -232,7 +234,7 @@ impl Connection {
 
     /// Closes the connection. Success confirms all of its records.
     async fn close(mut self, timing: Timing, wait_for_server: bool) -> anyhow::Result<()> {
-        // A close that the server began on its own must not be mistaken for its reply to ours.
+        // A close initiated by the server must not be mistaken for a reply to our own close.
         let quiet = if wait_for_server { self.grace } else { self.grace.max(timing.settle) };
         self.expect_silence(quiet.saturating_sub(self.written_at.elapsed())).await?;
         let closed = timeout(timing.close, async {

@@ -22,7 +22,7 @@ impl Server {
         Self { listener: TcpListener::bind("127.0.0.1:0").await.unwrap(), tls, ca }
     }
 
-    /// Creates a sink with a client certificate of `issuer`.
+    /// Creates a sink with a client certificate issued by `issuer`.
     fn sink(&self, trail: &TestTrail, issuer: &CertificateAuthority) -> SyslogSink {
         let identity = ClientIdentity::root(ClusterId([7; 16]), AccountId::from_number(1).unwrap());
         let own = issuer.issue_client(identity.uri(), "node1", SystemTime::now()).unwrap();

@@ -3,8 +3,8 @@
 //! This node scans the backup until it finds the secret, which may take minutes. The value is then written with the
 //! caller's permissions, as if the caller had supplied it.
 //!
-//! The request is authorized against the secret in the backup, and the value is stored only under that secret's tags,
-//! KMS key and policy.
+//! The request is authorized against the secret in the backup, and the value is stored only in a secret with the same
+//! tags, KMS key and policy.
 
 pub(crate) mod plan;
 mod protection;
@@ -230,7 +230,7 @@ fn is_named(secret: &Secret, id: &SecretId) -> bool {
     }
 }
 
-/// Scans a backup for a secret. Stops after the secret's policy, or when the caller stops waiting.
+/// Scans a backup for a secret. Stops once it has read the secret's policy, or when the caller stops waiting.
 pub(crate) fn find(
     backup: BackupReader<impl Read>,
     barrier: &Arc<Barrier>,

@@ -48,7 +48,7 @@ pub(crate) fn plan(
 ) -> Result<Recovery, ApiError> {
     may_read_backups(&request, ctx, trace)?;
     let Some(secret) = seen.secret else {
-        // As in a read, a missing secret looks like a forbidden one.
+        // As with a normal read, a missing secret is indistinguishable from one that the caller may not access.
         authorize(ctx, Action::GetSecretValue, &CurrentValue::Named(&request.secret), trace)?;
         let message = format!("Secrets Manager can't find the specified secret in {backup}.");
         return Err(ApiError::new(ErrorCode::ResourceNotFound, message));
@@ -75,8 +75,8 @@ pub(crate) fn plan(
     Ok(Recovery { value, token: request.token, destination })
 }
 
-/// Returns the existing secret that receives the value: the one that the request names, or one that an earlier attempt
-/// of the same request created.
+/// Returns the existing secret that receives the value: either the secret specified in the request, or one created by
+/// an earlier attempt of the same request.
 fn existing<'v>(request: &RecoverRequest, name: &SecretName, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Secret>> {
     let named = ctx.secret(&request.secret).ok().filter(|_| request.new_name.is_none());
     named.or_else(|| {
@@ -85,10 +85,10 @@ fn existing<'v>(request: &RecoverRequest, name: &SecretName, ctx: &'v RequestCon
     })
 }
 
-/// Returns the action that the caller must be allowed on the secret in the backup.
+/// Returns the action that the caller must be allowed to perform on the secret in the backup.
 ///
-/// A recovery counts as a read, unless the value goes back into its own secret and the caller cannot read it there. If
-/// the secret still exists, making a copy also requires permission to read the live secret.
+/// A recovery counts as a read, unless the value is restored to its original secret and the caller cannot read that
+/// secret. If the secret still exists, making a copy also requires permission to read the live secret.
 fn needed_action(
     request: &RecoverRequest,
     saved: &Secret,

@@ -1,4 +1,4 @@
-//! The tags, KMS key and resource policy that a recovered value must be stored under.
+//! The tags, KMS key and resource policy that must protect a recovered value.
 
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ impl Protection {
         if key(secret) != key(&self.of) {
             return Err(differs(secret, "KMS key"));
         }
-        // A replica has a key of its own.
+        // Each replica has its own KMS key.
         if secret.kms_key_id.is_some() && !state.replication(secret).is_empty() {
             return Err(differs(secret, "replicas"));
         }

@@ -1,7 +1,7 @@
 //! The writes that store a recovered value. Each goes through the request pipeline with the caller's permissions.
 //!
-//! No command creates a secret together with its policy. Such a secret is therefore created empty, then given its
-//! policy, and only then its value. An interrupted recovery can leave a secret without a value, but never an
+//! No command creates a secret together with its policy. A secret that needs a policy is therefore created empty, then
+//! given its policy, and only then its value. An interrupted recovery can leave a secret without a value, but never an
 //! unprotected one.
 
 use std::sync::Arc;
@@ -110,7 +110,7 @@ fn may_complete(name: &SecretName, protection: &Protection, ctx: &RequestContext
 }
 
 fn policy_input(arn: &SecretArn, text: String) -> PutResourcePolicyInput {
-    // Some callers may put policies only with this flag set, so set it whenever the policy is not public.
+    // Some callers may attach policies only with `BlockPublicPolicy` set, so set it whenever the policy is not public.
     let is_private = policy::Policy::parse(&text, policy::Kind::Resource).is_ok_and(|it| !it.grants_public_access());
     PutResourcePolicyInput {
         secret_id: Some(arn.as_str().to_owned()),
@@ -189,7 +189,7 @@ impl Write for RestorePolicy {
     }
 }
 
-/// An input or a request, with the protection that its secret must have.
+/// An input or request, paired with the protection that the target secret must have.
 pub(crate) struct Protected<T> {
     put: T,
     protection: Option<Protection>,

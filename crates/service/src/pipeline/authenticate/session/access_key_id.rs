@@ -7,8 +7,8 @@ const ID_PREFIX: &str = "ASIA";
 
 const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
-/// Generates an access key ID in AWS's format, from which the account can be recovered: five bytes of account number
-/// followed by five random bytes.
+/// Generates an access key ID in AWS's format: five bytes of account number followed by five random bytes. The account
+/// can therefore be recovered from the ID.
 pub(crate) fn generate_session_key_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
     let [_, _, _, number @ ..] = account.number().to_be_bytes();
     let drawn = key_service::random::<5>();

@@ -15,7 +15,7 @@ const VERSION: u8 = 1;
 pub(crate) enum Holder {
     /// The account's root user.
     Root,
-    /// A user, with the permissions that it already has.
+    /// A user. The session has the user's existing permissions.
     User(UniqueId),
     Role {
         role: UniqueId,
@@ -42,14 +42,14 @@ pub(crate) struct Claims {
     pub(crate) secret: Plaintext,
     pub(crate) account: AccountId,
     pub(crate) holder: Holder,
-    /// The log index of the state from which the session was issued.
+    /// The log index of the state when the session was issued.
     pub(crate) begun_on: u64,
     pub(crate) begun: Timestamp,
     pub(crate) ends: Timestamp,
     /// When the caller last presented an MFA code.
     pub(crate) mfa: Option<Timestamp>,
-    /// The URI in the client certificate with which the session was issued. Over gRPC, the token needs no signature
-    /// when presented with that certificate, and only that one.
+    /// The URI in the client certificate that was used to obtain the session. Over gRPC, the token is accepted without
+    /// a signature, but only together with that certificate.
     pub(crate) certificate: Option<Arc<str>>,
     pub(crate) source_identity: Option<Arc<str>>,
     /// Keys are unique, ignoring case.

@@ -1,11 +1,11 @@
 //! Sessions: temporary credentials.
 //!
 //! Sessions are stateless. The token holds everything the cluster knows about a session, encrypted by the encryption
-//! barrier, so any node can accept it and issuing one writes no log entry. The holder's permissions are looked up for
-//! each request, in that request's state.
+//! barrier, so any node can accept it and issuing one requires no log entry. The holder's permissions are looked up on
+//! every request, in that request's state snapshot.
 //!
-//! A token also holds the log index of the state from which it was issued. A revocation modifies the user or role and
-//! invalidates every session issued from an older state. The comparison uses log indices because clocks can disagree.
+//! A token also holds the log index of the state at the time it was issued. A revocation modifies the user or role and
+//! invalidates every session issued at an earlier index. The comparison uses log indices because clocks can disagree.
 //! Decrypted tokens are cached in memory, like decrypted secret access keys.
 //!
 //! A cluster restored from a backup may have lost revocations. A token is therefore bound to one cluster epoch and
@@ -43,7 +43,7 @@ pub(crate) struct Session {
     policy: Option<Arc<Policy>>,
     /// Additional attributes of a console session.
     pub(crate) console: Option<ConsoleAttributes>,
-    /// The credentials behind a console session or link; absent for an STS session.
+    /// The credentials used to obtain a console session or link. `None` for an STS session.
     pub(crate) origin: Option<Origin>,
 }
 
@@ -180,8 +180,8 @@ pub(crate) fn seal(barrier: &Barrier, lineage: Option<Lineage>, claims: &Claims)
     (format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)), claims.len())
 }
 
-/// Returns the client certificate that a session depends on: the caller's own, or that of the caller's session.
-/// Unbinding a certificate therefore revokes every session derived from it.
+/// Returns the client certificate that a new session is tied to: the caller's own certificate, or the one that the
+/// caller's session is tied to. Unbinding a certificate therefore revokes every session derived from it.
 pub(crate) fn certificate_of(barrier: &Barrier, lineage: Option<Lineage>, credential: &Credential) -> Option<Arc<str>> {
     match credential {
         Credential::Signature(check) => Session::open(barrier, lineage, check.session_token()?)?.claims.certificate,

@@ -1,7 +1,8 @@
 //! The origin of a console link or session: the credentials that were presented to obtain it.
 //!
-//! A ticket signs no requests, so its claims have no use for a secret. The origin is stored in that field, which
-//! release 0.2.0 ignores and preserves when it renews a cookie. Both releases can therefore read each other's tickets.
+//! A ticket is never used to sign requests, so the `secret` field of its claims is otherwise unused. The origin is
+//! stored in that field, which release 0.2.0 ignores but preserves when it renews a cookie. Both releases can therefore
+//! read each other's tickets.
 
 use state::{Parent, State};
 use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, UniqueId};
@@ -9,10 +10,10 @@ use types::{AccessKeyId, ApiError, ErrorCode, Plaintext, Principal, Timestamp, U
 use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Credential;
 
-/// The credentials behind a ticket. A role switch keeps them.
+/// The credentials used to obtain a ticket. They are preserved across a role switch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
-    /// The log index of the state against which the parents were authenticated.
+    /// The log index of the state used to authenticate the parent credentials.
     pub(crate) since: u64,
     pub(crate) parents: Vec<Parent>,
     /// The long-term or temporary access key that was presented, for the audit trail.
@@ -46,10 +47,10 @@ impl Origin {
         !self.parents.iter().all(|parent| state.is_unrevoked(parent, self.since))
     }
 
-    /// Encodes the origin of a new ticket, which also depends on the current sign-out list.
+    /// Encodes the origin of a new ticket, adding the current sign-out list as a parent.
     ///
     /// # Errors
-    /// ServiceUnavailable if the state has no such list.
+    /// ServiceUnavailable if the state has no sign-out list.
     pub(crate) fn encode(&self, state: &State) -> Result<Plaintext, ApiError> {
         let list = Parent::SignOutList(state.sign_out_list().ok_or(ErrorCode::ServiceUnavailable)?);
         let parents = self.parents.iter().chain(Some(&list).filter(|list| !self.parents.contains(list)));
@@ -58,7 +59,7 @@ impl Origin {
         Ok(Plaintext::new(lines.join("\n").into_bytes()))
     }
 
-    /// Returns `None` for anything that [`Self::encode`] does not write, including a parent of an unknown kind.
+    /// Decodes the output of [`Self::encode`]. Returns `None` for anything else, including a parent of an unknown kind.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.split('\n');
         let (since, access_key) = (lines.next()?.parse().ok()?, AccessKeyId::parse(lines.next()?));

@@ -1,8 +1,8 @@
 //! Tickets: console cookies and sign-in links.
 //!
-//! A ticket holds session claims, like an STS token. However, a token travels in headers and URLs and authenticates
-//! nothing by itself, whereas a ticket is a bearer credential. Tokens, cookies and links are therefore encrypted under
-//! different contexts, and none is valid as another.
+//! A ticket holds session claims, like an STS token. However, a token is sent in headers and URLs and is not enough to
+//! authenticate by itself, whereas a ticket is a bearer credential. Tokens, cookies and links are therefore encrypted
+//! under different contexts, so that one cannot be used in place of another.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -16,7 +16,7 @@ use super::{Claims, Holder, Origin, Session, epoch_binding};
 
 /// The maximum ticket size. Browsers limit a cookie to 4,096 bytes, including its name and attributes.
 const TICKET_BYTES: usize = 3_800;
-/// The cluster version from which every node checks a ticket's origin.
+/// The first cluster version in which every node checks a ticket's origin.
 const CHECKS_ORIGIN: Level = Level(3);
 const TOO_LARGE: &str = "The policies and tags of this session are too large for the console.";
 
@@ -39,7 +39,7 @@ pub(crate) struct ConsoleAttributes {
 #[derive(Clone, Copy)]
 pub(crate) struct SignedInUser {
     pub(crate) user: UniqueId,
-    /// The log index of the state against which the user signed in.
+    /// The log index of the state when the user signed in.
     signed_in_on: u64,
     /// Whether the user signed in with a password. If so, the session is revoked along with that password.
     by_password: bool,
@@ -125,7 +125,7 @@ impl Session {
 
 impl Claims {
     /// Builds the claims of a new session for an authenticated principal. If the principal already has a session, the
-    /// new one inherits its restrictions and expires no later. The caller must set `begun_on`.
+    /// new session inherits its restrictions and cannot outlive it. The caller must set `begun_on`.
     pub(crate) fn derived_from(
         principal: &Principal,
         session: Option<&Session>,
@@ -140,12 +140,13 @@ impl Claims {
         let before = session.map(|session| &session.claims);
         Ok(Self {
             access_key: generate_session_key_id(account)?,
-            // Such a session signs no requests. The caller stores the `Origin` in this field.
+            // This session never signs requests, so the caller stores the `Origin` in this field.
             secret: Plaintext::new(Vec::new()),
             account,
             holder,
             begun_on: 0,
-            // Keep the source's issue time, so that policies that revoke sessions by age also apply to this one.
+            // Keep the original session's issue time, so that policies that revoke sessions by age also apply to this
+            // one.
             begun: before.map_or(now, |before| before.begun),
             ends: before.map_or(Timestamp::from_millis(u64::MAX), |before| before.ends),
             mfa: before.and_then(|before| before.mfa),
@@ -181,8 +182,8 @@ impl Claims {
     }
 }
 
-/// Returns a ticket's associated data. From [`CHECKS_ORIGIN`] onwards it differs from that of release 0.2.0, which
-/// after a downgrade would otherwise accept tickets whose origin has been revoked.
+/// Returns a ticket's associated data. From [`CHECKS_ORIGIN`] onwards, the data differs from what release 0.2.0 uses.
+/// Otherwise, after a downgrade, that release would accept tickets whose origin has been revoked.
 fn name(lineage: Option<Lineage>, purpose: Purpose, level: Level) -> Vec<u8> {
     let format = if level >= CHECKS_ORIGIN { 0x10 } else { 0 };
     [&[format | purpose as u8], epoch_binding(lineage.as_ref())].concat()

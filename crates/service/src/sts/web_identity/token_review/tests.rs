@@ -42,7 +42,7 @@ async fn keys(headers: HeaderMap) -> (StatusCode, &'static str) {
     if is_known { (StatusCode::OK, KEYS) } else { (StatusCode::FORBIDDEN, "") }
 }
 
-/// Starts the mock server and returns a provider whose tokens it reviews.
+/// Starts the mock server and returns a provider that uses it for token reviews.
 async fn server(said: MockResponse, barrier: &Barrier) -> OidcProvider {
     let authority = CertificateAuthority::create("kubernetes", SystemTime::now()).unwrap();
     let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();

@@ -24,7 +24,7 @@ pub(crate) struct Part {
     pub(crate) is_present: bool,
     /// The number of entries, if the field is a list.
     entries: usize,
-    /// How often a string's repeatable part is repeated, or the amount added to a number.
+    /// How many times a string's repeatable part is repeated, or the amount added to a number.
     growth: usize,
 }
 

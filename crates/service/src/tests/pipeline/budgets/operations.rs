@@ -1,10 +1,10 @@
 //! Checks that every operation, given the largest input that it accepts, finishes within its step budget or is
 //! rejected.
 //!
-//! The operations come from the table of use cases, so new ones are covered automatically. Each starts from a small
-//! valid request. Optional fields are added, and then lists, strings and numbers grow until the operation rejects the
-//! request or the request exceeds the API limits. For speed, that search uses a small budget, and the largest request
-//! then runs with the real one. Every attempt runs on the same state. A request must:
+//! The operations come from the table of use cases, so new ones are covered automatically. Each operation starts from a
+//! small valid request. Optional fields are added, and then lists, strings and numbers grow until the operation rejects
+//! the request or the request exceeds the API limits. For speed, this search uses a small budget, and the largest
+//! request then runs with the real budget. Every attempt runs on the same state. A request must:
 //!
 //! * not succeed after it has spent the real budget;
 //! * yield to other requests at least every [`LONGEST_TURN`] steps.
@@ -38,7 +38,7 @@ const LONGEST_TURN: u64 = 1 << 27;
 /// The budget of a request that only probes a limit on the input.
 const PROBE_STEPS: u64 = 2 * limits::DECISION_STEPS;
 
-/// Operations that do not go through the table of use cases, with the limit on their work.
+/// Operations that bypass the table of use cases, each with a description of what limits its work.
 const OUTSIDE_THE_TABLE: [(&str, &str); 11] = [
     ("AssumeRoleWithWebIdentity", "a body of UNSIGNED_BODY_BYTES, and the limit on failed authentications"),
     ("ChangePassword", "the pool of password hashes"),
@@ -104,7 +104,7 @@ impl UseCaseVisitor for Cases {
 
 struct Bench {
     world: World,
-    /// A user, whose requests are charged for policy decisions, and root.
+    /// Two callers: a user, whose requests are charged for policy decisions, and root.
     callers: [Caller; 2],
     cases: Cases,
     samples: Samples,

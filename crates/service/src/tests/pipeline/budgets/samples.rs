@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use api::{Operation, Output, Value, Writer};
 use net::pki::CertificateAuthority;
 
-/// Sample values of request fields, and the outputs of the setup requests that they refer to.
+/// Sample values of request fields, and the setup request outputs that those samples refer to.
 pub(crate) struct Samples {
     sections: Vec<Section>,
     outputs: BTreeMap<String, Vec<u8>>,
@@ -56,7 +56,7 @@ impl Samples {
         self.sections.iter().filter(|section| section.names[0] == "setup").map(request).collect()
     }
 
-    /// Returns the fields that the sections of an operation set.
+    /// Returns the fields set by the sections that apply to an operation.
     pub(crate) fn of(&self, operation: &Operation) -> Fields {
         let applies = |section: &&Section| {
             section.names[0] != "setup" && section.names.iter().any(|name| is_named(operation, name))

@@ -55,7 +55,7 @@ async fn password_flood_does_not_block_other_sources() {
     assert_eq!(rejection, Err(ErrorCode::Throttling));
     let mut user = Box::pin(sign_in(world, 2, "ann"));
     assert!(unconstrained(&mut user).now_or_never().is_none());
-    // The flood is not polled again, so the user gets a slot only by being among the first two in the queue.
+    // The flood is not polled again, so the user gets a slot only if it is among the first two in the queue.
     drop(slots);
     assert_eq!(user.await, Ok(()));
 }

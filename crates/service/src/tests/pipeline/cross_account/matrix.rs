@@ -1,7 +1,7 @@
-//! Runs every operation against resources of another account.
+//! Runs every operation against resources in another account.
 //!
-//! The table is checked against the list of operations, so a new operation must declare here how it names resources, or
-//! that it names none.
+//! The table is checked against the list of operations, so every new operation must declare here how it refers to
+//! resources, or that it does not refer to any.
 
 use api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput};
 use api::login_profiles::{DeleteLoginProfileInput, GetLoginProfileInput};
@@ -31,7 +31,7 @@ use crate::sts::messages::{AssumeRoleInput, GetAccessKeyInfoInput};
 use crate::tests::support::world::{World, token};
 use crate::{cloudwatch as m, console as c, iam as i, kms as k, secrets as s};
 
-/// Operations that cannot name another account's resources, or that no tenant may call.
+/// Operations that cannot refer to another account's resources, or that no tenant may call.
 pub(crate) const NAMELESS: &[&str] = &[
     "secretsmanager:ListSecrets",
     "secretsmanager:GetRandomPassword",

@@ -37,7 +37,7 @@ const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS
                                   with the default KMS service key.";
 const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 
-/// One resource of every kind that a request can name.
+/// One resource of every kind that a request can refer to.
 #[derive(Clone, Default)]
 struct TenantResources {
     secret: String,
@@ -64,7 +64,7 @@ struct TenantResources {
 }
 
 impl TenantResources {
-    /// Removes the names that the caller supplied from a response, leaving only new information.
+    /// Removes the caller-supplied names from a response, leaving only new information.
     fn without_names(&self, said: &str) -> String {
         let mut names: Vec<(&String, &str)> = vec![
             (&self.secret, "SECRET"),
@@ -89,7 +89,7 @@ impl TenantResources {
         names.into_iter().fold(said.to_owned(), |said, (name, stands_for)| said.replace(name.as_str(), stands_for))
     }
 
-    /// Returns well-formed names that no resource has.
+    /// Returns well-formed names of nonexistent resources.
     fn nonexistent(&self, ciphertext: Vec<u8>, grant_token: String) -> Self {
         let none = "00000000-0000-4000-8000-000000000000";
         Self {

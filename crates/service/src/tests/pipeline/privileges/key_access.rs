@@ -19,7 +19,7 @@ fn question(action: &str) -> ExplainDecisionInput {
     ExplainDecisionInput { principal_arn: text(ANN), action_name, resource: text("db"), context_entries: None }
 }
 
-/// The conditions on which "Who has access" lists a principal.
+/// Returns the conditions under which "Who has access" lists a principal.
 async fn listed(people: &People, action: &str, arn: &str) -> Option<Vec<String>> {
     let action_name = Some(format!("secretsmanager:{action}"));
     let input = ListAllowedPrincipalsInput { secret_id: text("db"), action_name, resource_policy: None };

@@ -26,7 +26,7 @@ use crate::secrets::messages::CreateSecretInput;
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{caller, home, signed, text, token};
 
-/// Compares a text with a file of `tests/golden/policies/`. `UPDATE_GOLDEN=1` rewrites the file.
+/// Compares text with a file in `tests/golden/policies/`. `UPDATE_GOLDEN=1` rewrites the file.
 fn assert_golden(name: &str, actual: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/policies").join(name);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {

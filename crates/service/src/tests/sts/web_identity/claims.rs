@@ -102,7 +102,8 @@ impl Fixture {
         self.assume(Some("run"), claims).await.err().map(|error| error.code)
     }
 
-    /// Returns whether an Allow with the condition applies to the token, and whether a Deny with it does.
+    /// Returns whether an Allow with this condition applies to the token, and whether a Deny with this condition
+    /// applies.
     async fn applies(&self, condition: &Value, claims: &str) -> (bool, bool) {
         let is_admitted = async || match self.error(claims).await {
             None => true,

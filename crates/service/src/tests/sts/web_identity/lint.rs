@@ -1,4 +1,4 @@
-//! Keeps the linter's list of condition keys in step with the keys that the service sets.
+//! Keeps the linter's list of condition keys in sync with the keys that the service sets.
 
 use std::fs;
 use std::path::Path;

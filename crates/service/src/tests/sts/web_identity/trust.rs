@@ -1,4 +1,4 @@
-//! Trust policies that any GitHub repository could assume.
+//! Tests of trust policies that would let any GitHub repository assume the role.
 
 use serde_json::json;
 use state::IdentityChange;
