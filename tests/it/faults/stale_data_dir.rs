@@ -11,7 +11,7 @@ use testkit::{Cluster, WAIT_TIMEOUT, until};
 
 use crate::support::server::{Running, issue_arguments, server};
 
-const OLDER_COPY: &str = "is an older copy of node";
+const OLDER_COPY: &str = "is a stale copy of node";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

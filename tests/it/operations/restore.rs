@@ -317,7 +317,7 @@ async fn new_provider_triggers_a_decryptable_backup() {
     fs::write(place.path().join("emptied.backup"), "").unwrap();
     let add = cluster.conclave(["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2"]);
     let output = add.run().unwrap().success().unwrap();
-    assert!(output.contains("1 scheduled backups decrypt only with keyfile"), "{output}");
+    assert!(output.contains("1 scheduled backups can be decrypted only with keyfile"), "{output}");
     let shown = until("a backup with the shares", WAIT_TIMEOUT, || {
         Ok(Some(show()?).filter(|shown| shown["kept"][1]["opens_with"].to_string().contains("shares")))
     })

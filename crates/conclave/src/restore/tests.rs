@@ -263,7 +263,7 @@ async fn revocations_survive_two_restores() {
     lost.write("third-epoch", 9, &restored(restored(lost.state.clone(), 2, 1), 3, 5));
     assert_eq!(lost.used(&lost.backup, &[]).await, Ok((1, 9, String::new())));
     let (chosen, newest, passed_over) = lost.used(&abandoned, &[]).await.unwrap();
-    assert!((chosen, newest) == (2, 2) && passed_over.contains("restored in between"), "{passed_over}");
+    assert!((chosen, newest) == (2, 2) && passed_over.contains("descend from a restore"), "{passed_over}");
 }
 
 #[tokio::test]

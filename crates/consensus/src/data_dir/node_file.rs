@@ -521,7 +521,7 @@ mod tests {
         let dir = used();
         start(dir.path()).write_tombstone(Tombstone::OlderCopy).unwrap();
         let rejected = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
-        assert!(rejected.contains("is an older copy") && rejected.contains("server --rejoin"), "{rejected}");
+        assert!(rejected.contains("is a stale copy") && rejected.contains("server --rejoin"), "{rejected}");
         assert!(matches!(set_aside(dir.path(), NodeId(3), "x"), Err(DataDirError::IdUsed { .. })));
         set_aside(dir.path(), NodeId(4), "x").unwrap().unwrap();
     }
@@ -648,7 +648,9 @@ mod tests {
     fn second_rejoin_reports_completion() {
         let dir = used();
         let again = set_aside(dir.path(), NodeId(3), "x").unwrap_err();
-        assert!(matches!(again, DataDirError::HasData { .. }) && text(again).contains("start the node without it"));
+        assert!(
+            matches!(again, DataDirError::HasData { .. }) && text(again).contains("start the node without the flag")
+        );
         assert!(dir.path().join("log/0000000001.log").exists());
     }
 

@@ -426,7 +426,12 @@ mod tests {
         let mixed = status([node(1, 3, 30), node(1, 2, 30)]);
         assert_eq!((mixed.newest(), mixed.rises_in()), (Level(3), None));
         let said = refused(&mixed);
-        assert!(said.starts_with("node 2 runs conclave 0.9.1, which supports levels 1-2 but not level 3"), "{said}");
+        assert!(
+            said.starts_with(
+                "node 2 runs conclave 0.9.1, which does not support cluster version 3 (it supports levels 1-2)"
+            ),
+            "{said}"
+        );
         let silent = status([node(1, 3, 30), Err("node 2 is not responding".to_owned())]);
         let said = refused(&silent);
         assert!(said.starts_with("node 2 is not responding") && said.contains("remove-node 2"), "{said}");

@@ -56,7 +56,7 @@ async fn peer_unseal_is_opt_in_and_rate_limited() {
         assert_eq!(given.open(key_kind(), b"key", &sealed).unwrap().as_slice(), b"value");
     }
     let rejected = request_unseal(&cluster, asking, giving).await.unwrap_err();
-    assert!(rejected.contains("too often"), "{rejected}");
+    assert!(rejected.contains("too many times"), "{rejected}");
 }
 
 fn key_kind() -> storage::SealedKind {

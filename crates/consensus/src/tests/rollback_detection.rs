@@ -83,7 +83,7 @@ async fn copy_from_before_last_start_is_rejected() {
     let back = cluster.node(id);
     until("the node detects its eviction", || back.eviction_reason() == Some(EvictionReason::OlderCopy)).await;
     let reason = tokio::time::timeout_at(soon().into(), back.tombstoned()).await.unwrap().to_string();
-    assert!(reason.contains("older copy") && reason.contains("server --rejoin"), "{reason}");
+    assert!(reason.contains("stale copy") && reason.contains("server --rejoin"), "{reason}");
     drop(back);
     Box::pin(cluster.stop_node(id)).await;
 

@@ -55,8 +55,11 @@ async fn upgrade_and_downgrade_restore_old_binary() {
     cluster.write(3, "through-the-old-one").await;
     run_upgrade_check(&cluster).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.contains("node 3 runs conclave test, which supports level 1 but not level 3"), "{said}");
-    assert!(refused(cluster.node(1).hold_upgrade().await).contains("level 1 (cluster version) does not support holds"));
+    assert!(
+        said.contains("node 3 runs conclave test, which does not support cluster version 3 (it supports level 1)"),
+        "{said}"
+    );
+    assert!(refused(cluster.node(1).hold_upgrade().await).contains("cluster version 1 does not support holds"));
     until_all_have(&cluster, Level::FIRST).await;
 
     replace_binary(&mut cluster, 3, Levels::SUPPORTED).await;

@@ -627,7 +627,7 @@ mod tests {
                 break rejected;
             }
         };
-        assert!(rejected.contains("no room for another barrier key term"), "{rejected}");
+        assert!(rejected.contains("no capacity for another barrier key term"), "{rejected}");
         assert!(keyring.encode().len() + chain.len() <= limits::KEYRING_BYTES);
         let newest = keyring.newest_term();
         keyring.retire_terms_before(newest);

@@ -96,7 +96,7 @@ async function secretPages(page, at) {
   await look(page, "secret-edit");
   await at(secretUrl("prod/payments/db", "versions"), "secret-versions");
   await page.send("Roll back to 1");
-  await page.sees("This secret is rotated");
+  await page.sees("Rotation is enabled for this secret");
   await page.send("Compare");
   await look(page, "secret-compare");
   await at(secretUrl("prod/payments/db", "more"), "secret-more");

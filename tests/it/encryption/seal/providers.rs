@@ -121,7 +121,7 @@ fn passphrase_unseals_and_can_be_replaced() {
     let remove = ["provider", "remove", &old, "--with-passphrase"];
     assert_fails_with(
         &operator(&remove, &[PASSPHRASE]),
-        "none of the remaining providers was verified to unwrap the root key",
+        "could not verify that any remaining provider can unwrap the root key",
     );
     operator(&remove, &[OTHER_PASSPHRASE]).success().unwrap();
     let left = operator(&["provider", "list"], &[]).json().unwrap();

@@ -347,7 +347,7 @@ mod tests {
         let expected = "node 2   node     expires 2027-03-24   renews automatically on 2027-02-22\n\
                         node 2   server   expires 2026-12-31   /etc/conclave/tls/server.pem: renew manually; \
                         reloaded on change\n\
-                        the previous node CA is still trusted: no new certificate yet on node 3\n\
+                        the previous node CA is still trusted: waiting for a new certificate on node 3\n\
                         client spiffe://corp/billing   expires 2026-12-31   recently active; needs a new certificate\n";
         assert_eq!(rendered(&all), expected);
         assert_eq!(all_json(&all)["certificates"][1]["ends"], "2026-12-31T00:00:00Z");

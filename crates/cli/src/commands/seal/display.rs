@@ -181,12 +181,13 @@ mod tests {
             String::from_utf8(out).unwrap()
         };
         assert!(
-            rendered(Vec::new(), Vec::new()).starts_with("the 30 scheduled backups decrypt with the same providers")
+            rendered(Vec::new(), Vec::new())
+                .starts_with("the 30 scheduled backups can be decrypted with the same providers")
         );
         let old = || vec![pb::KeptBackups { count: 12, opens_with: "keyfile 9f3a".to_owned() }];
         for rendered in [rendered(old(), Vec::new()), rendered(Vec::new(), old())] {
             assert!(
-                rendered.starts_with("12 scheduled backups decrypt only with keyfile 9f3a\nkeep those keys"),
+                rendered.starts_with("12 scheduled backups can be decrypted only with keyfile 9f3a\nkeep those keys"),
                 "{rendered}"
             );
         }

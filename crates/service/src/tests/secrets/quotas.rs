@@ -86,7 +86,7 @@ async fn version_quota_evicts_only_old_versions() {
     assert_eq!(past.code, ErrorCode::LimitExceeded);
     let accepted = i64::try_from(first.as_millis() / 1_000 + limits::MIN_VERSION_RETENTION.as_secs() + 1).unwrap();
     let accepted = jiff::Timestamp::from_second(accepted).unwrap();
-    assert!(past.message.contains(&format!("accepted starting at {accepted}.")), "{}", past.message);
+    assert!(past.message.contains(&format!("added starting at {accepted}.")), "{}", past.message);
     assert!(past.message.contains("cluster set-quota versions-per-secret"), "{}", past.message);
     assert_eq!(world.state().find(&crate::tests::support::world::home(), &secret_id()).unwrap().versions.len(), 100);
     // A retry creates no version.
