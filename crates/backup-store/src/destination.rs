@@ -56,10 +56,10 @@ impl BackupDestination {
         mut pieces: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<StoredBackup, DestinationError> {
-        let frontend = pieces.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
-        let header = BackupReader::begin(&frontend[..])?.header().clone();
+        let head = pieces.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
+        let header = BackupReader::begin(&head[..])?.header().clone();
         let name = BackupName::of(&header);
-        let pieces = stream::iter([Ok(frontend)]).chain(pieces).boxed();
+        let pieces = stream::iter([Ok(head)]).chain(pieces).boxed();
         let sum = match self {
             Self::Directory(directory) => directory::put(directory, &name.to_string(), pieces, barrier).await?,
             Self::Bucket(bucket) => bucket.put(&name, pieces, barrier).await?,

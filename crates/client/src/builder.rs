@@ -92,7 +92,7 @@ pub enum ConfigError {
         cause: PemError,
     },
     /// The TLS library rejected a file's contents, such as a key of an unsupported type.
-    #[error("the {what} in {path} is damaged or of an unsupported type")]
+    #[error("the {what} in {path} is corrupt or of an unsupported type")]
     Rejected {
         /// The expected content.
         what: &'static str,

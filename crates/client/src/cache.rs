@@ -42,8 +42,8 @@ impl Cache {
 /// * Reading it sends no request. All cached values share one watch for change notifications. A value that cannot be
 ///   watched is polled every minute.
 /// * The value is dropped as soon as the cluster rejects access to it: the permission was revoked, the secret was
-///   deleted, or its key was disabled. The watch reports this within seconds. The exception is a disabled key of a
-///   version other than AWSCURRENT, which the next poll detects within six minutes.
+///   deleted, or its key was disabled. The watch reports this within seconds. The exception is a disabled key that
+///   encrypts a version other than AWSCURRENT; the next poll detects this within six minutes.
 /// * During an outage, the last good value is served for up to [`Cache::max_stale`], and [`Self::is_stale`] returns
 ///   true.
 /// * The value is evicted an hour after its last handle is dropped, so that unused secrets are not polled.

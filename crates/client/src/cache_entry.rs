@@ -17,8 +17,8 @@ use crate::watch::{STREAM_IDLE_TIMEOUT, WatchedSecret};
 
 const CURRENT: &str = "AWSCURRENT";
 const NOT_READABLE: &str = "The watch reported that the value is no longer readable.";
-/// Poll interval for a watched value. Polling is still needed, because the watch reports access to the current version
-/// but not the keys of other versions.
+/// Poll interval for a watched value. Polling is still needed: the watch reports whether the current version is
+/// accessible, but does not track the keys that encrypt other versions.
 const WATCHED_POLL_INTERVAL: Duration = Duration::from_mins(5);
 /// Poll interval for an unwatched value.
 const UNWATCHED_POLL_INTERVAL: Duration = Duration::from_mins(1);
@@ -157,7 +157,8 @@ impl CacheEntry {
         self.fetch_locked(cluster, Duration::ZERO, asked, last).await
     }
 
-    /// Fetches the value, or reuses the result of a fetch that started after the fetch count was `asked`.
+    /// Fetches the value. `asked` is the fetch count when the caller started waiting; if another fetch has started
+    /// since then, its result is reused.
     async fn fetch_locked(
         &self,
         cluster: &Cluster,
@@ -216,7 +217,7 @@ impl CacheEntry {
         self.modify_silently(|known| known.left = Instant::now());
     }
 
-    /// Postpones the next fetch. The result of the one in flight reschedules it.
+    /// Postpones the next fetch. It is rescheduled when the in-flight fetch completes.
     pub(crate) fn postpone(&self) {
         self.modify_silently(|known| known.schedule_fetch(UNWATCHED_POLL_INTERVAL));
     }
@@ -238,7 +239,8 @@ impl CacheEntry {
             None if label == CURRENT => Some(&changed.current_version_id),
             None => labelled.find(|(_, labels)| labels.iter().any(|other| other == label)).map(|(version, _)| version),
         };
-        // The watch's access check names no version or label, and policies may treat a request that does differently.
+        // The watch checks access without specifying a version or label. Policies may decide differently for a request
+        // that specifies one.
         let is_as_watched = self.request.version_id.is_none() && self.request.version_stage.is_none();
         let mut is_changed = true;
         self.modify_silently(|known| {
@@ -302,7 +304,7 @@ fn drops_value(rejection: &Refusal) -> bool {
     match rejection.code {
         Some(InternalService | InvalidSignature | RequestTooLarge | Throttling) => false,
         Some(_) => true,
-        // An unknown code with a request ID comes from a newer cluster. Without one, it comes from a proxy.
+        // An unknown error code comes from a newer cluster if the error has a request ID, and from a proxy otherwise.
         None => rejection.request_id.is_some(),
     }
 }

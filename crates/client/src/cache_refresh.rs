@@ -173,7 +173,7 @@ impl RefreshTask {
                 }
             }
             Some(Ok(WatchEvent::Gone { arn, name })) => {
-                // The caller may read a secret without being allowed to watch it.
+                // The caller may be allowed to read a secret but not to watch it.
                 for kept in self.shelf.entries_for(&arn, &name) {
                     kept.unwatch();
                     self.spawn_fetch(kept);

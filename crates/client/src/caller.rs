@@ -76,8 +76,8 @@ impl Caller {
         }
     }
 
-    /// Returns the credential for a call, or a replacement if `rejected` was rejected. Fails if a new session is needed
-    /// and cannot be created.
+    /// Returns the credential for a call. If `rejected` is set, returns a replacement for that credential. Fails if a
+    /// new session is needed and cannot be created.
     pub(crate) async fn credential(&self, rejected: Option<&CallCredential>) -> Result<CallCredential, Error> {
         let is_second = rejected.is_some();
         match self {
@@ -140,7 +140,7 @@ impl SessionRenewer {
         Ok(session)
     }
 
-    /// Returns a session newer than `started`, creating one unless a concurrent call already has.
+    /// Returns a session newer than `started`. Creates one unless a concurrent call has already done so.
     async fn session_newer_than(&self, started: Option<Instant>) -> Result<Session, Error> {
         let _turn = self.turn.lock().await;
         let present = self.lock().clone().filter(|session| Some(session.begun) > started);

@@ -46,7 +46,7 @@ impl LeafCertificate {
             0 => "no URI".to_owned(),
             several => format!("{several} URIs"),
         };
-        let needed = "but needs exactly one, which identifies the caller";
+        let needed = "but must have exactly one to identify the caller";
         Some(format!("{self}, which expires on {ends}, has {found} among its subject alternative names, {needed}"))
     }
 
@@ -64,8 +64,8 @@ impl fmt::Display for LeafCertificate {
     }
 }
 
-/// Converts a certificate time. The out-of-range date of a certificate that never expires becomes the maximum
-/// timestamp.
+/// Converts a certificate time to a timestamp. A certificate that never expires has an out-of-range date, which is
+/// mapped to the maximum timestamp.
 fn time(time: ASN1Time) -> Timestamp {
     Timestamp::from_second(time.timestamp()).unwrap_or(Timestamp::MAX)
 }

@@ -12,7 +12,7 @@ use crate::retry::RetryPolicy;
 pub struct ClusterCertificates {
     /// The members' certificates, ordered by node.
     pub certificates: Vec<NodeCertificate>,
-    /// The CAs that issue them.
+    /// The CAs that issue the members' certificates.
     pub authorities: Vec<AuthorityStatus>,
     /// Recently seen clients whose certificates expire within 30 days.
     pub clients: Vec<EndingClient>,
@@ -23,7 +23,7 @@ pub struct ClusterCertificates {
 pub struct NodeCertificate {
     /// The node ID.
     pub node: u64,
-    /// `node` for the peer port's certificate, `server` for the client port's.
+    /// `node` for the peer port certificate, or `server` for the client port certificate.
     pub kind: String,
     /// The expiry time, in milliseconds since the Unix epoch.
     pub ends_ms: u64,

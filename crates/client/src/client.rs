@@ -48,10 +48,7 @@ impl Client {
         Self { cluster: Arc::new(self.cluster.with_consistency(consistency)), keeper: self.keeper.clone() }
     }
 
-    /// Returns a client for another region. It has a separate cache.
-    ///
-    /// # Errors
-    /// Returns [`ConfigError::Region`] if the region name is invalid.
+    /// Returns a client for another region, with a separate cache.
     pub fn with_region(&self, region: &str) -> Result<Self, ConfigError> {
         let region = Region::parse(region).map_err(|_| ConfigError::Region(region.to_owned()))?;
         Ok(self.with_separate_cache(self.cluster.in_region(&region)))

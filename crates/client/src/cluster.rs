@@ -25,10 +25,10 @@ pub struct ClusterStatus {
 pub struct ClusterHealth {
     /// The status of each member.
     pub status: ClusterStatus,
-    /// Reachable members that have no leader with a quorum, and therefore serve no requests.
+    /// Members that are reachable but cannot serve requests, because they have no leader backed by a quorum.
     pub without_quorum: Vec<u64>,
     /// True after a restore from a backup, until [`Client::resume_cluster`] is called. Rotations and scheduled
-    /// deletions are paused meanwhile.
+    /// deletions are paused during this time.
     pub held: bool,
     /// The status of scheduled backups according to the responding node, or `None` if there is no schedule.
     pub backups: Option<BackupHealth>,
@@ -54,7 +54,7 @@ pub struct NodeStatus {
     pub id: u64,
     /// The `host:port` address of the peer port.
     pub address: String,
-    /// The node's own report, or `None` if the responding node cannot reach it.
+    /// The node's self-reported status, or `None` if the responding node cannot reach it.
     pub facts: Option<NodeFacts>,
 }
 
@@ -81,7 +81,7 @@ pub struct NodeFacts {
     pub version: String,
 }
 
-/// The status of the cluster version (level), which determines the data format that members write.
+/// The status of the cluster version, which determines the data format that members write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeStatus {
     /// The current cluster version.
@@ -126,9 +126,11 @@ pub struct ShredStatus {
     pub destroyed_ms: Option<u64>,
     /// The highest log index whose entry may contain the key material.
     pub destroyed_index: Option<u64>,
-    /// When the deletion window of a key that still exists ends, in milliseconds since the Unix epoch.
+    /// The end of the deletion window, in milliseconds since the Unix epoch, if the key is scheduled for deletion but
+    /// still exists.
     pub deletion_ms: Option<u64>,
-    /// True if no file on any member contains the key material, or `None` if that depends on unreachable members.
+    /// True if no file on any member contains the key material, or `None` if this cannot be determined because members
+    /// are unreachable.
     pub gone: Option<bool>,
     /// All members, ordered by node ID.
     pub nodes: Vec<NodeRemains>,
@@ -152,7 +154,7 @@ pub struct KeyRemains {
     pub checkpoints: bool,
     /// True if a snapshot that is being received may contain it.
     pub snapshot: bool,
-    /// The number of directories, set aside when the node was reinitialized, that may contain it.
+    /// The number of directories that were set aside when the node was reinitialized and may contain the key material.
     pub set_aside: u32,
 }
 
@@ -161,7 +163,7 @@ pub struct KeyRemains {
 pub struct Quota {
     /// The quota's name, in kebab case.
     pub name: String,
-    /// A description of what is limited, including the unit and AWS's value.
+    /// A description of the limit, including its unit and the corresponding value in AWS.
     pub description: String,
     /// The current value.
     pub value: u64,
@@ -196,7 +198,8 @@ pub struct NodeDigest {
 pub struct NodeTrail {
     /// The node ID.
     pub id: u64,
-    /// One hash chain for each node whose records this member stores, or the reason why they cannot be read.
+    /// One hash chain for each node that has records stored on this member, or an error message if the records cannot
+    /// be read.
     pub result: Result<Vec<TrailChain>, String>,
 }
 
@@ -339,7 +342,8 @@ impl Client {
         upgrade(self.cluster.call_admin(RetryPolicy::Idempotent, pb::HoldUpgradeRequest {}).await?)
     }
 
-    /// Raises the cluster version to the newest one that any member supports. This operation is idempotent.
+    /// Raises the cluster version to the highest version supported by at least one member. This operation is
+    /// idempotent.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if a member is unreachable or does not support that
@@ -348,8 +352,9 @@ impl Client {
         upgrade(self.cluster.call_admin(RetryPolicy::Idempotent, pb::FinalizeUpgradeRequest {}).await?)
     }
 
-    /// Reverts the upgrade to cluster version `level`, so that members can be downgraded to the previous release. This
-    /// operation is idempotent, and repeating it waits for members whose files still use that version.
+    /// Undoes the upgrade that raised the cluster version to `level`, so that members can be downgraded to the previous
+    /// release. This operation is idempotent. If it is repeated, it waits for members whose files still use that
+    /// version.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if stored data requires that version or a member is
@@ -383,8 +388,8 @@ impl Client {
 
     /// Sets a quota. This operation is idempotent.
     ///
-    /// Existing resources above the new value are retained, except that creating a secret version removes that secret's
-    /// unlabeled versions in excess of the quota.
+    /// Existing resources that exceed the new value are retained, with one exception: when a secret gets a new version,
+    /// its unlabeled versions are pruned to fit the quota.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if the quota does not exist or the value is out of

@@ -18,8 +18,8 @@ use crate::tls::{ALPN_PROTOCOLS, Tls};
 
 /// Timeout for establishing a connection: DNS, TCP, TLS and the node's first bytes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Ping interval while requests are in flight. A request on a connection that has been idle for longer triggers a ping
-/// immediately.
+/// Ping interval while requests are in flight. If the connection has been idle for longer than this, a new request
+/// triggers a ping immediately.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
 /// The connection is closed if a ping is not acknowledged within this time.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,8 +35,8 @@ pub(crate) enum DialError {
     Certificate(String),
 }
 
-/// Creates a channel to the client port at `address`. The server certificate must match its host. The channel connects
-/// lazily and reconnects after a lost connection.
+/// Creates a channel to the client port at `address`. The server certificate must match the host in `address`. The
+/// channel connects lazily and reconnects after a lost connection.
 pub(crate) fn channel(address: &str, tls: &Arc<Tls>) -> Result<Channel, ConfigError> {
     let Target { address, server_name, origin, dialled } =
         Target::parse(address).ok_or_else(|| ConfigError::Endpoint(address.to_owned()))?;

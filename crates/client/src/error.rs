@@ -24,7 +24,7 @@ pub enum Error {
     #[error("no response within the deadline: {0}")]
     DeadlineExceeded(AttemptError),
     /// The response is missing a required field.
-    #[error("the response has no {0}")]
+    #[error("the response is missing a required field: {0}")]
     Incomplete(&'static str),
     /// No node has confirmed a cached value for longer than [`Cache::max_stale`](crate::Cache::max_stale).
     #[error("the cached value is too old: no node has confirmed it for {} seconds", .0.as_secs())]
@@ -42,7 +42,7 @@ impl Error {
         }
     }
 
-    /// Returns the request ID of the rejected request or the reported attempt.
+    /// Returns the ID of the rejected request, or of the failed attempt that this error describes.
     pub fn request_id(&self) -> Option<&str> {
         match self {
             Self::Refused(refusal) => refusal.request_id.as_deref(),
@@ -140,7 +140,7 @@ impl fmt::Display for Why {
         match self {
             Self::Answer(refusal) => write!(f, "{refusal}"),
             Self::Connection(what) | Self::Certificate(what) => f.write_str(what),
-            Self::NoAnswer => f.write_str("no response in time"),
+            Self::NoAnswer => f.write_str("timed out waiting for a response"),
         }
     }
 }

@@ -26,8 +26,8 @@ use crate::retry::{AttemptOutcome, BestFailure, RetryPolicy, final_error};
 pub(crate) const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
 /// Deadline for an administrative call.
 const ADMIN_DEADLINE: Duration = Duration::from_secs(60);
-/// Period during which an administrative call retries endpoints that have already responded. A slower call has already
-/// waited for a quorum on the server, so its response is final.
+/// Period during which an administrative call retries endpoints that have already responded. A call that takes longer
+/// than this has already waited for a quorum on the server, so its response is final.
 const ADMIN_RETRY_WINDOW: Duration = Duration::from_secs(5);
 /// The time that a node may take to search a backup, plus a margin.
 const BACKUP_SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
@@ -55,10 +55,10 @@ pub(crate) struct Endpoint {
     pub(crate) link: Transport,
 }
 
-/// All endpoints. Shared by all clients that are derived from the same one.
+/// The cluster's endpoints, shared by a client and all clients derived from it.
 pub(crate) struct Endpoints {
     all: Vec<Endpoint>,
-    /// The endpoint that calls try first: the last one that responded, or the successor of one that failed.
+    /// The endpoint that calls try first: the last one that responded or, after a failure, the next one in the list.
     preferred: AtomicUsize,
 }
 
@@ -80,7 +80,7 @@ impl Endpoints {
         self.preferred.store(position % self.all.len(), Ordering::Relaxed);
     }
 
-    /// Moves the preference past this endpoint, unless a concurrent call has already changed it.
+    /// Makes the next endpoint the preferred one, unless a concurrent call has already changed the preference.
     pub(crate) fn avoid(&self, position: usize) {
         let (position, next) = (position % self.all.len(), (position + 1) % self.all.len());
         // A failure means that another call won the race.
@@ -218,7 +218,8 @@ impl Cluster {
         let deadline = started + limits.whole;
         let first = self.endpoints.preferred();
         let mut held = self.credential(None, deadline).await?;
-        // The latest attempt that may have applied the write. It takes precedence over attempts that report no change.
+        // The latest attempt that may have applied the write. Its error takes precedence over those of attempts that
+        // definitely changed nothing.
         let mut in_doubt = None;
         let mut best = BestFailure::default();
         let mut attempt = 0;
@@ -270,7 +271,7 @@ impl Cluster {
     /// Returns the caller's credential, or a replacement for a rejected one.
     ///
     /// # Errors
-    /// Fails if a session cannot be created before `deadline`. No other request is sent.
+    /// Fails if a session cannot be created before `deadline`. In that case, the call itself is not sent.
     pub(crate) async fn credential(
         &self,
         rejected: Option<&CallCredential>,
@@ -368,8 +369,8 @@ mod tests {
         assert_eq!(backoff_ceiling(1, 1, MAX_BACKOFF), INITIAL_BACKOFF);
     }
 
-    /// Calls endpoints that each report no quorum after ten seconds. Returns the number of attempts, the elapsed time
-    /// and the error.
+    /// Makes a call against endpoints that each report no quorum after ten seconds. Returns the number of attempts, the
+    /// elapsed time and the error.
     async fn call_without_quorum(endpoints: usize) -> (usize, Duration, Error) {
         let endpoint = |number| Endpoint {
             address: format!("node-{number}:7400").into(),

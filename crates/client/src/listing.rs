@@ -91,8 +91,8 @@ impl Client {
     }
 }
 
-/// Implements `Listing`, given the request type, its protobuf message and the field that holds it, the marker field,
-/// and the conversion from a response to a page.
+/// Implements `Listing`. The arguments are the request type, its protobuf message, the field that holds the message,
+/// the marker field, and the conversion from a response to a page.
 macro_rules! listing {
     ($request:ty, $message:ty $(, $inner:tt)?: $marker:ident, |$reply:ident| $page:expr => $entry:ty) => {
         impl crate::listing::Listing for $request {

@@ -29,7 +29,7 @@ impl Client {
     /// Recovers the value that a secret had at `at_ms`, and stores it as a new version. A deleted secret is recreated.
     /// If `new_name` is set, the value is stored in a different secret instead.
     ///
-    /// The node reads the last scheduled backup from before that time, which may take minutes.
+    /// The node reads the last scheduled backup taken before that time, which may take several minutes.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails.

@@ -70,8 +70,8 @@ impl Client {
         &self,
         request: ReplicateSecretToRegions,
     ) -> Result<ReplicatedSecret, Error> {
-        // Adding an existing replica region is a no-op, but a forced retry could delete a secret that was created there
-        // in the meantime.
+        // Adding an existing replica region is a no-op, but retrying with forced overwrite could delete a secret that
+        // was created in that region in the meantime.
         let repeat =
             if request.0.force_overwrite_replica_secret { RetryPolicy::Never } else { RetryPolicy::Idempotent };
         let response = self.cluster.call(repeat, request.0).await?;

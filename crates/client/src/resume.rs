@@ -16,7 +16,7 @@ pub struct ClusterHold {
     pub epoch: u64,
     /// When the cluster was restored, in milliseconds since the Unix epoch.
     pub restored_ms: Option<u64>,
-    /// The address of a node from before the restore that is still serving requests.
+    /// The address of a pre-restore node that is still serving requests.
     pub rival: Option<String>,
     /// The first few overdue deletions of each kind.
     pub due: Vec<DueDeletion>,
@@ -57,7 +57,8 @@ impl Client {
         self.cluster.call_admin(RetryPolicy::Read, pb::DescribeHoldRequest {}).await.map(hold)
     }
 
-    /// Tests whether the current values of rotating secrets can log in to their databases. Nothing is modified.
+    /// Tests whether the current value of each rotating secret can be used to log in to its database. Nothing is
+    /// modified.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails.

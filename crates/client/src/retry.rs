@@ -30,7 +30,7 @@ pub(crate) enum AttemptOutcome {
     /// The request may have been applied. It is only retried if the failure is transient (`passing`) and the call is
     /// idempotent.
     Indeterminate { passing: bool },
-    /// The request was rejected, and a retry would be too.
+    /// The request was rejected, and a retry would also be rejected.
     Refused,
 }
 
@@ -49,8 +49,8 @@ impl AttemptOutcome {
         }
         match status.code() {
             Code::Unavailable | Code::Unknown => Self::Indeterminate { passing: true },
-            // A status with a source was created locally for a lost connection. One without a source is not transient:
-            // for example, the response could not be decoded.
+            // A status that has a source error was created locally after a lost connection. A status without one is not
+            // transient: for example, the response could not be decoded.
             Code::Cancelled | Code::Internal => Self::Indeterminate { passing: status.source().is_some() },
             Code::DeadlineExceeded | Code::OutOfRange | Code::Aborted | Code::DataLoss => {
                 Self::Indeterminate { passing: false }
@@ -92,7 +92,7 @@ pub(crate) fn final_error(error: AttemptError, in_doubt: bool, outcome: AttemptO
 pub(crate) struct BestFailure(Option<(AttemptError, AttemptOutcome)>);
 
 impl BestFailure {
-    /// Records a failure and returns the most informative one so far. Among equals, the latest wins.
+    /// Records a failure and returns the most informative one so far. In a tie, the latest failure wins.
     pub(crate) fn record(&mut self, error: AttemptError, outcome: AttemptOutcome) -> (AttemptError, AttemptOutcome) {
         let earlier = self.0.take().filter(|(best, _)| best.why.rank() > error.why.rank());
         self.0.insert(earlier.unwrap_or((error, outcome))).clone()
@@ -100,7 +100,7 @@ impl BestFailure {
 }
 
 impl Why {
-    /// Orders reasons by how much they say about the cluster.
+    /// Ranks failure causes by how much they reveal about the state of the cluster.
     const fn rank(&self) -> u8 {
         match self {
             Self::Answer(Refusal { code: Some(_), .. }) => 3,

@@ -203,7 +203,7 @@ impl Client {
     }
 
     /// Immediately retries a rotation that has failed or is waiting for its next attempt. Returns the ID of the version
-    /// that it creates.
+    /// that the rotation creates.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if there is no such rotation.
@@ -218,7 +218,7 @@ impl Client {
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails. It is rejected if there is no unfinished rotation or the rotator does
-    /// not support rollback, and is not retried if its outcome is unknown.
+    /// not support rollback. It is not retried if its outcome is unknown.
     pub async fn roll_back_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RollBackRotationRequest { secret_id: secret_id.into() };
         let response = self.cluster.call(RetryPolicy::Never, message).await?;

@@ -183,7 +183,7 @@ impl PutSecretValue {
         self
     }
 
-    /// Makes the write conditional on this version being AWSCURRENT. Otherwise it fails with PreconditionNotMet and
+    /// Applies the write only if this version is AWSCURRENT. Otherwise, the request fails with PreconditionNotMet and
     /// changes nothing.
     pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.message.expected_current_version_id = Some(version_id.into());
@@ -245,8 +245,8 @@ pub struct SecretDescription {
 pub struct ListSecrets(pub(crate) pb::ListSecretsRequest);
 
 impl ListSecrets {
-    /// Adds a filter, which matches if any of its values does. A secret must match all filters. The `name` filter
-    /// matches prefixes.
+    /// Adds a filter that matches any of the given values. A secret must match all filters. The `name` filter matches
+    /// prefixes.
     pub fn filter<V: Into<String>>(mut self, key: impl Into<String>, values: impl IntoIterator<Item = V>) -> Self {
         self.0.filters.push(filter(key, values));
         self
@@ -275,7 +275,7 @@ impl ListSecrets {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SecretPage {
-    /// The secrets on this page. It may be empty even if more pages follow.
+    /// The secrets on this page. A page may be empty even if more pages follow.
     pub secrets: Vec<SecretDescription>,
     /// The token for the next page, or `None` on the last page.
     pub next_token: Option<String>,
@@ -368,13 +368,14 @@ impl UpdateSecret {
         self
     }
 
-    /// The server detects a retry by the version that the token created, so only an update with a value is idempotent.
+    /// The server detects a retry by finding the version that was created with the same token, so only an update that
+    /// includes a value is idempotent.
     const fn retry_policy(&self) -> RetryPolicy {
         let has_value = self.message.secret_string.is_some() || self.message.secret_binary.is_some();
         if has_value { RetryPolicy::Idempotent } else { RetryPolicy::Never }
     }
 
-    /// Makes the write conditional on this version being AWSCURRENT. Otherwise it fails with PreconditionNotMet and
+    /// Applies the write only if this version is AWSCURRENT. Otherwise, the request fails with PreconditionNotMet and
     /// changes nothing.
     pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.message.expected_current_version_id = Some(version_id.into());
@@ -408,14 +409,14 @@ impl UpdateSecretVersionStage {
         Self(pb::UpdateSecretVersionStageRequest { secret_id, version_stage, ..Default::default() })
     }
 
-    /// Sets the version that currently has the label. Required if any version has it.
+    /// Sets the version that currently has the label. Required if the label is already attached to a version.
     pub fn remove_from_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.0.remove_from_version_id = Some(version_id.into());
         self
     }
 
-    /// Sets the version that receives the label. If it is not set, the label is removed, which is not allowed for
-    /// AWSCURRENT.
+    /// Sets the version that receives the label. If no version is set, the label is removed. AWSCURRENT cannot be
+    /// removed.
     pub fn move_to_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.0.move_to_version_id = Some(version_id.into());
         self
@@ -767,7 +768,7 @@ pub(crate) fn optional_time(time: Option<&prost_types::Timestamp>) -> Option<Sys
     time.and_then(from_wire_time).map(system_time)
 }
 
-/// Falls back to the Unix epoch on overflow, which no timestamp from a cluster causes.
+/// Falls back to the Unix epoch on overflow, which cannot happen for timestamps sent by a cluster.
 fn system_time(time: types::Timestamp) -> SystemTime {
     let since = Duration::from_millis(time.as_millis());
     SystemTime::UNIX_EPOCH.checked_add(since).unwrap_or(SystemTime::UNIX_EPOCH)

@@ -58,7 +58,7 @@ struct State {
     secrets: BTreeMap<String, StoredSecret>,
     index: u64,
     reads: usize,
-    /// The numbers of created and of revoked sessions.
+    /// The number of sessions created and the number revoked.
     sessions: (u64, u64),
     /// If set, every call fails with this code.
     failure: Option<ErrorCode>,

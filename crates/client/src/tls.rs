@@ -79,7 +79,8 @@ impl Pem {
         }
     }
 
-    /// The error for content that TLS rejects. `from_bytes` applies if there is no file to name.
+    /// Returns the error for content that the TLS library rejected. `of_text` builds the error if the content did not
+    /// come from a file.
     fn rejected(&self, source: rustls::Error, of_text: fn(rustls::Error) -> ConfigError) -> ConfigError {
         match &self.file {
             Some(file) => ConfigError::Rejected { what: self.name, path: file.to_path_buf(), source },
@@ -182,7 +183,7 @@ pub(crate) struct LoadedTls {
 }
 
 impl LoadedTls {
-    /// Returns the reason why a node would reject the client certificate, if it can be determined locally.
+    /// Returns the reason why a node would reject the client certificate, if the client can determine it locally.
     pub(crate) fn rejection_reason(&self) -> Option<String> {
         let fault = self.leaf.as_ref()?.rejection_reason(Timestamp::now())?;
         Some(match &self.unusable {

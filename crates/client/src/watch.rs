@@ -26,7 +26,7 @@ use crate::secrets::{Secret, SecretDescription, description, secret};
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
 /// Timeout for opening a stream. A lagging node may take ten seconds to catch up.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
-/// A stream without a message for this long is abandoned. Nodes send one every ten seconds.
+/// A stream that receives no message for this long is abandoned. Nodes send a message every ten seconds.
 pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum backoff between attempts while no node responds.
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
@@ -99,13 +99,14 @@ pub enum WatchEvent {
         /// The secret's name.
         name: String,
     },
-    /// The watch is resending the full state. Secrets that are not reported before [`Self::Synced`] are gone.
+    /// The watch is resending the full state. Any secret that is not reported before [`Self::Synced`] should be treated
+    /// as deleted or no longer visible.
     Reset,
     /// Everything that existed when the stream started has been reported.
     Synced,
-    /// All acknowledged changes have been reported. Sent every ten seconds.
+    /// All changes that the cluster has acknowledged so far have been reported. Sent every ten seconds.
     Progress,
-    /// No node is currently serving the watch. It resumes automatically as soon as one does.
+    /// No node is currently serving the watch. The watch resumes automatically as soon as a node is available.
     Interrupted(AttemptError),
 }
 
@@ -117,10 +118,10 @@ pub struct WatchedSecret {
     pub secret: SecretDescription,
     /// The ID of the AWSCURRENT version.
     pub current_version_id: String,
-    /// The value of that version, if values were requested and the caller may read it.
+    /// The value of the AWSCURRENT version, if values were requested and the caller may read it.
     pub value: Option<Secret>,
-    /// True if the caller cannot read that value, because it lacks permission, the key is disabled, or there is no
-    /// value. The watch reports when this changes.
+    /// True if the caller cannot read the current value, because permission is denied, the key is disabled, or the
+    /// secret has no value. The watch sends an event when this flag changes.
     pub is_refused: bool,
 }
 
@@ -222,7 +223,7 @@ struct WatchDriver {
     has_told: bool,
     /// Number of failed streams since the last progress event.
     failures: usize,
-    /// The most informative of those failures.
+    /// The most informative failure since the last progress event.
     best: BestFailure,
     /// Number of consecutive nodes that do not support watches.
     strangers: usize,
@@ -282,7 +283,7 @@ impl WatchDriver {
         if !message.history.is_empty() {
             self.request.history = message.history;
         }
-        // Skip event types from newer nodes that this client does not know.
+        // Skip unknown event types, which newer nodes may send.
         let event = event(message.event?);
         self.is_over = event.is_err();
         Some(event)
@@ -311,7 +312,8 @@ impl WatchDriver {
         if !ends_with_session {
             self.held = None;
         }
-        // A stream that delivered a message was authorized at first. The next stream shows whether it still is.
+        // If the stream delivered a message, the watch was authorized when it started. Opening the next stream shows
+        // whether it is still authorized.
         let is_final = is_refusal && !self.has_told && !ends_with_session;
         if is_final && (self.strangers == 0 || self.strangers >= nodes) {
             self.is_over = true;
@@ -325,7 +327,7 @@ impl WatchDriver {
     }
 }
 
-/// Returns true if the node does not support watches. During a rolling upgrade, other nodes may.
+/// Returns true if the node does not support watches. During a rolling upgrade, other nodes may support them.
 fn is_unsupported(error: &AttemptError) -> bool {
     match &error.why {
         Why::Answer(refusal) => refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented",

@@ -1,14 +1,16 @@
 //! The encryption barrier: the unsealed barrier key terms and the format of the records that they encrypt.
 //!
 //! A sealed record is `version u8 = 1 | term u32 | nonce 24 | ciphertext | tag 16`, encrypted with XChaCha20-Poly1305
-//! under a subkey of the term. Its AAD is `version | term | cluster id 16 | kind u8 | key length u32 | key`, so it
-//! decrypts only for the cluster, kind and record key that it was sealed with.
+//! under a subkey of the term. Its AAD is `version | term | cluster id 16 | kind u8 | key length u32 | key`, so it can
+//! be decrypted only with the cluster, kind and record key that it was sealed with.
 //!
-//! Nonces are random. With 192 bits, a collision takes about 2^96 records, so terms need no nonce counter.
+//! Nonces are random. With 192 bits, a collision becomes likely only after about 2^96 records, so terms need no nonce
+//! counter.
 //!
-//! A new term reaches running nodes as a *successor*: `number u32 | record`. The sealed record holds the new term's two
-//! subkeys, encrypted under the previous term with kind [`SealedKind::BarrierTerm`] and the term number as record key.
-//! A node that holds one term can therefore decrypt all later ones, and needs the root key only at startup.
+//! A new term is distributed to running nodes as a *successor*: `number u32 | record`. The sealed record holds the new
+//! term's two subkeys, encrypted under the previous term with kind [`SealedKind::BarrierTerm`] and the term number as
+//! the record key. A node that holds one term can therefore decrypt all later ones, and needs the root key only at
+//! startup.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -87,10 +89,10 @@ pub enum OpenError {
     UnknownVersion(u8),
     #[error("the sealed record uses barrier term {0}, which is not in the keyring")]
     UnknownTerm(u32),
-    /// Modified, or sealed for another cluster, kind or record key.
+    /// The record was modified, or was sealed for a different cluster, kind or record key.
     #[error("the sealed record failed authentication")]
     NotAuthentic,
-    /// Authentic, but the plaintext is not valid for its kind.
+    /// The record is authentic, but its plaintext is not valid for its kind.
     #[error("the sealed record is malformed")]
     Malformed,
 }
@@ -117,7 +119,8 @@ pub struct Barrier {
 }
 
 impl Barrier {
-    /// Creates a barrier with one random term that is never persisted, so its records are lost with it. For tests.
+    /// Creates a barrier for tests, with one random term that is never persisted. Its records cannot be decrypted once
+    /// it is dropped.
     pub fn ephemeral(cluster: ClusterId) -> Self {
         Self::from_first_term(cluster, 1, &random::key())
     }
@@ -165,21 +168,22 @@ impl Barrier {
         self.terms.load().first().map_or(0, |term| term.number)
     }
 
-    /// Returns how many records were sealed under the active term, including those of earlier processes as reported to
-    /// [`Self::add_sealed_count`]. See [`crate::TermBounds`].
+    /// Returns how many records were sealed under the active term, including records from earlier processes that were
+    /// reported to [`Self::add_sealed_count`]. See [`crate::TermBounds`].
     pub fn sealed_by_active_term(&self) -> u64 {
         self.active().sealed.load(Ordering::Relaxed)
     }
 
-    /// Adds the `records` that earlier processes sealed under term `number` to its count.
+    /// Increases the count for term `number` by `records`, the number of records that earlier processes sealed under
+    /// it.
     pub fn add_sealed_count(&self, number: u32, records: u64) {
         if let Some(term) = self.term(number) {
             term.sealed.fetch_add(records, Ordering::Relaxed);
         }
     }
 
-    /// Returns a separate barrier with the terms up to `newest`. It does not receive later terms, so a keyring that
-    /// ends at `newest` can decrypt everything that it seals.
+    /// Returns a separate barrier with the terms up to `newest`. The new barrier does not receive later terms, so
+    /// everything that it seals can be decrypted with a keyring that ends at `newest`.
     ///
     /// # Errors
     /// [`OpenError::UnknownTerm`] if this barrier does not hold `newest`.
@@ -204,7 +208,8 @@ impl Barrier {
         });
     }
 
-    /// Encrypts the active term of `newer` under this barrier's active term. Returns `None` if it is not newer.
+    /// Encrypts the active term of `newer` under this barrier's active term. Returns `None` if that term is not newer
+    /// than this barrier's.
     ///
     /// # Panics
     /// If the OS random number generator fails.
@@ -225,10 +230,10 @@ impl Barrier {
         Some(successor)
     }
 
-    /// Installs a term from [`Self::seal_successor`], unless it is already present, and returns its number.
+    /// Installs a term encrypted by [`Self::seal_successor`], unless it is already present, and returns its number.
     ///
     /// # Correctness
-    /// The term encrypts new records immediately, so a keyring that contains it must already be durable.
+    /// The term is used to encrypt new records immediately, so a keyring that contains it must already be durable.
     ///
     /// # Errors
     /// [`OpenError::UnknownTerm`] if this barrier lacks the preceding term.
@@ -244,10 +249,10 @@ impl Barrier {
         Ok(term)
     }
 
-    /// Installs every term of `other` that is missing here.
+    /// Installs every term of `other` that this barrier does not have yet.
     ///
     /// # Correctness
-    /// As for [`Self::admit_successor`], a keyring that contains the terms must already be durable.
+    /// As with [`Self::admit_successor`], a keyring that contains the terms must already be durable.
     pub fn adopt(&self, other: &Self) {
         for term in other.term_snapshot().iter() {
             self.insert(term.clone());
@@ -265,10 +270,10 @@ impl Barrier {
     /// barrier has retired are skipped, since they come from an older keyring.
     ///
     /// # Correctness
-    /// As for [`Self::admit_successor`].
+    /// The requirement of [`Self::admit_successor`] also applies here.
     ///
     /// # Errors
-    /// [`OpenError::UnknownTerm`] if this barrier lacks the term at which the chain starts.
+    /// [`OpenError::UnknownTerm`] if this barrier lacks the chain's starting term.
     pub fn admit_chain(&self, chain: &[u8]) -> Result<(), OpenError> {
         for successor in successors(chain)? {
             let number = successor.first_chunk::<4>().ok_or(OpenError::TooShort)?;
@@ -279,7 +284,7 @@ impl Barrier {
         Ok(())
     }
 
-    /// Returns `chain` with the active term of `newer` appended, if that is newer than this barrier's.
+    /// Returns `chain` with the active term of `newer` appended, if that term is newer than this barrier's active term.
     ///
     /// # Panics
     /// If the OS random number generator fails.
@@ -319,24 +324,24 @@ impl Barrier {
         self.seal_with_prefix(&[], kind, key, plaintext)
     }
 
-    /// Like [`Self::seal`], but prepends `frontend` to the result unchanged.
-    pub fn seal_with_prefix(&self, frontend: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
-        self.seal_under(&self.active(), &random::bytes(), frontend, kind, key, plaintext)
+    /// Like [`Self::seal`], but prepends `prefix` to the result unchanged.
+    pub fn seal_with_prefix(&self, prefix: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
+        self.seal_under(&self.active(), &random::bytes(), prefix, kind, key, plaintext)
     }
 
     fn seal_under(
         &self,
         term: &Term,
         nonce: &[u8; NONCE_BYTES],
-        frontend: &[u8],
+        prefix: &[u8],
         kind: SealedKind,
         key: &[u8],
         plaintext: &[u8],
     ) -> Vec<u8> {
         term.sealed.fetch_add(1, Ordering::Relaxed);
-        let before = frontend.len() + HEADER_BYTES;
+        let before = prefix.len() + HEADER_BYTES;
         let mut sealed = Vec::with_capacity(before + plaintext.len() + TAG_BYTES);
-        sealed.extend_from_slice(frontend);
+        sealed.extend_from_slice(prefix);
         sealed.push(VERSION);
         sealed.extend_from_slice(&term.number.to_le_bytes());
         sealed.extend_from_slice(nonce);

@@ -1,8 +1,8 @@
 //! KMS ciphertext blobs, which Encrypt and GenerateDataKey return and Decrypt accepts.
 //!
-//! A blob is a key blob of the key-committing mode, encrypted under key material with the canonical encryption context
-//! as AAD. Its header identifies the key and the material version. The wrapped data keys of secrets use the same
-//! format.
+//! A ciphertext blob uses the key blob format of the key-committing encryption mode. It is encrypted under a KMS key's
+//! material, with the canonical encryption context as AAD. Its header identifies the key and the material version. The
+//! wrapped data keys of secrets use the same format.
 
 use types::{AccountId, KeyId, Plaintext};
 
@@ -74,8 +74,8 @@ impl KeyMaterial {
         Ok(committing_aead::seal_blob(salt, &self.name(), self.secret(), context.canonical(), plaintext))
     }
 
-    /// Decrypts a blob from [`Self::encrypt`]. The error does not reveal whether the key, the context or the ciphertext
-    /// was wrong.
+    /// Decrypts a blob encrypted by [`Self::encrypt`]. The error does not reveal whether the key, the context or the
+    /// ciphertext was wrong.
     pub fn decrypt(&self, context: &EncryptionContext, blob: &[u8]) -> Result<Plaintext, DecryptionError> {
         if !(OVERHEAD_BYTES + 1..=MAX_BYTES).contains(&blob.len()) {
             return Err(DecryptionError(Cause::Format));

@@ -42,7 +42,7 @@ const VALUE_PREFIX: &[u8; 2] = &[VERSION, SUITE];
 
 /// A ciphertext was rejected.
 ///
-/// API callers learn nothing more. The cause is for operators and tests, and appears only in `Debug`.
+/// API callers get no further detail. The cause is for operators and tests, and appears only in `Debug` output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid ciphertext")]
 pub struct DecryptionError(pub(crate) Cause);
@@ -79,7 +79,8 @@ pub(crate) struct SealingKey {
     pub(crate) kind: KeyKind,
     /// `None`, encoded as zeros, for keys that belong to no account.
     pub(crate) account: Option<AccountId>,
-    /// The key's UUID, the cluster ID for the root key and barrier key terms, or zero.
+    /// The key's UUID. This is the cluster ID for the root key and barrier key terms, and zero for a key that has no
+    /// ID.
     pub(crate) id: [u8; 16],
     /// The material version, the barrier key term number, or 0.
     pub(crate) number: u32,
@@ -144,7 +145,7 @@ pub(crate) fn wrap_key(
     seal(salt, &by.prefix(), key, aad, wrapped.expose_secret())
 }
 
-/// Unwraps a key from [`wrap_key`]. The header must match `by`.
+/// Unwraps a key wrapped by [`wrap_key`]. The header must match `by`.
 pub(crate) fn unwrap_key(
     by: &SealingKey,
     key: &LockedKey,
@@ -169,7 +170,7 @@ pub(crate) fn seal_blob(
     seal(salt, &by.prefix(), key, aad, plaintext)
 }
 
-/// Decrypts a blob from [`seal_blob`]. The header must match `by`.
+/// Decrypts a blob encrypted by [`seal_blob`]. The header must match `by`.
 pub(crate) fn open_blob(
     by: &SealingKey,
     key: &LockedKey,
@@ -187,7 +188,7 @@ pub(crate) fn seal_value(salt: &[u8; SALT_BYTES], key: &LockedKey, aad: &[u8], v
     seal(salt, VALUE_PREFIX, key, aad, value)
 }
 
-/// Decrypts a blob from [`seal_value`].
+/// Decrypts a blob encrypted by [`seal_value`].
 pub(crate) fn open_value(key: &LockedKey, aad: &[u8], blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptionError> {
     let parts = split(VALUE_PREFIX, blob)?;
     let mut value = Zeroizing::new(vec![0; parts.ciphertext.len()]);

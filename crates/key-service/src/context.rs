@@ -18,10 +18,10 @@ pub enum ContextError {
     TooLarge,
 }
 
-/// String pairs that must be supplied again, exactly, to unwrap a data key.
+/// Key-value pairs that must be supplied again, unchanged, to unwrap a data key.
 ///
 /// Stored in the canonical form `count u16 | (key length u16 | key | value length u16 | value)*`, sorted by the UTF-8
-/// bytes of the keys, without Unicode normalization. An absent context equals an empty one.
+/// bytes of the keys, without Unicode normalization. An absent context is equivalent to an empty one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EncryptionContext {
     canonical: Vec<u8>,

@@ -45,7 +45,7 @@ impl DataKey {
         committing_aead::seal_value(salt, &self.0, &aad, value.expose_secret())
     }
 
-    /// Decrypts a value from [`Self::encrypt_value`]. The ARN, version and kind must match.
+    /// Decrypts a value encrypted by [`Self::encrypt_value`]. The ARN, version and kind must match.
     pub fn decrypt_value(
         &self,
         arn: &SecretArn,

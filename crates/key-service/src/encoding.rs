@@ -59,7 +59,7 @@ pub(crate) fn put_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
 /// Encodes the length of `bytes` as a u16.
 ///
 /// # Panics
-/// As for [`put_prefixed`].
+/// Under the same conditions as [`put_prefixed`].
 pub(crate) fn length(bytes: &[u8]) -> [u8; 2] {
     u16::try_from(bytes.len()).expect("names, contexts and wrapped keys are shorter than 64 KiB").to_le_bytes()
 }

@@ -40,17 +40,18 @@ impl IdempotencyKey {
         barrier.seal(SealedKind::IdempotencyKey, b"", self.0.expose_secret())
     }
 
-    /// Decrypts a key from [`Self::seal`].
+    /// Decrypts a key encrypted by [`Self::seal`].
     pub fn open(barrier: &Barrier, sealed: &[u8]) -> Result<Self, OpenError> {
         let opened = barrier.open(SealedKind::IdempotencyKey, b"", sealed)?;
         let key: &[u8; 32] = opened.as_slice().try_into().map_err(|_| OpenError::Malformed)?;
         Ok(Self(LockedKey::copy_from(key)))
     }
 
-    /// Returns the fingerprint of a write. It is equal for equal requests and reveals nothing without the key.
+    /// Returns the fingerprint of a write. Identical requests have the same fingerprint, which reveals nothing without
+    /// the key.
     ///
-    /// It is the HMAC-SHA256 of `label | account 12 | region | name | token | kind u8 | value length u64 | value`,
-    /// where the three strings each have a u16 length prefix.
+    /// The fingerprint is the HMAC-SHA256 of `label | account 12 | region | name | token | kind u8 | value length u64 |
+    /// value`, where the three strings each have a u16 length prefix.
     pub fn fingerprint(
         &self,
         namespace: &Namespace,

@@ -61,7 +61,7 @@ impl KeyMaterial {
     }
 
     /// Decrypts material that was sealed in this cluster for the same account, key and version. Fails if the barrier
-    /// lacks the term that sealed it.
+    /// does not hold the term that the material was sealed under.
     pub fn open(
         barrier: &Barrier,
         account: AccountId,
@@ -91,7 +91,7 @@ impl KeyMaterial {
         (data_key, wrapped)
     }
 
-    /// Wraps a data key under this material, for a new data key or when a secret moves to another key.
+    /// Wraps a data key under this material. Used for new data keys and when a secret moves to a different KMS key.
     ///
     /// # Panics
     /// If the OS random number generator fails.

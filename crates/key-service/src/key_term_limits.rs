@@ -33,8 +33,9 @@ pub enum TermDue {
 }
 
 impl TermBounds {
-    /// Returns why a term that has encrypted `records` records is due at `now`, or `None` if it is not due. `created`
-    /// is `None` for terms from a format that did not store it.
+    /// Returns the reason why a term is due for rotation at `now`, or `None` if it is not due. `records` is the number
+    /// of records that the term has encrypted. `created` is `None` if the term comes from a file format that did not
+    /// store creation times.
     pub fn due(&self, created: Option<Timestamp>, records: u64, now: Timestamp) -> Option<TermDue> {
         let Some(created) = created else { return Some(TermDue::Age) };
         let age = Duration::from_millis(now.as_millis().saturating_sub(created.as_millis()));

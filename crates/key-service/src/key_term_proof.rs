@@ -69,8 +69,8 @@ impl Barrier {
     }
 }
 
-/// Derives the key pair on every use instead of caching it: aws-lc zeroizes it when freed, but does not lock its
-/// memory.
+/// Derives the key pair on every use instead of caching it, because aws-lc zeroizes the key pair when it is freed but
+/// does not keep it in locked memory.
 fn key_pair(term: &Term) -> Ed25519KeyPair {
     let subkey =
         Hkdf::<Sha256>::from_prk(term.keys.expose_secret()).expect("32 bytes are a valid HKDF pseudorandom key");

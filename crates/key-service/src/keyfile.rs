@@ -17,7 +17,7 @@ use crate::memory::LockedKey;
 use crate::provider::{ProviderError, ProviderKind, RootKey, RootKeyProvider, Unattended};
 use crate::random;
 
-/// The size limit of a keyfile: enough for the digits in UTF-16, with whitespace around them.
+/// Maximum size of a keyfile. This is enough for the hexadecimal digits in UTF-16, plus surrounding whitespace.
 const MAX_FILE_BYTES: usize = 1024;
 const KEY_DIGITS: usize = 64;
 /// Length of the key fingerprint in the provider ID.
@@ -36,10 +36,11 @@ pub(crate) enum FilePolicy {
 
 /// A root-key provider whose key is stored in a file, as 32 raw bytes or 64 hexadecimal digits.
 ///
-/// The file is read on every use, and the key is not cached. It must be a regular file rather than a symbolic link, be
-/// owned by the effective user, and grant no permissions to group or others.
+/// The file is read on every use, and the key is not cached. The file must be a regular file rather than a symbolic
+/// link, be owned by the effective user, and grant no permissions to group or others.
 ///
-/// The provider ID is a fingerprint of the key, so a wrong file is reported as such instead of being tried.
+/// The provider ID is a fingerprint of the key, so the wrong keyfile is detected and reported without attempting to
+/// decrypt with it.
 pub struct Keyfile {
     path: PathBuf,
     rule: FilePolicy,
@@ -157,14 +158,14 @@ fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
     }
     let text = Zeroizing::new(text::decode(content.to_vec()).map_err(|error| match error {
         TextDecodeError::Nul(_) if content.len() >= 2 * KEY_DIGITS => error.to_string(),
-        _ => format!("it has {} bytes that are not text", content.len()),
+        _ => format!("it contains {} bytes of non-text data", content.len()),
     })?);
     let digits = text.trim();
     if digits.is_empty() {
         return Err("it is empty".to_owned());
     }
     if digits.contains(['\n', '\r']) {
-        return Err("it has several lines".to_owned());
+        return Err("it has more than one line".to_owned());
     }
     if let Some(index) = digits.chars().position(|c| !c.is_ascii_hexdigit()) {
         return Err(format!("character {} is not a hexadecimal digit", index + 1));
@@ -176,7 +177,7 @@ fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
 /// Opens the file, then checks the open descriptor rather than the path, to avoid a race.
 pub(crate) fn open_checked(path: &Path, rule: FilePolicy) -> Result<File, ProviderError> {
     let refuse = |why| ProviderError::Unsafe { path: path.to_owned(), why };
-    // NONBLOCK keeps opening a FIFO from blocking until it has a writer.
+    // Without NONBLOCK, opening a FIFO would block until it has a writer.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match rustix::fs::open(path, flags, Mode::empty()) {
         Ok(file) => file,
@@ -360,8 +361,8 @@ mod tests {
             (b"\r\n".to_vec(), "it is empty"),
             (digits[1..].into(), "it has 63 digits"),
             (format!("\"{digits}\"").into(), "character 1 is not a hexadecimal digit"),
-            (format!("# root key\n{digits}").into(), "it has several lines"),
-            (vec![0xa5; 33], "it has 33 bytes that are not text"),
+            (format!("# root key\n{digits}").into(), "it has more than one line"),
+            (vec![0xa5; 33], "it contains 33 bytes of non-text data"),
         ] {
             assert_eq!(parse_key(&content).err().as_deref(), Some(cause));
         }

@@ -1,10 +1,10 @@
-//! The keyring: a node's file of barrier key terms, encrypted under the root key, and of the root key, wrapped by each
-//! provider.
+//! The keyring: a file on each node that holds the barrier key terms, encrypted under the root key, and one wrapped
+//! copy of the root key for each provider.
 //!
-//! The AAD of a wrap is `"conclave/root-key/v2" | cluster id | provider kind | id length u16 | id | added u64`. If the
-//! date is unknown, the label is `"conclave/root-key/v1"` and the last field is omitted. The AAD of a term is
-//! `"conclave/barrier-term/v2" | cluster id | number u32 | created u64`, or `"conclave/barrier-term/v1" | cluster id |
-//! number u32` if its creation time is unknown.
+//! The AAD of a wrapped root key is `"conclave/root-key/v2" | cluster id | provider kind | id length u16 | id | added
+//! u64`. If the date is unknown, the label is `"conclave/root-key/v1"` and the last field is omitted. The AAD of a term
+//! is `"conclave/barrier-term/v2" | cluster id | number u32 | created u64`, or `"conclave/barrier-term/v1" | cluster id
+//! | number u32` if its creation time is unknown.
 
 mod change;
 mod format;
@@ -34,11 +34,11 @@ const MAX_WRAPS: usize = 16;
 const MAX_TERMS: usize = 1024;
 const MAX_ID_BYTES: usize = 255;
 const MAX_WRAP_BYTES: usize = 4 << 10;
-/// Maximum size of a keyring file. It exceeds what the limits above allow.
+/// Maximum size of a keyring file. This is larger than any keyring that the limits above allow.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// A cluster's encrypted barrier key terms and the wraps of the root key that encrypts them. It contains no plaintext
-/// key.
+/// A cluster's encrypted barrier key terms, and the wrapped copies of the root key that encrypts them. A keyring
+/// contains no plaintext keys.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Keyring {
     cluster: ClusterId,
@@ -92,7 +92,7 @@ pub enum KeyringError {
 /// Why a keyring could not be unsealed.
 #[derive(Debug, thiserror::Error)]
 pub enum UnsealError {
-    /// None of the available providers has a wrap in the keyring.
+    /// None of the available providers has a wrapped root key in the keyring.
     #[error("the keyring is wrapped by {}, but the available providers are: {}", list(wrapped_by), list(configured))]
     NoProvider {
         /// The providers in the keyring.
@@ -100,11 +100,11 @@ pub enum UnsealError {
         /// The available providers.
         configured: Vec<ProviderName>,
     },
-    /// Every provider that has a wrap failed.
+    /// Every provider that has a wrapped root key in the keyring failed to unwrap it.
     #[error("{}", describe_failures(.0))]
     Providers(Vec<ProviderFailure>),
-    /// The root key was unwrapped but does not decrypt a term.
-    #[error("the root key does not decrypt barrier term {0}")]
+    /// The root key was unwrapped, but it cannot decrypt one of the terms.
+    #[error("the root key cannot decrypt barrier term {0}")]
     Term(u32),
 }
 
@@ -241,7 +241,7 @@ impl fmt::Debug for Keyring {
 }
 
 impl Wrap {
-    /// Wraps the root key with a newly added provider and verifies that it unwraps.
+    /// Wraps the root key with a newly added provider, and verifies that the result can be unwrapped.
     fn new(
         cluster: ClusterId,
         provider: &dyn RootKeyProvider,
@@ -253,7 +253,7 @@ impl Wrap {
         Self::wrap_and_verify(cluster, provider, root, added, |aad| provider.wrap(root, aad))
     }
 
-    /// Wraps a new root key with the provider of `old` and verifies that it unwraps.
+    /// Wraps a new root key with the same provider as `old`, and verifies that the result can be unwrapped.
     fn renewed(
         old: &Self,
         cluster: ClusterId,
@@ -349,7 +349,7 @@ fn list<T: fmt::Display>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// An error has only one source, so the causes of several failures go into the message.
+/// An error can have only one source, so the causes of multiple failures are included in the message.
 fn describe_failures(failures: &[ProviderFailure]) -> String {
     if failures.iter().all(|failure| matches!(failure.source, ProviderError::WrongPassphrase)) {
         return ProviderError::WrongPassphrase.to_string();

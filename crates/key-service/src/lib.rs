@@ -8,17 +8,17 @@
 //!           └ value
 //! ```
 //!
-//! There are two encryption modes. Barrier records, a million of which may be decrypted at startup, use plain
-//! XChaCha20-Poly1305 with a subkey of the barrier key term and a random nonce. Wrapped keys and secret values use a
-//! key-committing mode, because several keys are candidates there and Poly1305 alone does not bind a ciphertext to one
+//! There are two encryption modes. Barrier records use plain XChaCha20-Poly1305 with a subkey of the barrier key term
+//! and a random nonce; a node may have to decrypt a million of them at startup. Wrapped keys and secret values use a
+//! key-committing mode, because they have several candidate keys and Poly1305 alone does not bind a ciphertext to one
 //! key. Neither mode uses trial decryption: a header identifies the key, and a missing key is an error.
 //!
 //! Integers in headers, AADs and files are little-endian. Randomness is read from the operating system in one place and
-//! passed to internal functions as an argument, so that golden tests can fix it.
+//! passed to internal functions as an argument, so that golden tests can supply fixed values.
 //!
-//! Key policies, key states and authorization belong to `state` and `service`, and ciphertext storage to `storage`.
-//! This crate neither reads the environment nor logs. Keys are `LockedKey`s, held in locked memory. Providers block: a
-//! passphrase takes seconds, and a PKCS#11 token can be slow.
+//! Key policies, key states and authorization belong to `state` and `service`, and ciphertext storage belongs to
+//! `storage`. This crate neither reads the environment nor logs. Keys are `LockedKey`s, held in locked memory. Provider
+//! calls are blocking: deriving a key from a passphrase takes seconds, and a PKCS#11 token can be slow.
 
 mod atomic_file;
 mod barrier;

@@ -21,7 +21,7 @@ impl Barrier {
         Self::from_first_term(self.cluster(), 1, &random::key())
     }
 
-    /// Returns a copy of this barrier with an additional, active term.
+    /// Returns a copy of this barrier with a new term, which becomes the active one.
     ///
     /// # Panics
     /// If the OS random number generator fails.
@@ -35,7 +35,7 @@ impl Barrier {
     /// Encrypts the terms of the node-local barrier `own`. `name` distinguishes it from other local barriers.
     ///
     /// # Panics
-    /// As for [`Self::seal`].
+    /// Under the same conditions as [`Self::seal`].
     pub fn seal_local(&self, name: &[u8], own: &Self) -> Vec<u8> {
         let held = own.term_snapshot();
         // Preallocate, so that no reallocation leaves a copy of the keys behind.
@@ -47,7 +47,7 @@ impl Barrier {
         self.seal(SealedKind::OwnTerms, name, &terms)
     }
 
-    /// Decrypts a node-local barrier from [`Self::seal_local`].
+    /// Decrypts a node-local barrier encrypted by [`Self::seal_local`].
     pub fn open_local(&self, name: &[u8], sealed: &[u8]) -> Result<Self, OpenError> {
         let opened = self.open(SealedKind::OwnTerms, name, sealed)?;
         let (terms, []) = opened.as_chunks::<TERM_BYTES>() else { return Err(OpenError::Malformed) };

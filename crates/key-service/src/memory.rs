@@ -1,7 +1,7 @@
 //! Locked memory for keys. It is excluded from swap and core dumps, and zeroized when a key is dropped.
 //!
-//! Many machines allow little locked memory, so keys share pages: a slab is mapped, locked and divided into reusable
-//! 32-byte slots. Slabs are never unmapped, so memory use follows the peak number of keys.
+//! Many machines allow only a small amount of locked memory, so keys share pages: a slab is mapped, locked and divided
+//! into reusable 32-byte slots. Slabs are never unmapped, so memory use is determined by the peak number of keys.
 //!
 //! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_lock_failure`] and
 //! is visible in [`status`], but no request fails.
@@ -94,7 +94,8 @@ pub fn status() -> MemoryStatus {
     }
 }
 
-/// Registers a callback for the first failure to lock memory. Calls it immediately if that has already happened.
+/// Registers a callback for the first failure to lock memory. If that failure has already happened, the callback runs
+/// immediately.
 pub fn on_lock_failure(report: fn(&io::Error)) {
     let mut pool = pool();
     match std::mem::replace(&mut pool.refusal, LockFailure::None) {
@@ -140,7 +141,7 @@ impl Pool {
     /// If the system is out of memory, like any other allocation.
     fn map_slab(&mut self) -> &'static mut [u8] {
         let slab = MmapMut::map_anon(SLAB_BYTES).expect("failed to map memory for keys");
-        // Ignore kernels that do not support this advice. The process is non-dumpable anyway.
+        // Ignore errors from kernels that do not support this advice. The process is non-dumpable anyway.
         let _ = slab.advise(Advice::DontDump);
         let _ = slab.advise(Advice::DontFork);
         match slab.lock() {

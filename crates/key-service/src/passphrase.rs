@@ -5,8 +5,8 @@
 //! ```
 //!
 //! The key blob is the root key, encrypted under the derived key in the key-committing mode. Its AAD is the caller's
-//! AAD followed by the preceding fields of the wrap. Key commitment prevents a partitioning oracle: a ciphertext that
-//! decrypts under many passphrases and so reveals which one is correct.
+//! AAD followed by the fields that precede the blob. Key commitment prevents a partitioning oracle attack, in which a
+//! ciphertext crafted to decrypt under many passphrases reveals which one is correct.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -26,9 +26,9 @@ const VERSION: u8 = 1;
 const SALT_BYTES: usize = 16;
 const HEADER_BYTES: usize = 1 + 3 * 4 + SALT_BYTES;
 pub(crate) const MAX_PASSPHRASE_BYTES: usize = 1024;
-/// Minimum length of a passphrase for new wraps.
+/// Minimum length of a passphrase used to wrap a root key.
 pub(crate) const MIN_PASSPHRASE_BYTES: usize = 12;
-/// Maximum number of passphrases tried on one wrap. Each attempt can take seconds.
+/// Maximum number of passphrases tried on one wrapped root key. Each attempt can take seconds.
 pub const MAX_CANDIDATES: usize = 8;
 const NAME: SealingKey = SealingKey { kind: KeyKind::Provider, account: None, id: [0; 16], number: 0 };
 
@@ -46,7 +46,7 @@ pub struct PassphraseCost {
 impl PassphraseCost {
     /// The minimum cost: the second recommended option in RFC 9106, section 4.
     pub const FLOOR: Self = Self { memory_kib: 64 << 10, passes: 3, lanes: 4 };
-    /// The maximum cost. Wraps that ask for more are rejected.
+    /// The maximum cost. Wrapped keys that specify a higher cost are rejected.
     const CEILING: Self = Self { memory_kib: 4 << 20, passes: 16, lanes: 16 };
     /// The allowed range of memory costs.
     pub const MEMORY_MIB: RangeInclusive<u32> = Self::FLOOR.memory_kib >> 10..=Self::CEILING.memory_kib >> 10;
@@ -85,14 +85,14 @@ pub struct Passphrase {
     cost: PassphraseCost,
 }
 
-/// Passphrases to try, shared between providers whose passphrase is not yet known.
+/// Candidate passphrases, shared between providers until the correct passphrase for each is known.
 pub type Candidates = Arc<[Zeroizing<Vec<u8>>]>;
 
 const UNKNOWN: usize = usize::MAX;
 
 impl Passphrase {
-    /// Creates a provider with a known passphrase, used verbatim. `cost` applies to new wraps; existing wraps store
-    /// their own.
+    /// Creates a provider with a known passphrase, which is used verbatim. `cost` applies to newly wrapped keys;
+    /// existing wrapped keys store their own cost.
     ///
     /// # Errors
     /// [`ProviderError::Weak`] if the passphrase is empty or longer than 1024 bytes.
@@ -106,12 +106,12 @@ impl Passphrase {
         Ok(only)
     }
 
-    /// Creates a provider with several candidate passphrases. It can wrap only after one of them has unwrapped an
-    /// existing wrap.
+    /// Creates a provider with several candidate passphrases. It cannot wrap a key until one of the candidates has
+    /// unwrapped an existing key.
     ///
     /// # Errors
-    /// [`ProviderError::Weak`] if there are no candidates or more than [`MAX_CANDIDATES`], or one is invalid for
-    /// [`Self::new`].
+    /// [`ProviderError::Weak`] if there are no candidates or more than [`MAX_CANDIDATES`], or if [`Self::new`] would
+    /// reject one of them.
     pub fn any_of(id: impl Into<String>, candidates: Candidates, cost: PassphraseCost) -> Result<Self, ProviderError> {
         if !(1..=MAX_CANDIDATES).contains(&candidates.len()) {
             return Err(ProviderError::Weak("is required, and at most 8 may be given"));
@@ -140,7 +140,7 @@ impl Passphrase {
     ) -> Result<Vec<u8>, ProviderError> {
         let passphrase = self.candidates.get(self.opened.load(Ordering::Relaxed));
         let passphrase = passphrase.ok_or_else(|| {
-            ProviderError::Unavailable("none of the given passphrases has been verified for it".into())
+            ProviderError::Unavailable("none of the given passphrases has been verified for this provider".into())
         })?;
         if passphrase.len() < MIN_PASSPHRASE_BYTES {
             return Err(ProviderError::Weak("must be at least 12 bytes long"));
@@ -185,9 +185,9 @@ impl RootKeyProvider for Passphrase {
         self.wrap_with(self.cost, &random::bytes(), &random::bytes(), root, aad)
     }
 
-    /// Keeps the cost of the old wrap, which an operator chose.
+    /// Keeps the cost of the old wrapped key, because an operator chose it.
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        // Unwrapping the old wrap selects the correct candidate.
+        // Unwrapping the old key selects the correct candidate.
         drop(self.unwrap(old, aad)?);
         let (cost, _) = parse_header(old)?;
         self.wrap_with(cost, &random::bytes(), &random::bytes(), root, aad)

@@ -8,10 +8,10 @@
 //! wrap = version u8 = 1 | IV length u8 | IV | length u16 | encrypted wrapping key | key blob
 //! ```
 //!
-//! Each wrap has its own random wrapping key, which the token encrypts with AES-GCM under a non-extractable key that it
-//! generated. The AAD for that is `"conclave/pkcs11/v1" | SHA-256(aad)`. The key blob is the root key, encrypted under
-//! the wrapping key in the key-committing mode, because GCM alone does not commit to a key. Its AAD is the caller's AAD
-//! followed by the preceding fields of the wrap.
+//! Each wrapped root key has its own random wrapping key. The token encrypts the wrapping key with AES-GCM under a
+//! non-extractable key that the token generated, using `"conclave/pkcs11/v1" | SHA-256(aad)` as the AAD. The key blob
+//! is the root key, encrypted under the wrapping key in the key-committing mode, because GCM alone does not commit to a
+//! key. The blob's AAD is the caller's AAD followed by the fields that precede the blob.
 
 mod helper;
 mod pin_guard;
@@ -78,7 +78,7 @@ pub struct Pkcs11Config {
 
 /// A root-key provider whose key is in a PKCS#11 token.
 ///
-/// Tokens lock after repeated wrong PINs, so no provider retries a rejected PIN until its file changes.
+/// Tokens lock after repeated wrong PINs, so a rejected PIN is not retried by any provider until the PIN file changes.
 pub struct Pkcs11 {
     config: Pkcs11Config,
     id: String,
@@ -112,7 +112,7 @@ impl Pkcs11 {
     pub fn create_key(&self) -> Result<(), ProviderError> {
         let mut link = self.link();
         link.child = None;
-        // Drop the helper, so that the next use opens the key as a server start would.
+        // Drop the helper, so that the next use opens the key in the same way as at server startup.
         self.start(true).map(drop)
     }
 
@@ -260,7 +260,7 @@ impl fmt::Debug for Pkcs11 {
     }
 }
 
-/// The parsed fields of a wrap.
+/// The parsed fields of a wrapped root key.
 struct Wrap<'a> {
     head: &'a [u8],
     iv: &'a [u8],
@@ -279,7 +279,7 @@ impl<'a> Wrap<'a> {
         let iv = reader.take(usize::from(iv_bytes)).ok_or(SHORT)?;
         let encrypted = reader.prefixed().ok_or(SHORT)?;
         if iv.is_empty() || iv.len() > MAX_IV_BYTES || encrypted.len() > MAX_ENCRYPTED_BYTES {
-            return Err(ProviderError::Form("a field of invalid length"));
+            return Err(ProviderError::Form("a field with an invalid length"));
         }
         let blob = reader.rest();
         Ok(Self { head: &bytes[..bytes.len() - blob.len()], iv, encrypted, blob })
@@ -314,7 +314,8 @@ impl HelperProcess {
             .env_clear()
             .envs(&config.environment)
             .current_dir("/")
-            // Keep signals to the server's process group from reaching the helper, which exits when its pipe closes.
+            // Keep signals sent to the server's process group from reaching the helper. The helper exits when its pipe
+            // closes.
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -344,8 +345,8 @@ impl HelperProcess {
         !matches!(self.process.try_wait(), Ok(None))
     }
 
-    /// Sends a request and waits for the response. Only one request is in flight, and the helper reads each before
-    /// responding, so the write always fits into the pipe.
+    /// Sends a request and waits for the response. Only one request is in flight at a time, and the helper reads each
+    /// request before responding, so the write always fits into the pipe.
     fn call(&mut self, request: &Request<'_>, timeout: Duration) -> Result<HelperResponse, ProviderError> {
         let ended = |error: io::Error| ProviderError::Unavailable(format!("its helper process exited: {error}"));
         protocol::write_frame(&mut self.requests, &request.encode()).map_err(ended)?;
@@ -445,7 +446,7 @@ mod tests {
             assert!(health_error(&provider).contains("contains a PIN that the token rejected"));
             assert_eq!(fs::read(&tried).unwrap().len(), 1);
         }
-        // A new provider, such as a sealed node creates for each attempt.
+        // A new provider, like the one that a sealed node creates for each attempt.
         let another = Pkcs11::new(provider.config.clone()).unwrap();
         assert!(health_error(&another).contains("contains a PIN that the token rejected"));
         assert_eq!(fs::read(&tried).unwrap().len(), 1);

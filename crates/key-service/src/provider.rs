@@ -144,7 +144,7 @@ pub enum ProviderError {
     #[error("{} is not a valid keyfile: {why}. A keyfile must contain 32 raw bytes or 64 hexadecimal digits", path.display())]
     Malformed {
         path: PathBuf,
-        /// The problem with the content. It never quotes the content.
+        /// A description of the problem. It never quotes the file's content.
         why: String,
     },
     /// The key has changed since the provider was opened.
@@ -153,7 +153,7 @@ pub enum ProviderError {
     /// A file with unusable content.
     #[error("{} {why}", path.display())]
     Content { path: PathBuf, why: &'static str },
-    #[error("token {token} has no AES key {key}")]
+    #[error("token {token} has no AES key with the label {key}")]
     NoKey {
         /// The label of the token.
         token: String,
@@ -168,10 +168,10 @@ pub enum ProviderError {
     /// The unseal shares cannot unwrap the root key.
     #[error(transparent)]
     Shares(#[from] crate::shamir::ShareError),
-    /// The wrap has an unknown format or out-of-range parameters.
+    /// The wrapped root key has an unknown format or out-of-range parameters.
     #[error("the wrapped root key has {0}")]
     Form(&'static str),
-    /// The wrap was created with another key or for another keyring, or was modified.
+    /// The wrapped root key was modified, or was created with a different key or for a different keyring.
     #[error("the wrapped root key failed authentication")]
     Refused,
     /// None of the given passphrases unwraps the root key.
@@ -184,7 +184,8 @@ pub enum ProviderError {
 
 /// Wraps and unwraps the root key.
 pub trait RootKeyProvider: Send + Sync {
-    /// Returns the ID of the provider's key, at most 255 bytes. The keyring looks up wraps by kind and ID.
+    /// Returns the ID of the provider's key, which is at most 255 bytes long. The keyring looks up wrapped root keys by
+    /// kind and ID.
     fn id(&self) -> &str;
 
     fn kind(&self) -> ProviderKind;
@@ -192,7 +193,7 @@ pub trait RootKeyProvider: Send + Sync {
     /// Wraps the root key, bound to `aad`. The result must not exceed 4 KiB.
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError>;
 
-    /// Wraps a new root key to replace `old`, an earlier wrap from this provider.
+    /// Wraps a new root key to replace `old`, which this provider wrapped earlier.
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let _made_anew = old;
         self.wrap(root, aad)
@@ -201,7 +202,7 @@ pub trait RootKeyProvider: Send + Sync {
     /// Unwraps the output of [`Self::wrap`], given the same `aad`.
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError>;
 
-    /// Checks that the provider is currently able to unwrap.
+    /// Checks that the provider can currently unwrap the root key.
     fn health(&self) -> Result<(), ProviderError>;
 }
 

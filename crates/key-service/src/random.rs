@@ -15,10 +15,10 @@ pub fn bytes<const N: usize>() -> [u8; N] {
     drawn
 }
 
-/// Returns `length` random bytes that are handed to a caller as plaintext.
+/// Returns `length` random bytes as a plaintext to return to a caller.
 ///
 /// # Panics
-/// As for [`bytes`].
+/// Under the same conditions as [`bytes`].
 pub fn plaintext(length: usize) -> Plaintext {
     let mut drawn = vec![0; length];
     fill(&mut drawn);
@@ -28,7 +28,7 @@ pub fn plaintext(length: usize) -> Plaintext {
 /// Generates a key directly in locked memory.
 ///
 /// # Panics
-/// As for [`bytes`].
+/// Under the same conditions as [`bytes`].
 pub(crate) fn key() -> LockedKey {
     let born = LockedKey::try_init_with(|key| {
         fill(key);
@@ -43,7 +43,7 @@ pub(crate) fn key() -> LockedKey {
 /// Fills `out` with random bytes in place.
 ///
 /// # Panics
-/// As for [`bytes`].
+/// Under the same conditions as [`bytes`].
 pub(crate) fn fill(out: &mut [u8]) {
     getrandom::fill(out).expect("the OS random number generator failed");
 }

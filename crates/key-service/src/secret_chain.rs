@@ -1,7 +1,7 @@
 //! Encrypts a secret under its predecessor, which is stored elsewhere.
 //!
-//! A certificate's next private key then needs no protection of its own: a disk that holds only the successor reveals
-//! nothing.
+//! This way, a certificate's next private key needs no protection of its own: a disk that holds only the encrypted
+//! successor reveals nothing.
 
 use hkdf::Hkdf;
 use sha2::Sha256;

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The key blob is the root key, encrypted under the shared key with a key commitment. Its AAD is the caller's AAD
-//! followed by all preceding bytes of the wrap. The digests identify a forged share that claims to belong to the set. A
+//! followed by all bytes that precede the blob. The digests identify a forged share that claims to belong to the set. A
 //! share is 32 random bytes, so its digest reveals nothing. The blob's commitment is the final check: it rejects any
 //! other key.
 
@@ -60,7 +60,7 @@ pub enum ShareError {
         index: u8,
         found: ShareSet,
     },
-    /// The share names the right set, but was altered or forged.
+    /// The share claims to belong to the correct set, but was altered or forged.
     #[error("share {index} does not match the share that was issued")]
     Forged { index: u8 },
     #[error("not enough shares: {given} provided, {needed} required")]
@@ -109,7 +109,7 @@ impl Shamir {
 
     /// Creates a provider from shares in any order. Shares beyond the threshold are checked too.
     ///
-    /// `expected` is the set that has a wrap in the keyring. It defaults to the set of the first share.
+    /// `expected` is the share set that wrapped the root key in the keyring. It defaults to the set of the first share.
     ///
     /// # Errors
     /// A [`ShareError`] that identifies the offending share.
@@ -196,14 +196,14 @@ impl RootKeyProvider for Shamir {
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let digests = self.digests.as_ref();
         let digests = digests.ok_or_else(|| {
-            ProviderError::Unavailable("only a newly generated share set can create a wrap".to_owned())
+            ProviderError::Unavailable("only a newly generated share set can wrap the root key".to_owned())
         })?;
         let count = self.shares.first().map_or(0, |share| share.count);
         Ok(self.wrap_with(count, digests, root, aad))
     }
 
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        // Verify that the shares, and therefore the digests, are the ones in use.
+        // Verify that these shares, and therefore their digests, belong to the set that is currently in use.
         drop(self.unwrap(old, aad)?);
         let old = Wrap::parse(old)?;
         Ok(self.wrap_with(old.count, old.digests, root, aad))
@@ -279,7 +279,7 @@ impl Share {
     ///
     /// # Errors
     /// [`ShareError::NoSuchSet`] or [`ShareError::Forged`] for a bad share, and [`ProviderError::Form`] for a malformed
-    /// wrap.
+    /// wrapped root key.
     pub fn check(&self, keyring: &Keyring) -> Result<(), ProviderError> {
         let name = ProviderName { kind: ProviderKind::Shamir, id: self.set.provider_id() };
         let wrapped = keyring.wrapped_by(&name);
@@ -357,7 +357,7 @@ mod tests {
         let mut other_numbers = picked(&shares, &[0, 1]);
         other_numbers[1].threshold = 2;
         assert_eq!(Shamir::from_shares(other_numbers, None).unwrap_err(), ShareError::Forged { index: 2 });
-        // All shares forged consistently, to claim a lower threshold than the real one.
+        // All shares are forged consistently, so that they claim a lower threshold than the real one.
         let mut fewer = picked(&shares, &[0, 1]);
         fewer.iter_mut().for_each(|share| share.threshold = 2);
         let rejected = Shamir::from_shares(fewer, None).unwrap().unwrap(&wrap, b"aad").unwrap_err();

@@ -149,7 +149,7 @@ fn barrier(cluster: ClusterId, plaintext: &[u8]) -> Result<Barrier, TransferRefu
             None => barrier = Some(Barrier::from_term(cluster, term)),
         }
     }
-    barrier.filter(|_| rest.is_empty()).ok_or(TransferRefused("the message contains no valid terms"))
+    barrier.filter(|_| rest.is_empty()).ok_or(TransferRefused("the message contains no valid barrier terms"))
 }
 
 impl fmt::Debug for TransferKey {

@@ -1,6 +1,6 @@
 //! Tests the PKCS#11 provider against SoftHSM, a software token that `cargo xtask test` provides.
 //!
-//! `CONCLAVE_TEST_TOOLS` locates its library. Each test creates its own token.
+//! `CONCLAVE_TEST_TOOLS` specifies where to find the SoftHSM library. Each test creates its own token.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -151,7 +151,7 @@ fn key_must_exist_and_is_created_once() {
     assert!(missing.ends_with("token conclave test has no AES key root"), "{missing}");
     let provider = hsm.with_key("root");
     let twice = provider.create_key().unwrap_err().to_string();
-    assert!(twice.ends_with("token conclave test already has a key root"), "{twice}");
+    assert!(twice.ends_with("token conclave test already has a key with the label root"), "{twice}");
     provider.health().unwrap();
 }
 

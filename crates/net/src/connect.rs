@@ -22,8 +22,8 @@ use tonic::transport::{Channel, Endpoint};
 use crate::peer_handshake::{self, ClientExchange, ExchangeError, PeerLink};
 use crate::tls::{CONCLAVE_H2, H2, TlsError};
 
-/// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each takes a round trip, which
-/// may exceed one second.
+/// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each phase needs a round trip,
+/// which may take more than a second.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout for the authentication exchange on a new peer connection, which takes two round trips.
 pub const PEER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);

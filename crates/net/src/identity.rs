@@ -12,7 +12,7 @@ pub const CLIENT_URI_CHARS: usize = 2_048;
 
 const SCHEME: &str = "conclave://";
 
-/// A certificate has no identity, or not the expected one.
+/// An error for a certificate that has no identity or an unexpected one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// The certificate is not X.509 or has trailing bytes.
@@ -80,14 +80,14 @@ impl ClientIdentity {
         Self { uri: format!("{SCHEME}{cluster}/account/{account}/root").into() }
     }
 
-    /// Returns the root client of an account created later: `conclave://<cluster>/tenant/<account>/root`. It must
-    /// differ from [`Self::root`], which a sealed node treats as the cluster's root.
+    /// Returns the root client of a tenant account: `conclave://<cluster>/tenant/<account>/root`. This must differ from
+    /// [`Self::root`], which a sealed node treats as the cluster's root.
     pub fn tenant_root(cluster: ClusterId, account: AccountId) -> Self {
         Self { uri: format!("{SCHEME}{cluster}/tenant/{account}/root").into() }
     }
 
-    /// Parses a client URI. It must be printable ASCII, have a scheme and at most [`CLIENT_URI_CHARS`] characters, and
-    /// not be a node URI.
+    /// Parses a client URI. It must be printable ASCII, have a scheme, be at most [`CLIENT_URI_CHARS`] characters long,
+    /// and not be a node URI.
     pub fn parse(uri: &str) -> Result<Self, IdentityError> {
         if PeerIdentity::read(uri).is_some() {
             return Err(IdentityError::NodeAsClient);

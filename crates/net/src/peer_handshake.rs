@@ -87,7 +87,7 @@ pub trait ClientExchange: Send + Sync {
     fn run<'a>(&'a self, link: PeerLink<'a>) -> ExchangeFuture<'a, ()>;
 }
 
-/// The empty exchange, for a server that expects none.
+/// A no-op exchange, for servers that do not expect one.
 impl ClientExchange for () {
     fn run<'a>(&'a self, _: PeerLink<'a>) -> ExchangeFuture<'a, ()> {
         Box::pin(async { Ok(()) })
@@ -108,7 +108,7 @@ pub trait ServerExchange: Send + Sync {
 /// What a peer has proven in addition to its certificate. Stored in the extensions of each request on its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerAuthentication {
-    /// The peer holds the key of this barrier key term.
+    /// The peer holds the key for this barrier key term.
     Term(u32),
     Nothing,
 }

@@ -1,11 +1,11 @@
 //! Mutual TLS between nodes: a node's own certificate and the verification of its peers.
 //!
 //! A certificate is accepted if the node CA issued it for that node, and either it is within its validity period or its
-//! key is pinned. Pinning lets a cluster reconnect when its clocks are wrong or its certificates expired while it was
-//! down.
+//! key is pinned. Pinning lets the nodes reconnect if their clocks are wrong or their certificates expired while the
+//! cluster was down.
 //!
-//! The client and server sides share one replaceable configuration. New connections use the new certificate, even on
-//! existing channels.
+//! The client and server sides share one replaceable configuration. After it is replaced, new connections use the new
+//! certificate, even on existing channels.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,7 +41,7 @@ pub type KeyDigest = [u8; 32];
 /// The pinned keys of each node.
 pub type Pins = BTreeMap<NodeId, Vec<KeyDigest>>;
 
-/// A node's certificate, and the CAs and pins with which it verifies its peers.
+/// A node's certificate, and the CAs and pins that it uses to verify its peers.
 #[derive(Clone)]
 pub(crate) struct Peering {
     own: Arc<CertifiedKey>,
@@ -72,8 +72,8 @@ impl Peering {
         self.of_cluster.as_ref().unwrap_or(&self.configured)
     }
 
-    /// Verifies a certificate with `by_authority`. If that fails and the key is pinned for `node`, retries at the
-    /// nearest time within the validity period.
+    /// Verifies a certificate with `by_authority`. If that fails and the key is pinned for `node`, verifies it again as
+    /// of the nearest time within its validity period.
     fn verify<T>(
         &self,
         leaf: &CertificateDer<'_>,
@@ -89,8 +89,9 @@ impl Peering {
         })
     }
 
-    /// Adds the names of both CAs to the error for a node of `cluster` whose issuer is not trusted. An issuer that has
-    /// the name of a trusted CA and another key fails with a bad signature.
+    /// If a node of `cluster` presents a certificate from an untrusted issuer, adds the names of that issuer and the
+    /// trusted CA to the error. An issuer that has the same name as a trusted CA but a different key causes a bad
+    /// signature error.
     fn explain(&self, error: rustls::Error, leaf: &CertificateDer<'_>, cluster: ClusterId) -> rustls::Error {
         use CertificateError::{BadSignature, UnknownIssuer};
         let is_untrusted = matches!(error, rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature));
@@ -182,10 +183,10 @@ impl PeerDialer {
         key_digest(leaf).ok_or(TlsError::OwnCertificate(IdentityError::Malformed))
     }
 
-    /// Switches new connections to another certificate of the same node. Both inputs are PEM.
+    /// Switches new connections to a new certificate for the same node. Both inputs are PEM.
     ///
     /// # Errors
-    /// As for [`Self::new`]. The old certificate remains in use.
+    /// Fails under the same conditions as [`Self::new`]. The old certificate then remains in use.
     pub fn renew(&self, certificate: &str, key: &PrivateKeyPem) -> Result<(), TlsError> {
         let own = certified_key(certificate, key)?;
         if own_node(&own, self.cluster)? != self.node {
@@ -220,7 +221,7 @@ impl PeerDialer {
     /// Signs `message` with this node's key. See [`verify_node_signature`].
     ///
     /// # Errors
-    /// [`TlsError::Key`] if the key is not a P-256 key, as `issue-node` generates.
+    /// [`TlsError::Key`] if the key is not a P-256 key. `issue-node` always generates P-256 keys.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, TlsError> {
         let signer = self.current.get().own.key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
         let signer =
@@ -286,7 +287,7 @@ impl ResolvesClientCert for OwnCertificate {
     }
 }
 
-/// Verifies by CA and certificate URI that the server is the expected node.
+/// Verifies that the server is the expected node by checking its certificate's issuer and URI.
 #[derive(Debug)]
 struct NodeVerifier {
     current: Current<Peering>,

@@ -51,7 +51,7 @@ pub enum PkiError {
     CertificatePem(PemError),
     #[error("the private key cannot be read: {0}")]
     KeyPem(PemError),
-    #[error("a certificate is damaged: it is not valid X.509")]
+    #[error("a certificate is corrupt: it is not valid X.509")]
     Certificate,
     #[error("the certificate is not a CA certificate")]
     NotAnAuthority,
@@ -59,9 +59,9 @@ pub enum PkiError {
     #[error("the CA is not allowed to cross-sign another CA")]
     CannotCrossSign,
     /// The PEM text has no usable signing key. The parser's error is dropped because it can quote the input.
-    #[error("the CA's private key is damaged or of an unsupported type")]
+    #[error("the CA's private key is corrupt or of an unsupported type")]
     Key,
-    #[error("the private key does not belong to the certificate")]
+    #[error("the private key does not match the certificate")]
     KeyMismatch,
     #[error("the system's random number generator failed")]
     Random(#[source] getrandom::Error),
@@ -164,7 +164,7 @@ pub fn require_ca(pem: &str) -> Result<(), PkiError> {
     if certificate.is_ca() { Ok(()) } else { Err(PkiError::NotAnAuthority) }
 }
 
-/// Returns whether the path length of the first certificate in `pem` allows an intermediate CA below it.
+/// Returns whether the path length constraint of the first certificate in `pem` allows an intermediate CA below it.
 pub fn may_sign_authorities(pem: &str) -> Result<bool, PkiError> {
     let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
@@ -198,7 +198,7 @@ pub fn fingerprints_and_subjects(pem: &str) -> Vec<(String, String)> {
     certificates(pem).unwrap_or_default().iter().filter_map(describe).collect()
 }
 
-/// Describes the first certificate in `pem` for a message: its subject and a fingerprint prefix.
+/// Describes the first certificate in `pem` by its subject and a fingerprint prefix, for use in messages.
 pub fn describe(pem: &str) -> String {
     match fingerprints_and_subjects(pem).first() {
         Some((fingerprint, subject)) => format!("\"{subject}\" (SHA-256 {fingerprint:.16})"),
@@ -215,7 +215,7 @@ pub fn have_same_key(one: &str, other: &str) -> bool {
 pub struct CertificateAuthority {
     certificate: CertificateDer<'static>,
     certificate_pem: String,
-    /// Cross-certificates: certificates for this CA's key that other CAs issued, in PEM.
+    /// Cross-certificates that other CAs have issued for this CA's key, in PEM.
     vouchers: String,
     leaf_validity: Duration,
     key: Zeroizing<KeyPair>,
@@ -297,8 +297,8 @@ impl CertificateAuthority {
         (&self.certificate_pem, &self.key_pem)
     }
 
-    /// Issues a node certificate, identified by its URI and valid as both client and server of the peer port. `hosts`
-    /// are included for other tools; peers ignore them.
+    /// Issues a node certificate, which identifies the node by URI and is valid for both client and server
+    /// authentication on the peer port. `hosts` are included for other tools; peers ignore them.
     pub fn issue_node(
         &self,
         cluster: ClusterId,
@@ -328,15 +328,15 @@ impl CertificateAuthority {
         self.issue(common_name, names, vec![ExtendedKeyUsagePurpose::ClientAuth], now)
     }
 
-    /// Cross-signs the CA that replaces this one and returns the certificate in PEM. With it in the chain, the
-    /// successor's leaf certificates are valid for anyone who trusts this CA.
+    /// Cross-signs this CA's successor and returns the cross-certificate in PEM. With the cross-certificate in the
+    /// chain, anyone who trusts this CA accepts the successor's leaf certificates.
     ///
-    /// The certificate is valid for ten years before and after `now`, so that a wrong clock during the rotation cannot
-    /// invalidate it.
+    /// The cross-certificate is valid for ten years before and after `now`, so that a wrong clock during the rotation
+    /// cannot invalidate it.
     ///
     /// # Errors
-    /// [`PkiError::CommonName`] if the successor's subject has no common name. CAs from [`Self::create`] always have
-    /// one.
+    /// [`PkiError::CommonName`] if the successor's subject has no common name. CAs created by [`Self::create`] always
+    /// have one.
     pub fn certify(&self, successor: &Self, now: SystemTime) -> Result<String, PkiError> {
         self.certify_for(Vec::new(), successor, now)
     }
@@ -359,10 +359,11 @@ impl CertificateAuthority {
     /// certificates only. Returns PEM.
     ///
     /// A cross-signature cannot be withdrawn, but verifiers that trust the new certificate reject every server chain
-    /// through one. OpenSSL enforces the path length of a trust anchor; rustls enforces only its name constraints.
+    /// that relies on such a signature. OpenSSL enforces the path length of a trust anchor; rustls enforces only its
+    /// name constraints.
     ///
     /// # Errors
-    /// [`PkiError::CommonName`] if the subject is not that of a CA from [`Self::create`].
+    /// [`PkiError::CommonName`] if the subject does not have the form that [`Self::create`] generates.
     pub fn restricted_to_clients(&self) -> Result<String, PkiError> {
         let (_, parsed) = X509Certificate::from_der(&self.certificate).map_err(|_| PkiError::Certificate)?;
         let common_name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());

@@ -1,4 +1,4 @@
-//! Classifies TLS errors that mean an address belongs to the wrong server.
+//! Classifies TLS errors that indicate a connection to the wrong server.
 
 use std::error::Error;
 use std::io;
@@ -10,11 +10,11 @@ use crate::identity::IdentityError;
 /// Why the server at an address is not the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WrongServer {
-    /// Its certificate is from an unknown CA, such as the CA of the other port.
+    /// The server's certificate was issued by an unknown CA, such as the CA of the other port.
     UnknownCa,
-    /// Another node of the cluster.
+    /// The server is a different node of the cluster.
     OtherNode,
-    /// A server that claims to be a node of the cluster, with a certificate from a CA that is not trusted.
+    /// The server claims to be a node of the cluster, but its certificate was issued by an untrusted CA.
     UntrustedCa(UntrustedNodeCa),
 }
 
@@ -28,7 +28,7 @@ pub struct UntrustedNodeCa {
 }
 
 impl WrongServer {
-    /// Searches the source chain of a failed call's error.
+    /// Searches the source chain of a failed call's error for evidence of a wrong server.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         let mut next = Some(error);
         while let Some(error) = next {

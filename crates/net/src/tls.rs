@@ -43,7 +43,7 @@ pub use crate::peer_tls::{KeyDigest, PeerDialer, Pins, verify_node_signature};
 pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
 /// An ALPN alias for HTTP/2 that only Conclave's clients offer, in addition to `h2`. A node that has left its cluster
-/// negotiates it to report that to them, and refuses all other gRPC clients.
+/// negotiates this alias so that it can tell those clients that it has left. It refuses all other gRPC clients.
 pub const CONCLAVE_H2: &[u8] = b"conclave-h2";
 /// Capacity of the TLS session cache.
 const SESSION_CACHE_SIZE: usize = 256;
@@ -64,7 +64,7 @@ pub enum TlsError {
     #[error("the {0} cannot be read: it is not valid base64")]
     Base64(&'static str),
     /// The key matches no certificate in the chain.
-    #[error("the private key does not belong to the certificate")]
+    #[error("the private key does not match the certificate")]
     KeyMismatch,
     /// The key belongs to the certificate at this position, counted from 1, rather than to the first one.
     #[error(
@@ -73,12 +73,12 @@ pub enum TlsError {
     )]
     ChainOrder(usize),
     /// A CA certificate cannot be parsed.
-    #[error("a certificate is damaged or of an unsupported type")]
+    #[error("a certificate is corrupt or of an unsupported type")]
     Authority(#[source] rustls::Error),
     /// This node's certificate has the wrong identity.
     #[error("this node's certificate is invalid")]
     OwnCertificate(#[source] IdentityError),
-    /// The certificate or the key is damaged, or of an unsupported type.
+    /// The certificate or the key is corrupt or of an unsupported type.
     #[error("the certificate and its private key cannot be used")]
     Key(#[source] rustls::Error),
     /// A verifier cannot be built from the CA certificates.
@@ -334,10 +334,10 @@ fn certificates(text: &str, what: &'static str) -> Result<Vec<CertificateDer<'st
     blocks.iter().map(decode).collect()
 }
 
-/// Checks that TLS can parse every certificate of a PEM text.
+/// Checks that the TLS library can parse every certificate in `pem`.
 ///
 /// # Errors
-/// [`TlsError`] if there is none, or one is damaged.
+/// [`TlsError`] if there is no certificate, or a certificate is corrupt.
 pub fn check_certificates(pem: &str) -> Result<(), TlsError> {
     roots(pem, "certificate").map(drop)
 }
@@ -372,7 +372,7 @@ pub(crate) fn refused(error: IdentityError) -> rustls::Error {
     rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(error))))
 }
 
-/// Verifies the certificate chain, then that the identity in the certificate suits the port.
+/// Verifies the certificate chain, then checks that the certificate's identity is valid for the port.
 #[derive(Debug)]
 struct IdentityVerifier {
     chain: Arc<dyn ClientCertVerifier>,

@@ -514,7 +514,7 @@ async fn peers_are_verified_on_each_connection() {
     let kind = second_handshake(&client_port, &dial(&pki.clients, Some(&pki.client()))).await;
     assert_eq!(kind, rustls::HandshakeKind::Resumed);
 
-    // Even if the client attempts resumption.
+    // The handshake is a full one even if the client attempts resumption.
     let peer_port = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let kind = second_handshake(&peer_port, &dial(&pki.nodes, Some(&pki.node(2)))).await;
     assert_ne!(kind, rustls::HandshakeKind::Resumed);
@@ -575,7 +575,7 @@ async fn one_source_cannot_exhaust_connections() {
 async fn silent_or_stalled_client_is_disconnected() {
     let pki = Pki::new();
     let brief = Duration::from_millis(150);
-    // Far apart, so that a slow machine does not confuse the two timeouts.
+    // Keep the two timeouts far apart, so that they can be distinguished on a slow machine.
     let idle_timeout = 8 * brief;
     let limits =
         ListenerLimits { header_timeout: brief, idle_timeout, drain_timeout: brief, ..ListenerLimits::client() };
@@ -595,7 +595,7 @@ async fn silent_or_stalled_client_is_disconnected() {
         eventually(|| stats.connections() == 0).await;
     }
 
-    // The idle timeout between requests is longer, but finite. Allow a slow machine time for the first request.
+    // The idle timeout between requests is longer, but finite. Give a slow machine enough time for the first request.
     let limits =
         ListenerLimits { header_timeout: 10 * brief, idle_timeout, drain_timeout: brief, ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
@@ -845,7 +845,7 @@ async fn keep_alive_fails_call_on_dead_link() {
     response.unwrap().unwrap_err();
 }
 
-/// Sends the channel binding and accepts a peer that has the same one.
+/// Sends the channel binding, and accepts a peer that has the same binding.
 struct BindingServer {
     lasts: AtomicBool,
 }
@@ -865,7 +865,7 @@ impl ServerExchange for BindingServer {
     }
 }
 
-/// Sends the given message, or else the channel binding.
+/// Sends the given message, or the channel binding if there is none.
 struct BindingClient(Option<Vec<u8>>, Arc<Mutex<Vec<u8>>>);
 
 impl ClientExchange for BindingClient {
@@ -909,7 +909,7 @@ async fn peer_exchange_is_bound_to_its_connection() {
     eventually(|| server.stats().connections() == 1).await;
     drop(silent);
 
-    // The connection closes once its proof is no longer accepted.
+    // The connection closes once the peer's authentication is no longer accepted.
     exchange.lasts.store(false, Ordering::Relaxed);
     eventually(|| server.stats().connections() == 0).await;
 }

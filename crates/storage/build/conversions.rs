@@ -91,7 +91,7 @@ pub(super) fn write(descriptors: &FileDescriptorSet) -> Result<String, Descripto
         let oneofs =
             message.oneofs().filter(|oneof| !oneof.is_synthetic() && !is_in(MANUAL_CONVERSIONS, oneof.full_name()));
         oneofs.for_each(|oneof| write_oneof(&mut out, &oneof));
-        // The codec converts top-level messages, which start with a format version, manually.
+        // Top-level messages start with a format version, and the codec converts them manually.
         let has_type = message.fields().len() > 0 && message.get_field_by_name("format").is_none();
         if has_type && !is_in(INLINE, message.full_name()) && !is_in(MANUAL_CONVERSIONS, message.full_name()) {
             write_message(&mut out, &message);
@@ -123,7 +123,7 @@ struct Member {
     path: String,
 }
 
-/// Returns the Rust fields of a message's type, or of the variant at path `of`.
+/// Returns the Rust fields of the type that `message` maps to, or of the variant at path `of`.
 fn members(message: &MessageDescriptor, of: &str) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for field in message.fields() {
@@ -159,7 +159,7 @@ fn write_message(out: &mut String, message: &MessageDescriptor) {
     }
     let (mut to, mut from) = (format!("{{\n{to}}}"), format!("Ok(Self {{\n{from}}})"));
     if let Some(oneof) = only_oneof(message) {
-        // The message maps directly to the enum.
+        // The message contains only a `oneof`, so it maps directly to the enum.
         to = format!("{{ {}: self.to_schema() }}", oneof.name());
         from = format!("InSchema::from_schema(form.{}, {:?})", oneof.name(), path(oneof.full_name()));
     }

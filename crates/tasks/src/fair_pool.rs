@@ -1,10 +1,11 @@
 //! A bounded resource pool that is shared fairly between accounts or source addresses.
 //!
-//! Every pool in a node that one client could exhaust for another is a [`FairPool`]. It enforces two rules:
+//! A node uses a [`FairPool`] for every resource that one client could otherwise exhaust at the expense of others. The
+//! pool enforces two rules:
 //!
-//! * **No key can take everything.** A key may hold only a fixed fraction of what the other keys leave free. A single
-//!   key gets that fraction of the whole pool, and capacity remains for each further key. A key that holds nothing may
-//!   always take one free unit.
+//! * **No key can take everything.** A key may hold only a fixed fraction of the capacity that other keys leave free. A
+//!   lone key gets that fraction of the whole pool, and some capacity remains for each additional key. A key that holds
+//!   nothing may always take one free unit.
 //! * **Waiters are served round-robin by key**, in arrival order within a key. When the queue is full, the key with the
 //!   most waiters loses its newest one.
 
@@ -21,7 +22,7 @@ use tokio::sync::oneshot;
 pub struct PoolLimits {
     /// Total number of units, such as slots or bytes.
     pub capacity: usize,
-    /// The percentage of the units not held by other keys that one key may hold.
+    /// The percentage of the available units that one key may hold. Units held by other keys do not count as available.
     pub share_percent: u8,
     /// Maximum number of waiting [`FairPool::acquire`] calls, across all keys.
     pub waiters: usize,
@@ -47,8 +48,8 @@ pub struct Permit<K: PoolKey> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Exhausted;
 
-/// The part of an address that identifies a client: an IPv4 address, or the /64 network of an IPv6 address, within
-/// which a host can choose freely.
+/// The part of an address that identifies a client: the whole IPv4 address, or the /64 network of an IPv6 address,
+/// because a host can choose any address within its /64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Source(IpAddr);
 
@@ -66,16 +67,16 @@ impl<K: PoolKey> FairPool<K> {
         Self(Arc::new(Mutex::new(Ledger { limits, in_use: 0, held: HashMap::new(), queues: VecDeque::new() })))
     }
 
-    /// Takes `units` without waiting.
+    /// Acquires `units` without waiting.
     ///
     /// # Errors
-    /// [`Exhausted`] if the pool or the key's share cannot cover them.
+    /// [`Exhausted`] if the request exceeds the pool's free capacity or the key's share.
     pub fn try_acquire(&self, key: K, units: usize) -> Result<Permit<K>, Exhausted> {
         self.lock().take(&key, units)?;
         Ok(Permit { pool: self.clone(), key, units })
     }
 
-    /// Takes one unit, waiting for the key's turn. Dropping the future leaves the queue.
+    /// Acquires one unit, waiting for the key's turn. Dropping the future removes the caller from the queue.
     ///
     /// # Errors
     /// [`Exhausted`] if the queue is full and no other key has more waiters.
@@ -116,7 +117,7 @@ impl<K: PoolKey> Permit<K> {
     /// Adds `units` to this permit.
     ///
     /// # Errors
-    /// [`Exhausted`] if the pool or the key's share cannot cover them. The permit is then unchanged.
+    /// [`Exhausted`] if the request exceeds the pool's free capacity or the key's share. The permit is then unchanged.
     pub fn grow(&mut self, units: usize) -> Result<(), Exhausted> {
         self.pool.lock().take(&self.key, units)?;
         self.units += units;
@@ -146,7 +147,7 @@ struct Ledger<K: PoolKey> {
     in_use: usize,
     /// Has an entry only for keys that hold units, so the capacity bounds its size.
     held: HashMap<K, usize>,
-    /// The waiters of each key, in the order of the keys' turns. No queue is empty.
+    /// The waiters for each key, in round-robin order. No queue is empty.
     queues: VecDeque<(K, VecDeque<Waiter<K>>)>,
 }
 
@@ -196,7 +197,8 @@ impl<K: PoolKey> Ledger<K> {
         self.queues.iter().map(|(_, queue)| queue.len()).sum()
     }
 
-    /// Frees a slot in a full queue by removing cancelled waiters or evicting a waiter of the key with the most.
+    /// Frees a slot in a full queue, either by removing cancelled waiters or by evicting one from the key that has the
+    /// most waiters.
     fn free_queue_slot(&mut self, key: &K) -> Result<(), Exhausted> {
         self.queues.retain_mut(|(_, queue)| {
             queue.retain(|waiter| !waiter.is_closed());

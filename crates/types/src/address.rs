@@ -5,8 +5,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The cloud instance metadata endpoints that are not link-local: those of AWS, Google Cloud, Azure, Alibaba Cloud and
-/// Oracle Cloud. They serve the machine's credentials.
+/// The cloud instance metadata endpoints that are not link-local, for AWS, Google Cloud, Azure, Alibaba Cloud and
+/// Oracle Cloud. These endpoints serve the machine's credentials.
 const METADATA_ENDPOINTS: [IpAddr; 5] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),

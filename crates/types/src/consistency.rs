@@ -6,9 +6,10 @@ use std::time::Duration;
 
 /// The HTTP header or gRPC metadata key that selects a [`Consistency`].
 pub const CONSISTENCY_HEADER: &str = "x-conclave-consistency";
-/// The AWS API response header with the log index of the state that was read, or a later index.
+/// The AWS API response header that contains the log index of the state that was read, or a later index.
 pub const APPLIED_INDEX_HEADER: &str = "x-conclave-applied-index";
-/// The response header or metadata key with the maximum age of a stale read's data, in milliseconds.
+/// The response header or metadata key that contains the maximum age of the data returned by a stale read, in
+/// milliseconds.
 pub const AGE_HEADER: &str = "x-conclave-age-ms";
 
 /// The requested consistency of a read. Identities, policies and keys are always current.

@@ -1,6 +1,7 @@
 //! CSV (RFC 4180) encoding that is safe to open in a spreadsheet.
 
-/// The start of a file. Without it, Excel decodes the file with the system's code page instead of UTF-8.
+/// The byte-order mark to write at the start of a file. Without it, Excel decodes the file with the system's code page
+/// instead of UTF-8.
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Encodes a row, including its line ending. A cell that a spreadsheet would evaluate as a formula is prefixed with an

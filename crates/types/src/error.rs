@@ -48,8 +48,8 @@ macro_rules! error_codes {
                 match self { $(Self::$variant => $http,)+ }
             }
 
-            /// Returns true if the error is in the Secrets Manager or CloudTrail service model. Such errors capitalize
-            /// the `Message` field, and KMS errors do not.
+            /// Returns true if the error is in the Secrets Manager or CloudTrail service model. These errors use a
+            /// capitalized `Message` field, whereas KMS errors use lower case.
             pub const fn is_modelled(self) -> bool {
                 match self { $(Self::$variant => $modelled,)+ }
             }
@@ -119,7 +119,8 @@ error_codes! {
     NotFound = "NotFoundException", 400, false, NotFound;
     /// The key is disabled.
     Disabled = "DisabledException", 400, false, FailedPrecondition;
-    /// The key's state does not allow the operation: it is pending deletion, or the operation requires that it is.
+    /// The key's state does not allow the operation: either the key is pending deletion, or the operation requires a
+    /// key that is pending deletion.
     KmsInvalidState = "KMSInvalidStateException", 400, false, FailedPrecondition;
     /// The ciphertext cannot be decrypted. The reason is never disclosed.
     InvalidCiphertext = "InvalidCiphertextException", 400, false, InvalidArgument;
@@ -169,7 +170,7 @@ error_codes! {
     IdentityProviderUnreachable = "IDPCommunicationError", 400, false, Unavailable;
     /// The MFA codes are wrong or not consecutive.
     InvalidAuthenticationCode = "InvalidAuthenticationCode", 403, false, PermissionDenied;
-    /// An event lookup has an unknown attribute, or more than one.
+    /// An event lookup specifies an unknown attribute or more than one attribute.
     InvalidLookupAttributes = "InvalidLookupAttributesException", 400, true, InvalidArgument;
     /// The requested page size for events is out of range.
     InvalidMaxResults = "InvalidMaxResultsException", 400, true, InvalidArgument;
@@ -210,7 +211,7 @@ impl ErrorCode {
         }
     }
 
-    /// Returns the code's stable number in stored records. Numbers are never reused.
+    /// Returns the stable number that identifies this code in stored records. Numbers are never reused.
     pub fn number(self) -> u32 {
         let position = Self::ALL.iter().position(|code| *code == self);
         position.and_then(|p| u32::try_from(p + 1).ok()).unwrap_or(0)

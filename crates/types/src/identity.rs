@@ -39,7 +39,7 @@ impl IdentityKind {
 pub struct UniqueId([u8; 4 + RANDOM_CHARS]);
 
 impl UniqueId {
-    /// Creates an ID from caller-supplied random bytes, using five bits of each.
+    /// Creates an ID from caller-supplied random bytes, using five bits of each byte.
     pub fn new(kind: IdentityKind, drawn: [u8; RANDOM_CHARS]) -> Self {
         const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
         let digits = drawn.into_iter().map(|byte| BASE32[usize::from(byte % 32)]);
@@ -161,7 +161,7 @@ identity_name!(
     (2..=64)
 );
 
-/// An IAM path: `/`, or visible ASCII characters that start and end with a slash, up to 512 in total.
+/// An IAM path: either `/`, or up to 512 visible ASCII characters that start and end with a slash.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamPath(Arc<str>);
 

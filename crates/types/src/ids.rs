@@ -30,11 +30,12 @@ pub struct ClusterId(pub [u8; 16]);
 pub struct ProposalId(pub [u8; 16]);
 
 impl ProposalId {
-    /// Creates the ID of a proposal that was decided against the state at log index `decided_at`, with caller-supplied
-    /// random bytes.
+    /// Creates a proposal ID from caller-supplied random bytes and `decided_at`, the log index of the state that the
+    /// proposal was evaluated against.
     ///
-    /// IDs from the same period share a prefix, so they are adjacent in an ordered map, and insertions and removals
-    /// touch few of its nodes. Only the low 48 bits of the index are used, after which the prefix wraps around.
+    /// IDs created around the same time share a prefix, so they are adjacent in an ordered map, and insertions and
+    /// removals touch few tree nodes. Only the low 48 bits of the index are used, so the prefix eventually wraps
+    /// around.
     pub fn new(decided_at: u64, drawn: [u8; 10]) -> Self {
         let mut id = [0; 16];
         id[..6].copy_from_slice(&decided_at.to_be_bytes()[2..]);

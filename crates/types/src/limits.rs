@@ -6,8 +6,8 @@ use std::time::Duration;
 
 /// Measured in UTF-8, or after base64 decoding. Source: AWS Secrets Manager quotas.
 pub const SECRET_VALUE_BYTES: usize = 65_536;
-/// Source of this and the following limits, up to the NextToken length, unless noted otherwise: the AWS API reference
-/// and the botocore model.
+/// Unless noted otherwise, the limits from here through the NextToken length come from the AWS API reference and the
+/// botocore model.
 pub const SECRET_NAME_CHARS: usize = 512;
 /// Length of a `SecretId` parameter, which is a name or an ARN.
 pub const SECRET_ID_CHARS: usize = 2_048;
@@ -24,11 +24,13 @@ pub const STAGING_LABELS_PER_SECRET: usize = 20;
 pub const SECRETS_PER_REGION: usize = 500_000;
 /// Default quota, including unlabeled versions. Source: AWS Secrets Manager quotas ("about 100").
 pub const VERSIONS_PER_SECRET: usize = 100;
-/// A version up to this age is never removed, even if it is unlabeled. Source: AWS user guide, secret versions.
+/// A version up to this age is never removed, even if it is unlabeled. Source: the section on secret versions in the
+/// AWS user guide.
 pub const MIN_VERSION_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 pub const TAG_KEY_CHARS: usize = 128;
 pub const TAG_VALUE_CHARS: usize = 256;
-/// Also the highest possible tag quota. Specific to Conclave: AWS documents no limit.
+/// Tags per request, which is also the highest value that the tag quota can be set to. Specific to Conclave: AWS
+/// documents no limit.
 pub const TAGS_PER_REQUEST: usize = 200;
 /// Default quota. Source: AWS API reference, TagResource.
 pub const TAGS_PER_SECRET: usize = 50;
@@ -65,8 +67,8 @@ pub const PAGE_ENTRIES: usize = 100;
 pub const PAGE_BYTES: usize = 3 << 20;
 /// Secrets per BatchGetSecretValue request. Source: AWS API reference.
 pub const BATCH_SECRETS: usize = 20;
-/// Secrets that one ListSecrets call scans before it returns a short page with a NextToken. Specific to Conclave: AWS
-/// documents no limit, but may also return short pages.
+/// Number of secrets that one ListSecrets call scans before it returns a partial page with a NextToken. Specific to
+/// Conclave: AWS documents no limit, but may also return partial pages.
 pub const LIST_SCAN_ENTRIES: usize = 10_000;
 /// Total number of secrets in the date-sorted indexes that a node caches for listings.
 pub const DATE_ORDER_ENTRIES: usize = 1_000_000;
@@ -84,7 +86,7 @@ pub const CREDENTIALS_PER_REQUEST: usize = 300;
 
 /// Includes the `alias/` prefix. Source: AWS KMS API reference.
 pub const ALIAS_NAME_CHARS: usize = 256;
-/// Source of this and the following KMS limits, up to the tags per key: the AWS KMS API reference.
+/// The KMS limits from here through the number of tags per key come from the AWS KMS API reference.
 pub const KEY_DESCRIPTION_CHARS: usize = 8_192;
 /// Length of a key policy in a request. Stored policies are limited to [`KEY_POLICY_BYTES`].
 pub const KEY_POLICY_CHARS: usize = 131_072;
@@ -130,8 +132,8 @@ pub const TAGS_PER_KEY: usize = 50;
 pub const ALIASES_PER_KEY: usize = 50;
 /// Default quota (AWS: 50,000).
 pub const GRANTS_PER_KEY: usize = 50_000;
-/// Revoked or retired grants that a key tracks, so that removing a grant invalidates only the authorization decisions
-/// for its own grantee.
+/// Number of revoked or retired grants tracked per key. Tracking them means that removing a grant invalidates only the
+/// authorization decisions for that grant's grantee.
 pub const REVOKED_GRANTS_PER_KEY: usize = 16;
 /// Default quota per account (AWS: 100,000).
 pub const KEYS_PER_REGION: usize = 100_000;
@@ -139,14 +141,14 @@ pub const KEYS_PER_REGION: usize = 100_000;
 pub const ON_DEMAND_ROTATIONS: usize = 25;
 /// Key material versions per key: enough for a rotation every 90 days for 250 years.
 pub const MATERIALS_PER_KEY: usize = 1_024;
-/// Destroyed keys of which the state keeps a record.
+/// Number of destroyed keys that remain on record in the replicated state.
 pub const DESTROYED_KEYS: usize = 10_000;
 pub const KEYS_PURGED_PER_COMMAND: usize = 64;
-/// Grants of destroyed keys that one command removes. Later commands remove the rest.
+/// Number of grants that one command removes from destroyed keys. Later commands remove the rest.
 pub const GRANTS_PURGED_PER_COMMAND: usize = 4_096;
 /// Secret versions that one command rewraps.
 pub const REWRAPS_PER_COMMAND: usize = 256;
-/// Keys in the state that one command re-encrypts under a newer barrier key term.
+/// Number of stored keys that one command re-encrypts under a newer barrier key term.
 pub const RESEALS_PER_COMMAND: usize = 256;
 /// Size of a keyring that is replicated through the Raft log.
 pub const KEYRING_BYTES: usize = 128 << 10;
@@ -165,13 +167,13 @@ pub const FORM_PARAMETERS: usize = 4_096;
 pub const JSON_DEPTH: usize = 32;
 /// Total entries in all lists and maps of a request. Each operation also enforces smaller limits on individual lists.
 pub const REQUEST_ENTRIES: usize = 4_096;
-/// Body size of an unsigned request, whose sender can only be authenticated from the body itself.
+/// Body size of an unsigned request. Its sender cannot be authenticated until the body has been read.
 pub const UNSIGNED_BODY_BYTES: usize = 128 << 10;
 /// Open connections on the client port.
 pub const CLIENT_CONNECTIONS: usize = 12_000;
 /// Open connections on the peer port.
 pub const PEER_CONNECTIONS: usize = 256;
-/// The file descriptor limit that a node requests: its connections plus [`RESERVED_FILES`].
+/// The file descriptor limit that a node requests: one per connection, plus [`RESERVED_FILES`].
 pub const OPEN_FILES: usize = CLIENT_CONNECTIONS + PEER_CONNECTIONS + RESERVED_FILES;
 /// File descriptors reserved for the log, the state store and peer connections, so that clients cannot exhaust them.
 pub const RESERVED_FILES: usize = 512;
@@ -180,8 +182,8 @@ pub const STREAMS_PER_CONNECTION: u32 = 256;
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout from the TLS handshake to the end of the first request's headers.
 pub const HEADER_TIMEOUT: Duration = Duration::from_secs(15);
-/// Timeout from one HTTP/1 request to the end of the next one's headers. Load balancers keep idle connections for 60 s,
-/// and could send a request on a connection that is closing if this were shorter.
+/// Timeout from the end of one HTTP/1 request until the next request's headers have been received. Load balancers keep
+/// idle connections for 60 s; with a shorter timeout, they could send a request on a connection that is closing.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// Timeout for receiving a request body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -193,8 +195,9 @@ pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 pub const INTAKE_BYTES: usize = 128 << 20;
 /// The part of [`INTAKE_BYTES`] that is reserved for small requests.
 pub const INTAKE_RESERVE_BYTES: usize = 32 << 20;
-/// A body up to this size is decoded immediately, and a larger one only after its sender is authenticated. Most
-/// requests are therefore authenticated once, and unauthenticated clients cannot make the node decode much.
+/// A body up to this size is decoded immediately. A larger body is decoded only after its sender has been
+/// authenticated. Most requests are therefore authenticated only once, and unauthenticated clients cannot make the node
+/// decode large bodies.
 pub const SMALL_BODY_BYTES: usize = 4 << 10;
 /// Memory charged to each request in addition to its body, for its headers, stream and task.
 pub const REQUEST_OVERHEAD_BYTES: usize = 4 << 10;
@@ -202,19 +205,20 @@ pub const REQUEST_OVERHEAD_BYTES: usize = 4 << 10;
 pub const REQUESTS_IN_FLIGHT: usize = 8_192;
 /// Number of requests in flight above which each principal is limited to its fair share.
 pub const CONTENDED_REQUESTS: usize = 512;
-/// Requests by which a principal may exceed its fair share under contention.
+/// Number of requests that a principal may have in excess of its fair share under contention.
 pub const SHARE_BURST: u32 = 256;
 /// How long a principal counts as active after its last request when fair shares are computed.
 pub const SHARE_PERIOD: Duration = Duration::from_secs(1);
-/// Principals whose request rates a node tracks.
+/// Number of principals for which a node tracks request rates.
 pub const PRINCIPAL_BUCKETS: usize = 4_096;
-/// Addresses and credentials whose failures a node tracks.
+/// Number of addresses and credentials for which a node tracks failures.
 pub const FAILURE_BUCKETS: usize = 16_384;
-/// Failure limit of an address, as a multiple of the limit for one credential from that address.
+/// The failure limit per address, as a multiple of the limit for a single credential used from that address.
 pub const FAILURES_PER_ADDRESS: u32 = 10;
 /// How long a node waits for requests in flight during shutdown.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long before its certificate expires a client is asked to reconnect. Longer than any request takes.
+/// How long before a client's certificate expires the client is asked to reconnect. This is longer than any request
+/// takes.
 pub const CERTIFICATE_NOTICE: Duration = Duration::from_mins(1);
 
 /// Allowed skew between a signature's date and this node's clock, in either direction (AWS: 15 minutes).
@@ -234,7 +238,7 @@ pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(4);
 /// Delay before retrying a proposal or read barrier while there is no leader.
 pub const LEADER_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How often an operation is re-evaluated after a conflict with a concurrent write.
+/// How many times an operation is re-evaluated after a conflict with a concurrent write.
 pub const DECISIONS_PER_REQUEST: usize = 4;
 /// Requests waiting for one read barrier.
 pub const BARRIER_WAITERS: usize = 65_536;
@@ -253,8 +257,8 @@ pub const TOUCH_WAIT: Duration = Duration::from_millis(50);
 /// Audit trail anchors that the state retains per node: the last one of each day.
 pub const TRAIL_ANCHORS: usize = 400;
 
-/// Size of each list in the state that overrides the nodes' client CA files: trusted CAs and distrusted CAs. Affects
-/// the results of `apply`.
+/// Size of each of the two replicated lists, trusted CAs and distrusted CAs, that override the nodes' client CA files.
+/// Affects the results of `apply`.
 pub const CLIENT_CAS: usize = 16;
 /// Size of a PEM-encoded CA certificate.
 pub const CA_CERTIFICATE_BYTES: usize = 16 << 10;
@@ -263,7 +267,7 @@ pub const EXPIRING_CLIENT_CERTIFICATES: usize = 64;
 
 /// Deleted secrets that one command purges.
 pub const PURGED_PER_COMMAND: usize = 512;
-/// Nothing is purged while the clock skew between the leader and a quorum exceeds this.
+/// Nothing is purged while the clock skew between the leader and a quorum of nodes exceeds this value.
 pub const PURGE_CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 /// Number of proposal results that `apply` retains.
@@ -287,9 +291,10 @@ pub const WATCHES: usize = 12_000;
 pub const WATCHES_PER_PRINCIPAL: usize = 10_000;
 /// Secrets tracked by all watches on a node. A secret counts once for each watch.
 pub const WATCHED_SECRETS: usize = 2_000_000;
-/// Changed secrets that a watch queues for reporting. Beyond this, it rescans all of its secrets.
+/// Number of changed secrets that a watch can queue for reporting. If the queue overflows, the watch rescans all of its
+/// secrets.
 pub const WATCH_PENDING_CHANGES: usize = 10_000;
-/// Interval between the progress events that confirm that a watch is up to date.
+/// Interval between progress events, which confirm that a watch is up to date.
 pub const WATCH_PROGRESS: Duration = Duration::from_secs(10);
 
 /// Size of an encrypted log payload: a value, its wrapped data key and the secret's metadata.
@@ -322,20 +327,20 @@ pub const CHECKPOINT_PACK_BYTES: usize = 16 << 10;
 pub const CHECKPOINT_PACK_RECORDS: usize = 512;
 /// Size of the packs that a checkpoint writes between syncs, not counting the last pack.
 pub const CHECKPOINT_BATCH_BYTES: usize = 8 << 20;
-/// Number of incremental checkpoints that triggers a full one.
+/// Number of incremental checkpoints after which a full checkpoint is written.
 pub const INCREMENTAL_CHECKPOINTS: u64 = 63;
 /// Ratio of pack entries to state records above which the next checkpoint is a full one.
 pub const CHECKPOINT_ENTRIES_PER_RECORD: u64 = 2;
-/// Up to this many pack entries, their number never triggers a full checkpoint.
+/// The number of pack entries never triggers a full checkpoint while it is at or below this value.
 pub const CHECKPOINT_SPARE_ENTRIES: u64 = 65_536;
 /// Ratio of pack entries to state records above which the state files are rewritten immediately.
 pub const DEAD_ENTRIES_PER_RECORD: u64 = 4;
-/// State files up to this size are exempt from that immediate rewrite.
+/// State files up to this size are exempt from the immediate rewrite that `DEAD_ENTRIES_PER_RECORD` triggers.
 pub const STATE_FILES_SPARE_BYTES: u64 = 64 << 10;
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
 /// Size of a message on the peer port.
 pub const PEER_MESSAGE_BYTES: usize = 8 << 20;
-/// Concurrent backups per node. Each keeps the state at its log index in memory.
+/// Concurrent backups per node. Each backup holds a snapshot of the state in memory.
 pub const CONCURRENT_BACKUPS: usize = 2;
 /// A backup download is aborted if the client reads nothing for this long.
 pub const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -395,7 +400,7 @@ pub const DEFAULT_ACCOUNT_WINDOW_DAYS: u32 = 90;
 
 /// Rotators per cluster.
 pub const ROTATORS: usize = 1_000;
-/// The same as for a Lambda function name.
+/// Same as the limit for a Lambda function name.
 pub const ROTATOR_NAME_CHARS: usize = 64;
 pub const ROTATOR_URL_CHARS: usize = 2_048;
 /// Entries in each of a rotator's allowlists: hosts, networks, users and master secrets.
@@ -466,19 +471,20 @@ pub const IDENTITY_KEYS_AGE: Duration = Duration::from_secs(60 * 60);
 pub const IDENTITY_REVIEW_AGE: Duration = Duration::from_secs(5);
 /// TokenReview results that a node caches.
 pub const IDENTITY_REVIEWS: usize = 4_096;
-/// Minimum interval between requests to an identity provider, regardless of the keys that tokens refer to.
+/// Minimum interval between requests to an identity provider, regardless of which keys incoming tokens refer to.
 pub const IDENTITY_KEYS_MIN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Size of the request parameters in an audit record. The largest key policy fits.
+/// Size of the request parameters in an audit record. This is large enough for the largest key policy.
 pub const PARAMETERS_BYTES: usize = 40_000;
 /// Size of the request parameters in the audit record of a rejected request.
 pub const REFUSED_PARAMETERS_BYTES: usize = 4_096;
 /// Size of the error message and of the user agent in an audit record. Source: AWS CloudTrail user guide.
 pub const RECORDED_TEXT_BYTES: usize = 1_024;
-/// Size of the events in a response, unless there is only one. Most gRPC clients accept messages of up to 4 MiB.
+/// Total size of the events in a response. A single event may exceed it. Most gRPC clients accept messages of up to 4
+/// MiB.
 pub const EVENTS_BYTES: usize = 2 << 20;
-/// Individual audit records per second for unauthenticated requests with the same source and error. A summary record
-/// counts the rest.
+/// Individual audit records per second for unauthenticated requests with the same source and error. Further requests
+/// are counted in a summary record.
 pub const UNAUTHENTICATED_RECORDS_PER_SECOND: u64 = 10;
 
 // CloudWatch. Alarms, topics and filters are counted per account and region.
@@ -499,16 +505,16 @@ pub const NOTIFICATION_BYTES_PER_REGION: usize = 8 << 20;
 pub const METRIC_FILTERS_PER_REGION: usize = 100;
 /// Custom metrics per account, whether created by PutMetricData or by metric filters.
 pub const CUSTOM_SERIES_PER_ACCOUNT: usize = 1_000;
-/// Data points per account, counted separately for custom and built-in metrics, above which old points are downsampled
-/// early. PutMetricData is rejected at twice this number.
+/// Number of data points per account above which old points are downsampled early. Custom and built-in metrics are
+/// counted separately. PutMetricData is rejected at twice this number.
 pub const POINTS_PER_ACCOUNT: u64 = 500_000;
 /// Distinct values that a data point retains for percentiles.
 pub const VALUES_PER_POINT: usize = 150;
 /// Months of usage that are retained in addition to the current one.
 pub const USAGE_MONTHS: u32 = 13;
-/// Tag keys by which an account's monthly usage is broken down.
+/// Number of tag keys used to break down an account's monthly usage.
 pub const USAGE_TAG_KEYS: usize = 20;
-/// Tag values per key, and principals, that get their own usage row.
+/// Number of principals, and of values per tag key, that get their own usage row.
 pub const USAGE_ROWS: usize = 1_000;
 /// Length of the free trial.
 pub const TRIAL_DAYS: u32 = 30;
@@ -517,7 +523,7 @@ pub const TRIAL_DAYS: u32 = 30;
 
 /// Allowed length of a console password. Source: IAM user guide, default password policy.
 pub const LOGIN_PASSWORD_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
-/// Signed-out sessions and used sign-in links that are tracked per account, over about a day.
+/// Number of signed-out sessions and used sign-in links tracked per account. Entries are retained for about a day.
 pub const REVOKED_SESSIONS_PER_ACCOUNT: usize = 20_000;
 /// The share of [`REVOKED_SESSIONS_PER_ACCOUNT`] that one user or role may use, so that it cannot lock out the others.
 pub const REVOKED_SESSIONS_PER_PRINCIPAL: usize = 200;

@@ -210,8 +210,8 @@ pub enum SecretId {
     Name(SecretName),
     /// A full ARN, including the suffix, in the request's region and any account.
     Arn(SecretArn),
-    /// An ARN that cannot match any secret: it has another region or service, no name, or refers to another account's
-    /// secret without the suffix. A caller that was granted cross-account access knows the suffix.
+    /// An ARN that cannot match any secret: it specifies a different region or service, has no name, or refers to
+    /// another account's secret without the suffix. A caller that was granted cross-account access knows the suffix.
     Unresolvable,
 }
 

@@ -22,7 +22,7 @@ const INTEGER: u8 = 0x02;
 const OBJECT_ID: u8 = 0x06;
 const SEQUENCE: u8 = 0x30;
 
-/// Why a file is not usable as PEM. Numeric fields are line numbers.
+/// Why a file cannot be parsed as PEM. Numeric fields are line numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PemError {
@@ -42,11 +42,11 @@ pub enum PemError {
     #[error("line {0} is a malformed or unmatched BEGIN or END line: both need five hyphens on each side")]
     Boundary(usize),
     /// A block on a single line.
-    #[error("the line breaks are missing on line {0}, or are written as \\n")]
+    #[error("the line breaks are missing on line {0}, or are written as a literal \\n")]
     SingleLine(usize),
     #[error("line {0} is not valid base64")]
     Base64(usize),
-    /// A block that is shorter than its DER header says.
+    /// A block is shorter than the length declared in its DER header.
     #[error("the block that starts on line {0} is incomplete: lines or characters are missing")]
     Truncated(usize),
 }
@@ -63,8 +63,8 @@ pub enum BinaryFormat {
     PrivateKey,
     /// A public key or an encrypted PKCS #8 key. Both start with an algorithm identifier.
     #[error(
-        "it is a binary (DER) key that is encrypted or public: convert a private key to unencrypted PEM with `openssl \
-         pkey -inform DER -in FILE`"
+        "it is an encrypted or public key in binary (DER) format: if it is a private key, convert it to unencrypted \
+         PEM with `openssl pkey -inform DER -in FILE`"
     )]
     OtherKey,
     /// A `.p7b` file.
@@ -95,10 +95,10 @@ impl BinaryFormat {
     }
 }
 
-/// Returns all certificates of a file in canonical PEM. Other blocks and text between blocks are skipped.
+/// Returns all certificates in a file, as canonical PEM. Other blocks and text between blocks are skipped.
 ///
 /// # Errors
-/// [`PemError`] if there is no certificate, or a block is damaged.
+/// [`PemError`] if there is no certificate, or a block is malformed.
 pub fn certificates(file: &[u8]) -> Result<Vec<String>, PemError> {
     let text = ascii(file);
     let scan = Scan::of(&text)?;
@@ -107,8 +107,8 @@ pub fn certificates(file: &[u8]) -> Result<Vec<String>, PemError> {
     if certificates.is_empty() { Err(scan.why_missing(file, &text)) } else { Ok(certificates) }
 }
 
-/// Describes the first part of a file that may hold certificates but that [`certificates`] skips. Earlier releases
-/// accepted such bundles, so this calls for a warning rather than an error.
+/// Describes the first part of a file that [`certificates`] skips even though it may contain certificates. Earlier
+/// releases accepted such bundles, so callers should log a warning rather than fail.
 pub fn skipped_certificates(file: &[u8]) -> Option<PemError> {
     let text = ascii(file);
     let scan = Scan::of(&text).ok()?;
@@ -117,17 +117,17 @@ pub fn skipped_certificates(file: &[u8]) -> Option<PemError> {
     scan.stray_boundary.or_else(|| scan.blocks.iter().find(is_skipped).map(Block::unexpected))
 }
 
-/// Returns the first unencrypted private key of a file in canonical PEM.
+/// Returns the first unencrypted private key in a file, as canonical PEM.
 ///
 /// # Errors
-/// [`PemError`] if there is no such key, or a block is damaged.
+/// [`PemError`] if there is no such key, or a block is malformed.
 pub fn private_key(file: &[u8]) -> Result<Zeroizing<String>, PemError> {
     let text = ascii(file);
     let mut scan = Scan::of(&text)?;
     if let Some(key) = scan.blocks.iter().find(|block| PRIVATE_KEYS.contains(&block.label) && !block.is_encrypted()) {
         return key.canonical().map(Zeroizing::new);
     }
-    // An unusable key explains the failure better than a certificate in the same file.
+    // If the file contains both an unusable key and a certificate, report the key, which better explains the failure.
     scan.blocks.sort_by_key(|block| !block.label.contains("PRIVATE KEY"));
     Err(scan.why_missing(file, &text))
 }
@@ -253,8 +253,8 @@ impl<'a> Block<'a> {
     fn unexpected(&self) -> PemError {
         let content = match self.label {
             _ if self.is_encrypted() => "an encrypted private key: decrypt it with `openssl pkey -in FILE`",
-            CERTIFICATE => "a certificate, and the file has no private key",
-            label if PRIVATE_KEYS.contains(&label) => "a private key, and the file has no certificate",
+            CERTIFICATE => "a certificate, but the file has no private key",
+            label if PRIVATE_KEYS.contains(&label) => "a private key, but the file has no certificate",
             "PKCS7" | "CMS" => "a PKCS#7 bundle: convert it with `openssl pkcs7 -print_certs -in FILE`",
             "TRUSTED CERTIFICATE" | "X509 CERTIFICATE" => {
                 "a certificate in an OpenSSL-specific format: convert it with `openssl x509 -in FILE`"
@@ -268,7 +268,7 @@ impl<'a> Block<'a> {
     }
 }
 
-/// Returns whether base64 digits encode fewer bytes than the DER header at their start declares.
+/// Returns whether the base64 data encodes fewer bytes than its DER header declares.
 fn is_truncated(digits: impl Iterator<Item = char> + Clone) -> bool {
     const ALPHABET: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     const HEADER_DIGITS: usize = 8;

@@ -36,11 +36,11 @@ pub struct UserPrincipal {
 pub struct SessionPrincipal {
     pub account: AccountId,
     pub role: UniqueId,
-    /// Kept separately because the session ARN does not include it.
+    /// Stored separately because the session ARN does not include the role's path.
     pub role_path: IamPath,
     pub role_name: RoleName,
     pub session: SessionName,
-    /// The managed session policies, on which authorization decisions for the session also depend.
+    /// The session's managed policies. Authorization decisions for the session also depend on them.
     pub policies: Vec<UniqueId>,
 }
 
@@ -55,7 +55,7 @@ impl SessionPrincipal {
         (self.account, self.role, self.session.as_str())
     }
 
-    /// Returns the ARN of the role, as opposed to that of the session.
+    /// Returns the role's ARN, as opposed to the session's ARN.
     pub fn role_arn(&self) -> String {
         let Self { account, role_path, role_name, .. } = self;
         format!("arn:aws:iam::{account}:role{role_path}{role_name}")
@@ -109,7 +109,7 @@ impl fmt::Debug for SessionPrincipal {
 }
 
 impl Principal {
-    /// Returns the ARN used in policies and audit records, in AWS's format for the root user.
+    /// Returns the ARN used in policies and audit records. The root user's ARN follows AWS's format.
     pub fn arn(&self) -> String {
         match self {
             Self::Root(account) => format!("arn:aws:iam::{account}:root"),

@@ -1,4 +1,4 @@
-//! Error reporting that the server and the command line share.
+//! Error reporting shared by the server and the CLI.
 
 /// An invalid command line or configuration. Nothing was attempted.
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@ use crate::pem::BinaryFormat;
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Why a file is not valid text. It never quotes the file's content.
+/// Why a file is not valid text. Error messages never quote the file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TextDecodeError {
     /// Invalid UTF-8 on the given line.

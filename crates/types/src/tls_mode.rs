@@ -7,13 +7,13 @@ use std::fmt;
 pub enum TlsMode {
     /// No TLS.
     Disable,
-    /// TLS, unless the server reports that it does not support it.
+    /// Use TLS, unless the server reports that it does not support TLS.
     Prefer,
     /// TLS without certificate verification.
     Require,
     /// TLS with a certificate from a trusted CA.
     VerifyCa,
-    /// TLS with a certificate from a trusted CA that matches the host name.
+    /// TLS with a certificate that is issued by a trusted CA and matches the host name.
     VerifyFull,
 }
 

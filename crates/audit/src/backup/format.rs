@@ -158,13 +158,9 @@ impl Series {
         let name = manifest.to_string();
         let keys = cluster.seal_local(name.as_bytes(), &self.keys);
         let length = u32::try_from(keys.len()).unwrap_or(u32::MAX).to_le_bytes();
-        let frontend = [MANIFEST_MAGIC.as_slice(), length.as_slice(), keys.as_slice()].concat();
-        let bytes = self.keys.seal_with_prefix(
-            &frontend,
-            SealedKind::AuditTable,
-            name.as_bytes(),
-            &self.content.encode_to_vec(),
-        );
+        let head = [MANIFEST_MAGIC.as_slice(), length.as_slice(), keys.as_slice()].concat();
+        let bytes =
+            self.keys.seal_with_prefix(&head, SealedKind::AuditTable, name.as_bytes(), &self.content.encode_to_vec());
         (manifest, BackupFile { name, bytes: bytes.into() })
     }
 

@@ -24,7 +24,7 @@ impl ListAliases {
     }
 }
 
-/// A request to list all of a key's material, including the initial version.
+/// A request to list all versions of a key's material, including the initial one.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ListKeyRotations(pb::ListKeyRotationsRequest);

@@ -283,7 +283,7 @@ impl Keys {
         Ok(response.applied_index)
     }
 
-    /// Returns whether automatic rotation is enabled for a key, and when the next one is due.
+    /// Returns whether automatic rotation is enabled for a key, and when the next rotation is due.
     ///
     /// # Errors
     /// Returns an [`Error`] if the request fails.

@@ -52,7 +52,8 @@ impl Encrypt {
         Self { message }
     }
 
-    /// Adds a pair to the encryption context. The context is not secret, and [`Decrypt`] must supply the same one.
+    /// Adds a key-value pair to the encryption context. The context is not secret, and [`Decrypt`] must supply the same
+    /// context.
     pub fn context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.message.encryption_context.insert(key.into(), value.into());
         self
@@ -69,7 +70,7 @@ impl Encrypt {
 pub struct Decrypt(pub(super) pb::DecryptRequest);
 
 impl Decrypt {
-    /// Creates a request. The ciphertext identifies its own key.
+    /// Creates a request. No key ID is needed, because the ciphertext identifies the key.
     pub fn new(ciphertext_blob: impl Into<Vec<u8>>) -> Self {
         Self(pb::DecryptRequest { ciphertext_blob: ciphertext_blob.into(), ..Default::default() })
     }
@@ -147,7 +148,8 @@ impl GenerateDataKey {
         self
     }
 
-    /// Adds a pair to the encryption context. The context is not secret, and [`Decrypt`] must supply the same one.
+    /// Adds a key-value pair to the encryption context. The context is not secret, and [`Decrypt`] must supply the same
+    /// context.
     pub fn context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.encryption_context.insert(key.into(), value.into());
         self

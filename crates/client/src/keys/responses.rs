@@ -304,7 +304,7 @@ pub struct SealedDataKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CreatedGrant {
-    /// A token that identifies the grant when retiring it.
+    /// A token that can be used to retire the grant.
     pub grant_token: String,
     /// The grant ID.
     pub grant_id: String,

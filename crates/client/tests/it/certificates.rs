@@ -8,7 +8,7 @@ use client::{Client, Error, PutSecretValue, Why};
 use crate::pki::Pki;
 use crate::server::{Node, Reaction};
 
-/// Writes a certificate and its key, and returns a client with these files.
+/// Writes a certificate and its key, and returns a client that uses these files.
 fn client(pki: &Pki, dir: &Path, uris: &[&str], last_year: i32, nodes: &[&Node]) -> Client {
     write(pki, dir, uris, last_year);
     let endpoints: Vec<_> = nodes.iter().map(|node| node.address).collect();

@@ -107,7 +107,7 @@ async fn tokenless_write_stops_on_unknown_outcome() {
         let error = client.delete_secret("prod/db").await.unwrap_err();
         assert!(error.is_outcome_unknown(), "{error:?}");
         assert_eq!(error.code(), Some(ErrorCode::OutcomeUnknown));
-        // The two attempts that were not applied were retried.
+        // The two attempts that definitely had no effect were retried.
         assert_eq!((first.calls().len(), second.calls().len()), (2, 1));
     }
 }
@@ -262,7 +262,7 @@ fn client_and_futures_are_send() {
 async fn node_response_outranks_connection_error() {
     let pki = Pki::new();
     let node = Node::start(&pki, [UNAVAILABLE, UNAVAILABLE]).await;
-    // Ten endpoints use up the attempts, so that each call ends at a dead one.
+    // Ten endpoints use up all attempts, so that the last attempt of each call goes to a dead endpoint.
     let endpoints: Vec<_> = [node.address].into_iter().chain((0..9).map(|_| dead_address())).collect();
     let client = || pki.client(&endpoints).connect().unwrap();
     let errors =

@@ -1,4 +1,4 @@
-//! The README's examples, duplicated here so that they are compiled, and run if they need no cluster.
+//! The README's examples, duplicated here so that they are compiled. Those that need no cluster are also run.
 
 use std::error::Error;
 use std::time::Duration;

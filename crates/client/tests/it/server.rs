@@ -31,7 +31,7 @@ use crate::pki::Pki;
 pub(crate) const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
 pub(crate) const CREATED: Timestamp = Timestamp { seconds: 1_727_176_691, nanos: 830_000_000 };
 
-/// Returns an address without a listener. The port stays bound, so that no other test can listen on it.
+/// Returns an address that nothing listens on. The port stays bound, so that no other test can listen on it.
 pub(crate) fn dead_address() -> SocketAddr {
     static TAKEN: Mutex<Vec<TcpSocket>> = Mutex::new(Vec::new());
     let socket = TcpSocket::new_v4().unwrap();

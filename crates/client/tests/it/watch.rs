@@ -62,7 +62,8 @@ async fn watch_resumes_on_another_node() {
     assert_eq!((received.as_str(), watching.request.after_index), ("v-2", Some(5)));
     assert_eq!(watching.request.history, b"h");
 
-    // A rejection after the first message, such as an expired session, is not final. The next stream decides.
+    // A rejection after the first message, such as an expired session, is not final. The outcome of the next stream
+    // determines whether the watch continues.
     watching.event_sender.send(Err(proto::to_wire_error(&ErrorCode::ExpiredToken.into(), "r"))).unwrap();
     let (received, _watching) = tokio::join!(version(&mut watch), async {
         let watching = first.next_watch().await;

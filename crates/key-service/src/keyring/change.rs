@@ -1,7 +1,7 @@
 //! Keyring changes: adding and retiring terms and providers, rotating the root key, and replacing unseal shares.
 //!
-//! Each change is atomic and in memory only. The caller must persist the keyring on every node. A wrap is added only
-//! after its provider has unwrapped it to the same root key.
+//! Each change is atomic and happens in memory only. The caller must persist the keyring on every node. A wrapped root
+//! key is added only after its provider has unwrapped it and produced the same root key.
 
 use std::fmt;
 
@@ -19,9 +19,9 @@ pub enum ChangeError {
     #[error("a keyring needs at least one provider")]
     NoProviders,
     /// The root key does not belong to this keyring.
-    #[error("the root key does not decrypt barrier term {0}")]
+    #[error("the root key cannot decrypt barrier term {0}")]
     Term(u32),
-    /// The keyring has reached its limit of terms or wraps.
+    /// The keyring has reached the maximum number of terms or wrapped root keys.
     #[error("the keyring is full: {0}")]
     Full(&'static str),
     /// A provider failed to wrap the root key or to unwrap it again.
@@ -33,13 +33,14 @@ pub enum ChangeError {
     Absent(ProviderName),
     #[error("the {0} is the last provider, and the keyring cannot be unsealed without one")]
     Last(ProviderName),
-    /// Root key rotation needs every provider, and these are unavailable.
+    /// Root key rotation needs every provider, and the listed providers are unavailable.
     #[error("all providers must wrap the new root key, but these are not available: {}", list(.0))]
     NotAvailable(Vec<ProviderName>),
 }
 
 impl ChangeError {
-    /// Returns whether a PKCS#11 token lacks its wrapping key, which it can be asked to generate.
+    /// Returns whether the change failed because a PKCS#11 token does not have its wrapping key. The token can be asked
+    /// to generate one.
     pub const fn lacks_key(&self) -> bool {
         matches!(self, Self::Provider(ProviderFailure { source: ProviderError::NoKey { .. }, .. }))
     }
@@ -49,31 +50,31 @@ impl From<UnsealError> for ChangeError {
     fn from(error: UnsealError) -> Self {
         match error {
             UnsealError::Term(number) => Self::Term(number),
-            // Decrypting terms with the root key involves no provider, so these do not occur.
+            // Decrypting terms with the root key does not involve a provider, so these variants cannot occur.
             UnsealError::NoProvider { .. } | UnsealError::Providers(_) => Self::NoProviders,
         }
     }
 }
 
-/// The result of verifying one provider's wrap.
+/// The result of verifying one provider's wrapped root key.
 #[derive(Debug)]
 pub struct ProviderReport {
     pub name: ProviderName,
-    /// `Ok` if the wrap unseals the keyring.
+    /// `Ok` if the wrapped root key unseals the keyring.
     pub outcome: Result<(), VerifyError>,
 }
 
-/// Why a wrap could not be verified.
+/// Why a wrapped root key could not be verified.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
-    /// The provider was not supplied, so its wrap was not checked.
+    /// The provider was not supplied, so its wrapped root key was not checked.
     #[error("it is not available")]
     NotAvailable,
     /// The provider failed to unwrap the root key.
     #[error(transparent)]
     Provider(ProviderError),
-    /// The unwrapped key does not decrypt the terms.
-    #[error("it returned a key that does not decrypt barrier term {0}")]
+    /// The unwrapped key cannot decrypt the terms.
+    #[error("it returned a key that cannot decrypt barrier term {0}")]
     Term(u32),
 }
 
@@ -126,7 +127,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Removes a provider's wrap. The last provider cannot be removed.
+    /// Removes a provider's wrapped root key. The last provider cannot be removed.
     ///
     /// # Correctness
     /// The provider can still unseal old copies of the file. If it was compromised, the root key and the barrier key
@@ -140,7 +141,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Reports for each wrap whether it unseals the keyring with the given providers.
+    /// Reports whether each wrapped root key unseals the keyring with the given providers.
     pub fn verify(&self, providers: &[&dyn RootKeyProvider]) -> Vec<ProviderReport> {
         let outcome = |wrap: &Wrap| {
             let provider = providers.iter().find(|provider| wrap.name.identifies(**provider));
@@ -155,8 +156,8 @@ impl Keyring {
         self.wraps.iter().map(report).collect()
     }
 
-    /// Generates and returns a new root key. Every provider wraps it and verifies the wrap, the terms are re-encrypted
-    /// under it, and the old wraps are dropped. The term keys do not change.
+    /// Generates and returns a new root key. Every provider wraps the new key and verifies the result, the terms are
+    /// re-encrypted under the new key, and the old wrapped keys are dropped. The term keys do not change.
     ///
     /// # Errors
     /// [`ChangeError`], which leaves the keyring unchanged. Every provider in the keyring must be available.
@@ -186,8 +187,8 @@ impl Keyring {
         Ok(new)
     }
 
-    /// Prepares to replace a provider with one that an operator must first prove to work, such as a new set of unseal
-    /// shares. The old provider stays valid until [`PendingRekey::confirm`].
+    /// Prepares to replace a provider with a new one, such as a new set of unseal shares. An operator must first show
+    /// that the new provider works. The old provider stays valid until [`PendingRekey::confirm`].
     pub fn begin_rekey(
         &self,
         root: &RootKey,
@@ -213,14 +214,14 @@ impl Keyring {
     }
 }
 
-/// A new wrap that awaits confirmation. It contains no plaintext key and can be dropped at any time.
+/// A newly wrapped root key that awaits confirmation. It contains no plaintext key and can be dropped at any time.
 pub struct PendingRekey {
     replaces: ProviderName,
     wrap: Wrap,
 }
 
 impl PendingRekey {
-    /// Returns the provider that confirmation will replace.
+    /// Returns the provider that will be replaced on confirmation.
     pub const fn replaces(&self) -> &ProviderName {
         &self.replaces
     }
@@ -229,12 +230,12 @@ impl PendingRekey {
         &self.wrap.name
     }
 
-    /// Replaces the old wrap with the new one, provided that `shown` unseals the keyring through it. For unseal shares,
-    /// `shown` is built from the shares that the operators typed back in.
+    /// Replaces the old wrapped root key with the new one, provided that `shown` can unwrap the new one and unseal the
+    /// keyring. For unseal shares, `shown` is built from the shares that the operators re-entered.
     ///
     /// # Errors
-    /// [`ChangeError`] if `shown` cannot unwrap the new wrap or the root key was rotated in the meantime. The keyring
-    /// is left unchanged.
+    /// [`ChangeError`] if `shown` cannot unwrap the new wrapped key or the root key was rotated in the meantime. The
+    /// keyring is left unchanged.
     pub fn confirm(&self, keyring: &mut Keyring, shown: &dyn RootKeyProvider) -> Result<(), ChangeError> {
         let place = keyring.wrap_index(&self.replaces)?;
         if !self.wrap.name.identifies(shown) {

@@ -8,9 +8,9 @@
 //! ```
 //!
 //! `created` and `added` are milliseconds since the Unix epoch, or 0 if unknown: version 1 has no `created`, and
-//! versions 1 and 2 have no `added`. A keyring in which no provider has a date is written as version 2, which older
-//! releases can read. Wraps are in the order in which they were added, and terms are sorted by number. The checksum
-//! only detects corruption; each wrap and term is authenticated individually.
+//! versions 1 and 2 have no `added`. If no provider has a date, the keyring is written as version 2, which older
+//! releases can read. Each `wrap` is a wrapped root key. These appear in the order in which they were added, and terms
+//! are sorted by number. The checksum only detects corruption; each wrapped key and term is authenticated individually.
 
 use sha2::{Digest, Sha256};
 use types::{ClusterId, Timestamp};
@@ -53,7 +53,7 @@ impl Keyring {
         let version = if self.wraps.iter().any(|wrap| wrap.added.is_some()) { VERSION } else { WITHOUT_ADDED };
         out.extend_from_slice(&version.to_le_bytes());
         out.extend_from_slice(&self.cluster.0);
-        out.push(u8::try_from(self.wraps.len()).expect("the number of wraps is limited when adding one"));
+        out.push(u8::try_from(self.wraps.len()).expect("the number of wrapped root keys is checked on insertion"));
         for wrap in &self.wraps {
             out.push(wrap.name.kind as u8);
             put_prefixed(&mut out, wrap.name.id.as_bytes());
@@ -62,7 +62,7 @@ impl Keyring {
             }
             put_prefixed(&mut out, &wrap.wrapped);
         }
-        let terms = u16::try_from(self.terms.len()).expect("the number of terms is limited when adding one");
+        let terms = u16::try_from(self.terms.len()).expect("the number of terms is checked on insertion");
         out.extend_from_slice(&terms.to_le_bytes());
         for term in &self.terms {
             out.extend_from_slice(&term.number.to_le_bytes());
@@ -104,13 +104,13 @@ impl Keyring {
 
         let wrap_count = usize::from(reader.u8().ok_or(SHORT)?);
         if !(1..=MAX_WRAPS).contains(&wrap_count) {
-            return Err(KeyringFormatError::Rule("it must have 1 to 16 wraps"));
+            return Err(KeyringFormatError::Rule("it must have 1 to 16 wrapped root keys"));
         }
         let mut wraps: Vec<Wrap> = Vec::with_capacity(wrap_count);
         for _ in 0..wrap_count {
             let wrap = Wrap::decode(version, reader)?;
             if wraps.iter().any(|other| other.name == wrap.name) {
-                return Err(KeyringFormatError::Rule("it has two wraps for the same provider"));
+                return Err(KeyringFormatError::Rule("it has two wrapped root keys for the same provider"));
             }
             wraps.push(wrap);
         }
@@ -150,7 +150,7 @@ impl Wrap {
             return Err(KeyringFormatError::Rule("a provider ID has an invalid length"));
         }
         if wrapped.is_empty() || wrapped.len() > MAX_WRAP_BYTES {
-            return Err(KeyringFormatError::Rule("a wrap has an invalid length"));
+            return Err(KeyringFormatError::Rule("a wrapped root key has an invalid length"));
         }
         let name = ProviderName { kind, id: id.to_owned() };
         Ok(Self { name, added: time(added), wrapped: wrapped.to_vec() })

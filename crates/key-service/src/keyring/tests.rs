@@ -34,7 +34,8 @@ fn with_checksum(mut body: Vec<u8>) -> Vec<u8> {
     body
 }
 
-/// The golden files of versions 1 and 2 hold the same terms and wraps. Version 1 lacks the terms' creation times.
+/// The version 1 and version 2 golden files hold the same terms and wrapped root keys. Version 1 lacks the terms'
+/// creation times.
 #[test]
 fn golden_v1_and_v2_files_unseal() {
     let dir = tempfile::tempdir().unwrap();
@@ -54,7 +55,7 @@ fn golden_v1_and_v2_files_unseal() {
     second.check("file", &Keyring::decode(second.bytes("file")).unwrap().encode());
 }
 
-/// A wrap authenticates the date on which its provider was added.
+/// A wrapped root key authenticates the date when its provider was added.
 #[test]
 fn golden_v3_file_unseals() {
     let dir = tempfile::tempdir().unwrap();
@@ -123,7 +124,7 @@ fn stored_keyring_is_private_and_round_trips() {
     let sealed = barrier.seal(SealedKind::StateRecord, b"key", b"plaintext");
 
     let path = dir.path().join("keyring");
-    // A leftover from an interrupted write does not interfere.
+    // A file left over from an interrupted write does not interfere.
     fs::write(dir.path().join("keyring.tmp"), b"half").unwrap();
     keyring.store(&path).unwrap();
     keyring.store(&path).unwrap();
@@ -186,7 +187,7 @@ fn provider_dates_and_shares_are_reported() {
     assert_eq!(names.each_ref().map(|name| read.provider_added(name)), [Some(NOW), Some(later)]);
     assert_eq!(names.each_ref().map(|name| read.threshold_and_count(name)), [None, Some((3, 5))]);
     assert!(read.unseal(&[&keyfile]).unwrap().root.expose_secret().ct_eq(root.expose_secret()));
-    // The wrap authenticates its date.
+    // The wrapped root key authenticates its date.
     read.wraps[0].added = Some(later);
     assert!(matches!(read.unseal(&[&keyfile]), Err(UnsealError::Providers(_))));
 }
@@ -280,7 +281,7 @@ fn wraps_are_verified_individually() {
     let dir = tempfile::tempdir().unwrap();
     let [one, two, three] = ["one", "two", "three"].map(|name| Keyfile::create(dir.path().join(name)).unwrap());
     let (mut keyring, _) = Keyring::create(golden::CLUSTER, &[&one, &two, &three], NOW).unwrap();
-    // A valid wrap of a different root key, which only decrypting the terms can detect.
+    // A correctly wrapped but different root key. This can be detected only by decrypting the terms.
     let strange = Wrap::new(golden::CLUSTER, &three, &RootKey::generate(), NOW).unwrap();
     keyring.wraps[2] = strange;
     fs::set_permissions(two.path(), fs::Permissions::from_mode(0o644)).unwrap();
@@ -291,7 +292,7 @@ fn wraps_are_verified_individually() {
     let found = outcomes(&[&three, &two, &one]);
     assert_eq!(found[0], "");
     assert!(found[1].ends_with("to users other than its owner"), "{}", found[1]);
-    assert_eq!(found[2], "it returned a key that does not decrypt barrier term 1");
+    assert_eq!(found[2], "it returned a key that cannot decrypt barrier term 1");
     assert_eq!(outcomes(&[&one]), ["", "it is not available", "it is not available"]);
 }
 

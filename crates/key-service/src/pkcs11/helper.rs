@@ -32,7 +32,7 @@ const SEALED_BYTES: usize = KEY_BYTES + 16;
 const MAX_IV_BYTES: usize = 16;
 /// `CKR_AEAD_DECRYPT_FAILED` from PKCS#11 3.0.
 const AEAD_DECRYPT_FAILED: std::ffi::c_ulong = 0x42;
-/// Maximum size of a PIN file. Tokens have lower limits on PINs.
+/// Maximum size of a PIN file. Tokens limit PINs to a shorter length.
 const MAX_PIN_BYTES: usize = 256;
 const KEY_ID_BYTES: usize = 16;
 
@@ -143,7 +143,7 @@ fn encrypt(
     plaintext: &[u8; KEY_BYTES],
 ) -> Result<(Vec<u8>, Vec<u8>), Failure> {
     let (iv, ciphertext) = match encrypt_with_iv(session, key, random::bytes(), aad, plaintext) {
-        // A token that generates its own IVs may reject any IV other than zeros.
+        // A token that generates its own IVs may reject any IV that is not all zeros.
         Err(failure) if !failure.is_session_error() => {
             encrypt_with_iv(session, key, [0; IV_BYTES], aad, plaintext).map_err(|_| failure)?
         }
@@ -168,8 +168,8 @@ fn encrypt_with_iv(
     split_iv(&iv, output).ok_or_else(|| Failure::message("the token did not return the IV that it used"))
 }
 
-/// Extracts the IV and the ciphertext with its tag. A token that generates its own IV either overwrites the given one
-/// or appends it to the ciphertext. An all-zero IV is only a placeholder and is rejected.
+/// Splits the output into the IV and the ciphertext with its tag. A token that generates its own IV either overwrites
+/// the supplied IV or appends its own to the ciphertext. An all-zero IV is only a placeholder and is rejected.
 fn split_iv(iv: &[u8; IV_BYTES], mut output: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
     if !(SEALED_BYTES..=SEALED_BYTES + MAX_IV_BYTES).contains(&output.len()) {
         return None;
@@ -234,7 +234,10 @@ impl KeyLocation {
         let session = library.open_rw_session(slot)?;
         self.log_in(&token, &session)?;
         if self.find(&session)?.is_some() {
-            return Err(Failure::Message(format!("token {} already has a key {}", self.token, self.key)));
+            return Err(Failure::Message(format!(
+                "token {} already has a key with the label {}",
+                self.token, self.key
+            )));
         }
         let template = [
             Attribute::Token(true),
@@ -272,7 +275,7 @@ impl KeyLocation {
     }
 
     fn log_in(&self, token: &TokenInfo, session: &Session) -> Result<(), Failure> {
-        // Every node with the same wrong PIN uses up one attempt.
+        // Each node that is configured with the same wrong PIN uses up one login attempt.
         if token.user_pin_final_try() {
             return Err(Failure::Message(format!(
                 "one more wrong PIN would lock token {}, so no login was attempted. To reset the attempt counter, \
@@ -327,7 +330,7 @@ fn parse_pin(content: &[u8]) -> Result<Zeroizing<String>, String> {
     let mut lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']).filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (pin, None) => Ok(Zeroizing::new(pin.unwrap_or_default().to_owned())),
-        (_, Some(_)) => Err("it has several lines, and must contain only the PIN".to_owned()),
+        (_, Some(_)) => Err("it has more than one line, but must contain only the PIN".to_owned()),
     }
 }
 
@@ -404,7 +407,7 @@ mod tests {
         for content in [&b"12 34"[..], b"\xef\xbb\xbf12 34\r\n", b"\n12 34\n \n", &utf16] {
             assert_eq!(*parse_pin(content).unwrap(), "12 34");
         }
-        for (content, cause) in [(&b"# token\n1234\n"[..], "several lines"), (&utf16[2..], "UTF-16")] {
+        for (content, cause) in [(&b"# token\n1234\n"[..], "more than one line"), (&utf16[2..], "UTF-16")] {
             let error = parse_pin(content).unwrap_err();
             assert!(error.contains(cause) && !error.contains("34"), "{error}");
         }

@@ -2,7 +2,8 @@
 //!
 //! Tokens lock after a few wrong PINs, and a sealed node retries every few seconds, even across restarts. A rejected
 //! PIN is therefore not retried until its file is replaced or touched. The rejection is kept in memory and in a marker
-//! file for later processes. A digest would reveal the PIN, so the marker holds only the PIN file's metadata.
+//! file for later processes. A digest of the PIN could be used to recover it, so the marker holds only the PIN file's
+//! metadata.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

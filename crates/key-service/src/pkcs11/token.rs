@@ -19,7 +19,7 @@ const CURRENT_EXE: &str = "/proc/self/exe";
 /// Hidden subcommand that loads a PKCS#11 library in a child process.
 pub const PKCS11_HELPER: &str = "pkcs11-helper";
 
-/// A token that unwraps the root key through its vendor's PKCS#11 library.
+/// Settings for a token that unwraps the root key, accessed through the vendor's PKCS#11 library.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Token {
@@ -51,7 +51,7 @@ pub struct InvalidToken {
 }
 
 impl Token {
-    /// Validates the settings without contacting the token. The error names the invalid key.
+    /// Validates the settings without contacting the token. The error names the invalid setting.
     pub fn check(&self) -> Result<(), InvalidToken> {
         let require =
             |is_valid: bool, key, expected| if is_valid { Ok(()) } else { Err(InvalidToken { key, expected }) };
@@ -91,7 +91,8 @@ impl Token {
     }
 }
 
-/// Long enough for a network HSM, and short enough for an operator who is waiting for a node to start.
+/// Returns the default token timeout. It is long enough for a network HSM, and short enough for an operator who is
+/// waiting for a node to start.
 pub const fn token_timeout_s() -> u64 {
     30
 }

@@ -117,7 +117,7 @@ mod tests {
         assert_eq!(combine(points.into_iter()).expose_secret(), &[0x2a; KEY_BYTES]);
     }
 
-    /// With one share missing, all keys are equally likely: exactly one polynomial fits each.
+    /// With one share missing, all keys are equally likely: for each key, exactly one polynomial fits the known shares.
     #[test]
     fn shares_below_threshold_reveal_nothing() {
         let key = LockedKey::copy_from(&[0x99; KEY_BYTES]);

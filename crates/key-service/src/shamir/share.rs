@@ -60,7 +60,7 @@ pub enum ShareFormatError {
     #[error("does not start with CKS")]
     Prefix,
     /// Holds the number of valid characters before the invalid one.
-    #[error("has an invalid character after {0} valid ones")]
+    #[error("has an invalid character after the first {0} characters")]
     Character(usize),
     #[error("has {found} letters and digits after CKS, expected {CHARACTERS}")]
     Length {
@@ -146,7 +146,7 @@ impl Share {
         Self::decode(&bytes)
     }
 
-    /// Copies the share, so that both the provider and the holder get one when a set is generated.
+    /// Copies the share, so that the provider and the share holder each get a copy when a set is generated.
     pub(super) fn duplicate(&self) -> Self {
         Self { secret: LockedKey::copy_from(self.secret.expose_secret()), ..*self }
     }

@@ -1,4 +1,4 @@
-//! Tests for quirks of hardware tokens that SoftHSM lacks. A C shim in front of SoftHSM simulates them.
+//! Tests for hardware token quirks that SoftHSM does not have. A C shim in front of SoftHSM simulates them.
 
 use std::process::Command;
 
@@ -33,7 +33,7 @@ fn token_generated_ivs_are_supported() {
         let (keyring, sealed) = sealed_by(&provider);
         drop(provider);
         assert_unseals(&keyring, &quirky_provider(&hsm, quirk), &sealed);
-        // The wrap contains its IV.
+        // The wrapped root key contains its IV.
         assert_unseals(&keyring, &hsm.provider("root"), &sealed);
     }
 }

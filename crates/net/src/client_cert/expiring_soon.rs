@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use types::limits;
 
-/// How long before its certificate expires a client is reported.
+/// A client is reported once its certificate is due to expire within this period.
 const WARNING_PERIOD: Duration = Duration::from_hours(30 * 24);
 /// Caps the warning period at a quarter of the certificate's lifetime. Short-lived certificates are renewed
 /// automatically before then.

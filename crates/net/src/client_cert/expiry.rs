@@ -1,12 +1,12 @@
 //! Enforces client certificate expiry on the client port.
 //!
-//! TLS checks a certificate only in the first handshake. A connection can outlive the certificate, and so can a TLS
-//! session that later connections resume. Sessions ([`ExpiringSessionStore`]) and connections ([`ConnectionLifetime`])
-//! therefore expire with their certificate. The client is asked to disconnect shortly before that: it finishes its
-//! calls, reconnects and presents its current certificate, which is rejected if it has expired.
+//! TLS checks a certificate only in the first handshake. Both the connection and its resumable TLS session can outlive
+//! the certificate. Sessions ([`ExpiringSessionStore`]) and connections ([`ConnectionLifetime`]) are therefore made to
+//! expire with their certificate. Shortly before expiry, the client is asked to disconnect. It finishes its calls,
+//! reconnects and presents its current certificate, which is rejected if it has expired.
 //!
-//! rustls does not tell its session store which certificate a session belongs to. Each connection therefore wraps the
-//! shared store in its own, and the connection's verifier records the certificate's expiry there.
+//! rustls does not tell its session store which certificate a session belongs to. Each connection therefore has its own
+//! wrapper around the shared store, in which the connection's verifier records the certificate's expiry.
 //!
 //! None of this applies to the peer port. A cluster whose node certificates have expired keeps running as long as its
 //! connections stay open.
@@ -55,8 +55,8 @@ fn not_after(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
     validity(certificate).map(|validity| *validity.end())
 }
 
-/// The expiry of a connection's client certificate, in seconds since the Unix epoch. Set by the connection's verifier
-/// or from the resumed session.
+/// The expiry of a connection's client certificate, in seconds since the Unix epoch. It is set by the connection's
+/// verifier or copied from the resumed session.
 #[derive(Debug)]
 pub(crate) struct SessionExpiry(AtomicU64);
 
@@ -67,7 +67,7 @@ impl Default for SessionExpiry {
 }
 
 impl SessionExpiry {
-    /// Records the expiry of a verified certificate. If it cannot be parsed, no session is stored.
+    /// Records the expiry of a verified certificate. If the certificate cannot be parsed, no session is stored.
     pub(crate) fn set(&self, certificate: &CertificateDer<'_>) {
         let end = not_after(certificate).and_then(|end| end.duration_since(UNIX_EPOCH).ok());
         self.0.store(end.map_or(0, |end| end.as_secs()), Ordering::Relaxed);
@@ -79,8 +79,9 @@ impl SessionExpiry {
     }
 }
 
-/// One connection's view of the TLS session store. Each session is stored with its certificate's expiry and stops being
-/// resumable `notice` before that. The client then performs a full handshake, which verifies its certificate.
+/// One connection's view of the TLS session store. Each session is stored with its certificate's expiry time, and
+/// cannot be resumed once that time is less than `notice` away. The client then performs a full handshake, in which its
+/// certificate is verified.
 #[derive(Debug)]
 pub(crate) struct ExpiringSessionStore {
     /// The store shared by all connections.
@@ -106,7 +107,7 @@ impl StoresServerSessions for ExpiringSessionStore {
     fn put(&self, key: Vec<u8>, mut value: Vec<u8>) -> bool {
         let end = self.end.0.load(Ordering::Relaxed);
         if end == 0 {
-            // Storing it would evict a resumable session.
+            // Storing a session that cannot be resumed would evict one that can.
             return false;
         }
         value.extend(end.to_be_bytes());
@@ -172,8 +173,8 @@ impl ConnectionLifetime {
         Self::until(certificate.and_then(not_after), notice, SystemTime::now())
     }
 
-    /// A client that connects within the notice period has not renewed its certificate. Disconnecting it early again
-    /// would not help, so it may stay until expiry.
+    /// A client that connects within the notice period has not renewed its certificate. Asking it to disconnect again
+    /// would not help, so it may stay connected until the certificate expires.
     fn until(end: Option<SystemTime>, notice: Duration, now: SystemTime) -> Self {
         let early = end.and_then(|end| end.checked_sub(notice)).filter(|leave| *leave > now);
         Self { end, leave: early.or(end), refused: None }
@@ -197,8 +198,8 @@ impl ConnectionLifetime {
         }
     }
 
-    /// Returns how long in-flight requests may take once draining starts: until the certificate expires if the notice
-    /// period has begun, and at least `drain_timeout`.
+    /// Returns how long in-flight requests may take once draining starts. This is at least `drain_timeout`. If the
+    /// notice period has begun, it extends until the certificate expires.
     pub(crate) fn drain_timeout(&self, drain_timeout: Duration) -> Duration {
         let now = SystemTime::now();
         let end = self.end.filter(|_| self.leave.is_some_and(|leave| leave <= now));

@@ -1,9 +1,9 @@
-//! Rejection of client certificates that a trusted CA issued but that are unusable: expired, not yet valid, or without
-//! exactly one URI.
+//! Rejects client certificates that were issued by a trusted CA but are unusable because they have expired, are not yet
+//! valid, or do not contain exactly one URI.
 //!
-//! If TLS rejected them, most clients would report only a lost connection. Instead the handshake succeeds, every
-//! request is rejected with a message that names the certificate and the problem, and the connection closes after the
-//! first one. Such requests never reach the handler.
+//! If they were rejected in the TLS handshake, most clients would report only a lost connection. Instead, the handshake
+//! succeeds, every request is rejected with a message that names the certificate and the problem, and the connection
+//! closes after the first rejection. Such requests never reach the handler.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

@@ -28,10 +28,10 @@ use crate::tls::{TlsError, certified_key, client_config, thumbprint_client_confi
 
 pub(crate) const HTTPS_PORT: u16 = 443;
 const JSON: &str = "application/json";
-/// The `Accept` header: JSON, plus the JWK Set type (RFC 7517), the only one in which Kubernetes serves its keys.
+/// The `Accept` header: JSON, plus the JWK Set media type (RFC 7517). Kubernetes serves its keys only with the latter.
 const ACCEPTED_MEDIA_TYPES: &str = "application/json, application/jwk-set+json";
 
-/// Why an outbound request failed. It never quotes the response.
+/// Why an outbound request failed. Error messages never quote the response.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The URL is not of the form `https://host[:port]/path`.
@@ -57,7 +57,7 @@ pub enum FetchError {
     #[error("the response could not be read")]
     Http(#[source] hyper::Error),
     /// The status does not indicate success. [`fetch`] accepts only 200 and 201.
-    #[error("the response has status {0}")]
+    #[error("the server responded with status {0}")]
     Status(StatusCode),
     #[error("the response is too large or was truncated")]
     Body,
@@ -79,7 +79,7 @@ impl Trust<'_> {
     /// Builds a configuration for [`connect_tls`], with an optional client certificate chain and its key in PEM.
     pub fn client_config(self, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, FetchError> {
         let mut tls = tls_config(self)?;
-        // A server of another protocol that supports ALPN would reject a client that offers only HTTP.
+        // A non-HTTP server that supports ALPN would reject a client that offers only HTTP.
         tls.alpn_protocols.clear();
         if let Some((certificate, key)) = own {
             tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified_key(certificate, key)?));
@@ -143,7 +143,7 @@ pub async fn fetch(
 #[derive(Debug)]
 pub struct PostRequest {
     pub media_type: &'static str,
-    /// Additional headers. Those with credentials must be marked sensitive to keep them out of logs.
+    /// Additional headers. Headers that contain credentials must be marked sensitive to keep them out of logs.
     pub headers: HeaderMap,
     pub body: Bytes,
 }
@@ -234,7 +234,8 @@ fn parse_https_target(address: &Uri) -> Result<(&Authority, String, ServerName<'
     Ok((authority, host, name))
 }
 
-/// Returns the request target. Unlike `as_str`, `Display` adds the slash that `https://host?query` lacks.
+/// Returns the request target. Unlike `as_str`, `Display` adds the leading slash that is missing from
+/// `https://host?query`.
 fn path(address: &Uri) -> String {
     address.path_and_query().map_or_else(|| "/".to_owned(), PathAndQuery::to_string)
 }

@@ -56,7 +56,7 @@ impl Proxies {
         }
     }
 
-    /// Selects the proxy for a request. An invalid setting is an error, never a reason to connect directly.
+    /// Selects the proxy for a request. An invalid setting is an error and never falls back to a direct connection.
     pub(crate) fn select(&self, uri: &Uri, origin: &Origin) -> Result<Option<Proxy>, FetchError> {
         let (variable, url) = if origin.is_tls { ("HTTPS_PROXY", &self.https) } else { ("HTTP_PROXY", &self.http) };
         let Some(url) = url.as_ref().filter(|_| !self.bypasses(uri, origin.port)) else { return Ok(None) };
@@ -128,8 +128,9 @@ impl Proxy {
 
 /// Applies the egress check to a target that a proxy will connect to.
 ///
-/// The proxy may choose any address of the host, so all of them must be allowed. A host that only the proxy can resolve
-/// is accepted over TLS, where certificate verification rules out cloud metadata services, which are plaintext.
+/// The proxy may choose any of the host's addresses, so all of them must be allowed. A host that only the proxy can
+/// resolve is accepted if the request uses TLS: cloud metadata services use plaintext, so certificate verification
+/// rules them out.
 pub(crate) async fn check_target(
     target: &Origin,
     may_reach: impl Fn(&str, SocketAddr) -> bool,

@@ -99,13 +99,13 @@ pub struct Route<'a> {
     pub trust: Trust<'a>,
     /// The proxies to choose from.
     pub proxies: &'a Proxies,
-    /// Time without a successful write after which a request that has no response yet fails. A slow upload that makes
-    /// progress never times out.
+    /// A request fails if it has not received a response and no write has succeeded for this long. A slow upload that
+    /// makes progress never times out.
     pub stall_timeout: Duration,
 }
 
-/// Sends a request like [`send_request`], through a proxy if `route` has one for it. `may_reach` always applies to the
-/// server.
+/// Like [`send_request`], but uses a proxy if `route` specifies one for this request. `may_reach` always applies to the
+/// target server.
 ///
 /// # Errors
 /// [`FetchError`] if there is no response.
@@ -160,7 +160,7 @@ fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>, Fetch
     let host = head.uri.authority().and_then(|authority| authority.as_str().parse().ok());
     head.headers.entry(HOST).or_insert(host.ok_or(FetchError::Address)?);
     if [Method::POST, Method::PUT].contains(&head.method) {
-        // Hyper omits the header for an empty body, and some servers respond to that with 411.
+        // Hyper omits the header if the body is empty, and some servers then respond with 411.
         head.headers.insert(CONTENT_LENGTH, body.len().into());
     }
     head.uri = Uri::from(head.uri.path_and_query().cloned().unwrap_or_else(|| PathAndQuery::from_static("/")));

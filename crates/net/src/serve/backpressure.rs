@@ -1,8 +1,8 @@
 //! Backpressure for responses that clients have not read yet.
 //!
 //! A response stays in memory until the kernel has accepted all of it, so a client that acknowledges pings but does not
-//! read could pin it indefinitely. Each port therefore has a byte budget for unsent responses, and disconnects clients
-//! that do not read in time.
+//! read could keep the response in memory indefinitely. Each port therefore has a byte budget for unsent responses, and
+//! disconnects clients that do not read in time.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 /// Bytes charged per response in addition to its body, for its headers, stream and task.
 const OVERHEAD_BYTES: usize = 4 << 10;
 
-/// A response extension that gives the body's size if its size hint does not.
+/// A response extension that specifies the body's size when the size hint does not provide it.
 #[derive(Clone, Copy, Debug)]
 pub struct ResponseBytes(pub usize);
 
@@ -85,7 +85,7 @@ impl SendQueue {
         Ok(Arc::new(Reservation { line: self.clone(), number, _bytes: bytes }))
     }
 
-    /// Resolves once a response has waited longer than `timeout`, and at the latest after twice that time.
+    /// Resolves once a response has waited longer than `timeout`. Detection may take up to twice that time.
     pub(crate) async fn stalled(&self, timeout: Duration) {
         loop {
             let oldest = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).since.front().copied().flatten();
@@ -134,7 +134,7 @@ struct TrackedBody {
 enum Accounting {
     /// One reservation for the whole body.
     PerResponse(Arc<Reservation>),
-    /// One reservation per message, in this queue and with this extra send time.
+    /// One reservation per message. The fields are the queue and the extra send time.
     PerMessage(Arc<SendQueue>, Duration),
 }
 

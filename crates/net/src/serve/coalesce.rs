@@ -1,9 +1,9 @@
 //! Coalesces small responses on an HTTP/2 connection into one write.
 //!
-//! The `h2` crate checks at startup whether a stream supports vectored writes. If so, it makes a system call and a TLS
-//! record for each frame of 256 bytes or more, which includes nearly every response with a secret. Otherwise it
-//! collects frames below 1 KiB in its buffer. It checks again before each write, so a larger frame is still written
-//! together with its header.
+//! The `h2` crate checks at startup whether a stream supports vectored writes. If so, each frame of 256 bytes or more
+//! gets its own system call and TLS record, which applies to nearly every response that contains a secret. Otherwise,
+//! `h2` collects frames below 1 KiB in its buffer. It repeats the check before each write, so a larger frame is still
+//! written together with its header.
 //!
 //! `h2` does not zeroize its buffer. Up to 1 KiB of each response stays there until later responses overwrite it.
 
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     const RESPONSES: usize = 8;
-    /// A byte that occurs in long runs only in response bodies.
+    /// A filler byte. Long runs of it occur only in response bodies.
     const FILL: u8 = b'#';
 
     /// Counts the writes that contain body data.

@@ -1,7 +1,7 @@
 //! The request handler of a port or API, as a single function.
 //!
 //! Every axum router and layer clones its state and allocates several times per request. The APIs look up their
-//! operations in the tables of `api`, so they need neither.
+//! operations in the `api` tables, so they need neither routers nor layers.
 
 use std::convert::Infallible;
 use std::fmt;

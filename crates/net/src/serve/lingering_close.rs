@@ -88,6 +88,6 @@ pub(crate) async fn lingering_close(mut socket: TcpStream) {
         while timeout(LINGER_TIMEOUT, socket.read(&mut buffer)).await?? > 0 {}
         io::Result::Ok(())
     };
-    // Errors and timeouts are ignored: nothing more is owed to the client.
+    // Errors and timeouts are ignored, because there is nothing left to send to the client.
     let _ended = timeout(limits::BODY_TIMEOUT, end).await;
 }

@@ -64,7 +64,7 @@ pub use plaintext::serve_plaintext;
 
 /// Delay after `accept` fails for lack of resources, such as file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(250);
-/// How often to check that a peer's proof is still sufficient.
+/// How often to check that a peer's authentication is still sufficient.
 const PROOF_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The smallest buffer that hyper accepts for HTTP/1 request headers.
 const MIN_HEADER_BYTES: usize = 8_192;
@@ -77,11 +77,11 @@ pub struct ConnectionInfo {
     pub peer_identity: Option<PeerIdentity>,
     /// The client identity from the certificate, if one was presented on the client port.
     pub client_identity: Option<ClientIdentity>,
-    /// The verified certificate from which the identity was taken.
+    /// The verified certificate that contains the identity.
     pub leaf: Option<Arc<CertificateDer<'static>>>,
     /// The negotiated TLS parameters.
     pub tls: Option<TlsDetails>,
-    /// Signals that the connection is draining, for long-running responses.
+    /// Notifies long-running responses that the connection is draining.
     pub leaving: DrainSignal,
 }
 
@@ -107,7 +107,8 @@ impl DrainSignal {
 pub struct ListenerLimits {
     /// Maximum number of concurrent connections. Further ones are accepted and closed immediately.
     pub connections: usize,
-    /// The percentage of the connections and unsent bytes not held by others that one source address may use.
+    /// The percentage of the available connections and unsent bytes that one source address may use. Capacity held by
+    /// other addresses does not count as available.
     pub source_share_percent: u8,
     pub handshake_timeout: Duration,
     /// Timeout for receiving the headers of a connection's first request.
@@ -126,14 +127,14 @@ pub struct ListenerLimits {
     pub keep_alive_interval: Duration,
     /// Timeout for a ping acknowledgement.
     pub keep_alive_timeout: Duration,
-    /// Maximum total size of the responses that clients have not read yet. A response that exceeds it closes its
-    /// connection.
+    /// Maximum total size of the responses that clients have not read yet. If a response would exceed this limit, its
+    /// connection is closed.
     pub unsent_bytes: usize,
     /// How long a client has to read a response before it is disconnected. Detection may take up to twice as long.
     pub send_timeout: Duration,
     /// How long in-flight requests may run after shutdown starts.
     pub drain_timeout: Duration,
-    /// How long before its certificate expires a client is asked to reconnect.
+    /// How long before a client's certificate expires the client is asked to reconnect.
     pub certificate_notice: Duration,
 }
 
@@ -174,7 +175,7 @@ impl ListenerLimits {
             // Peers are trusted, and a log replication stream lasts as long as the connection.
             unsent_bytes: usize::MAX,
             send_timeout: Duration::MAX,
-            // By this point in the shutdown, nothing behind the peer port can respond anyway.
+            // By this point in the shutdown, the services on the peer port can no longer respond anyway.
             drain_timeout: Duration::from_millis(500),
             ..Self::client()
         }
@@ -495,7 +496,7 @@ impl Listener {
         Arc::new(CertificateRejection::new(&name, fault))
     }
 
-    /// Resolves when the peer's proof is no longer sufficient for the connection.
+    /// Resolves when the peer's authentication is no longer sufficient to keep the connection open.
     async fn proof_expired(&self, proven: Option<PeerAuthentication>) {
         let began = Instant::now();
         let (Some(exchange), Some(proven)) = (&self.exchange, proven) else { return std::future::pending().await };
@@ -504,7 +505,8 @@ impl Listener {
         }
     }
 
-    /// Resolves when the node is retired, unless it already was when the connection was accepted.
+    /// Resolves when the node is retired. Never resolves if the node was already retired when the connection was
+    /// accepted.
     async fn wait_for_retirement(&self, retired: bool) {
         if retired {
             std::future::pending::<()>().await;

@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 const READ_BYTES: usize = 4 << 10;
 const TEXT: &str = "This port requires TLS: use https://\n";
 
-/// Responds with 400 if the client's first byte starts an HTTP request rather than a TLS handshake. Returns whether it
-/// did.
+/// Responds with 400 if the client's first byte starts an HTTP request rather than a TLS handshake. Returns true if the
+/// request was rejected.
 pub(crate) async fn reject(stream: &mut TcpStream) -> io::Result<bool> {
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 || !first[0].is_ascii_uppercase() {
@@ -31,7 +31,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the response to a client that sends `begins`, or `None` if it is let through.
+    /// Returns the response that a client receives after sending `begins`, or `None` if the connection is allowed to
+    /// proceed.
     async fn answer(begins: &[u8]) -> Option<String> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

@@ -19,7 +19,7 @@ pub enum BackupError {
     NotABackup,
     #[error("the backup has unknown format version {0}: use a newer release to read it")]
     UnknownVersion(u16),
-    /// The backup has a level that this release does not support.
+    /// The backup has a cluster version that this release does not support.
     #[error("{0}")]
     Level(UnknownLevel),
     /// A length prefix exceeds the limit for its section.
@@ -47,7 +47,7 @@ pub enum BackupError {
     #[error("the backup header failed authentication")]
     Proof(#[source] OpenError),
     /// An incremental backup was read without its full backup, or with the wrong one.
-    #[error("the backup is incremental and needs its cluster's full backup at log index {0}")]
+    #[error("the backup is incremental and requires the same cluster's full backup at log index {0}")]
     NeedsFull(u64),
     /// A full backup was used where an incremental one is required.
     #[error("the backup is not incremental, so it cannot be combined with a full backup")]

@@ -6,7 +6,7 @@ use key_service::{Barrier, Keyfile};
 
 use super::BackupReader;
 
-/// A valid backup, whose keyring decrypts the mutated ones.
+/// A valid backup. Its keyring is used to decrypt the mutated backups.
 const ORIGINAL: &[u8] = include_bytes!("../../../../tests/fuzz/corpus/backup/full");
 const ROOT_KEY: &str = "1112131415161718191a1b1c1d1e1f202122232425262728292a2b2c2d2e2f30\n";
 
@@ -19,10 +19,10 @@ static BARRIER: LazyLock<Arc<Barrier>> = LazyLock::new(|| {
     Arc::new(reader.header().keyring.unseal(&[&keyfile]).expect("the backup's keyfile").barrier)
 });
 
-/// Reads a file as a backup, with and without its key.
+/// Reads a file as a backup, both with and without the key.
 ///
 /// # Panics
-/// If a file passes the check with the key, but not the checksum verification without it.
+/// If a file passes the full check with the key but fails checksum verification without the key.
 pub fn backup(file: &[u8]) {
     let verified = BackupReader::begin(file).and_then(BackupReader::finish);
     let checked = BackupReader::begin(file).and_then(|reader| reader.check(&BARRIER));

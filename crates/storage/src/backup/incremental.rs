@@ -13,7 +13,8 @@ use state::{Change, Record, RecordKey, State};
 /// Records that differ from a full backup. `None` marks a deleted record.
 pub(super) type Changes = BTreeMap<RecordKey, Option<Record>>;
 
-/// The state of a full backup, used as the base for incremental backups. It shares unchanged memory with later states.
+/// The state captured by a full backup, used as the base for incremental backups. It shares the memory of unchanged
+/// records with later states.
 #[derive(Clone)]
 pub struct FullBackup {
     /// Log index of the state.

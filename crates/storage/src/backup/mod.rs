@@ -8,22 +8,22 @@
 //! ```
 //!
 //! Integers are big-endian. The *header* is a plaintext `BackupHeader` from `storage.proto`. It identifies the cluster
-//! and the state, and contains the keyring with its wraps of the root key. Everything else is encrypted under the
-//! newest barrier key term of that keyring:
+//! and the state, and contains the keyring with its wrapped root keys. Everything else is encrypted under the newest
+//! barrier key term of that keyring:
 //!
 //! * The *proof* is a barrier record of kind [`SealedKind::BackupProof`]. Its record key is the header without the
 //!   keyring, so a modified header fails authentication. Its content is the snapshot ID, so chunks from another backup
 //!   cannot be substituted.
-//! * The *chunks* are snapshot chunks. They contain all names, counts and sizes.
+//! * The *chunks* are snapshot chunks. All names, counts and sizes are stored inside them.
 //!
-//! The keyring can be replaced by another one that holds the same terms without changing the rest of the file. Record
-//! formats stay readable permanently, so every later release can read a backup.
+//! The keyring can be replaced by another one that holds the same terms, without changing the rest of the file. Old
+//! record formats remain readable permanently, so every later release can read a backup.
 //!
 //! An *incremental backup* has the same format. Its header identifies a full backup, and its chunks contain the records
-//! that differ from it.
+//! that differ from that backup.
 //!
-//! [`BackupWriter`] produces a file piece by piece, and [`BackupReader`] parses one. They hold one chunk at a time in
-//! memory for a full backup, and all changes for an incremental one.
+//! [`BackupWriter`] produces a file as a stream, and [`BackupReader`] parses one. For a full backup, they hold one
+//! chunk in memory at a time. For an incremental backup, they hold all changes in memory.
 
 mod error;
 #[cfg(any(test, fuzzing))]
@@ -58,7 +58,7 @@ const MAX_HEADER_BYTES: usize = 2 << 20;
 const MAX_PROOF_BYTES: usize = 256;
 /// Size of the trailer: a zero length, the byte count and the hash.
 pub const BACKUP_TRAILER_BYTES: usize = 4 + 8 + 32;
-/// The levels that a backup can have. No backup is ever too old to read.
+/// The cluster versions that a backup can have. No backup is ever too old to read.
 const READABLE_LEVELS: Levels = Levels { oldest: Level::FIRST, newest: Level::NEWEST };
 
 /// The plaintext header of a backup.
@@ -72,9 +72,9 @@ pub struct BackupHeader {
     pub index: u64,
     /// For an incremental backup, the log index of its full backup.
     pub since: Option<u64>,
-    /// When the backup started, by the clock of the node that took it.
+    /// When the backup started, according to the clock of the node that took it.
     pub at: Timestamp,
-    /// The barrier key terms, with the root key wraps that existed when the backup was taken.
+    /// The barrier key terms and the wrapped root keys that existed when the backup was taken.
     pub keyring: Keyring,
 }
 
@@ -129,7 +129,7 @@ impl BackupHeader {
     }
 
     fn decode(bytes: Bytes) -> Result<Self, BackupError> {
-        // Check the level first: a newer header may have fields that this release does not know.
+        // Check the cluster version first: a newer header may have fields that this release does not recognize.
         if let Ok(header) = pb::BackupHeader::decode(bytes.clone()) {
             let level = Level::from_schema(header.level, "BackupHeader.level").map_err(BackupError::Header)?;
             READABLE_LEVELS.check_supported(level).map_err(BackupError::Level)?;
@@ -193,11 +193,11 @@ impl RunningChecksum {
 
     /// Returns everything before the first chunk, and adds it to the checksum.
     fn preamble(&mut self, header: &BackupHeader, proof: &[u8]) -> Vec<u8> {
-        let mut frontend = [MAGIC.as_slice(), &VERSION.to_be_bytes()].concat();
-        self.add(&frontend);
-        frontend.extend(self.framed(&header.encode()));
-        frontend.extend(self.framed(proof));
-        frontend
+        let mut preamble = [MAGIC.as_slice(), &VERSION.to_be_bytes()].concat();
+        self.add(&preamble);
+        preamble.extend(self.framed(&header.encode()));
+        preamble.extend(self.framed(proof));
+        preamble
     }
 
     /// Returns the trailer, and adds all of it except the hash to the checksum.
@@ -209,7 +209,8 @@ impl RunningChecksum {
         end
     }
 
-    /// Returns the final length and hash, assuming that only the trailing hash has yet to be added.
+    /// Returns the final length and hash, assuming that the trailing hash is the only part of the file that has not
+    /// been added yet.
     fn sum(&self) -> BackupChecksum {
         BackupChecksum { bytes: self.bytes + 32, sha256: self.hash.clone().finalize().into() }
     }

@@ -28,7 +28,7 @@ pub struct BackupReader<R> {
     pub(super) proof: Vec<u8>,
     tally: RunningChecksum,
     has_ended: bool,
-    /// The full backup that an incremental one is based on, once it has been attached.
+    /// The full backup that this incremental backup is based on, if it has been attached.
     full: Option<Box<Self>>,
 }
 
@@ -127,7 +127,8 @@ impl<R: Read> BackupReader<R> {
         Ok(self.tally.sum())
     }
 
-    /// Decrypts and decodes every record in this file alone and verifies the digest. Needs memory for one chunk.
+    /// Decrypts and decodes every record in this file, excluding any attached full backup, and verifies the digest.
+    /// Only one chunk is held in memory at a time.
     pub fn check(self, barrier: &Arc<Barrier>) -> Result<CheckedBackup, BackupError> {
         let checked = self.visit_file(barrier, |_, _| ControlFlow::Continue(()))?;
         // The callback never breaks, so this is always `Some`.
@@ -136,8 +137,8 @@ impl<R: Read> BackupReader<R> {
 
     /// Calls `each` for the state's records in key order. Returns `None` if `each` breaks early.
     ///
-    /// Every record passed to `each` is authenticated as written by the cluster, even if the rest of the file is
-    /// invalid.
+    /// Every record passed to `each` has been authenticated, so it was written by the cluster even if the rest of the
+    /// file is invalid.
     pub fn visit(
         mut self,
         barrier: &Arc<Barrier>,
@@ -223,8 +224,8 @@ impl<R: Read> BackupReader<R> {
     pub fn rewrapped(self, keyring: Keyring) -> Result<Rewrapped<R>, BackupError> {
         self.header.ensure_compatible_keyring(&keyring)?;
         let (header, mut tally) = (BackupHeader { keyring, ..self.header.clone() }, RunningChecksum::default());
-        let front = tally.preamble(&header, &self.proof);
-        Ok(Rewrapped { reader: self, front: Some(front), tally, has_ended: false })
+        let preamble = tally.preamble(&header, &self.proof);
+        Ok(Rewrapped { reader: self, preamble: Some(preamble), tally, has_ended: false })
     }
 }
 
@@ -252,7 +253,7 @@ impl<R> fmt::Debug for BackupReader<R> {
 pub struct Rewrapped<R> {
     reader: BackupReader<R>,
     /// `None` once it has been yielded.
-    front: Option<Vec<u8>>,
+    preamble: Option<Vec<u8>>,
     tally: RunningChecksum,
     has_ended: bool,
 }
@@ -268,8 +269,8 @@ impl<R: Read> Iterator for Rewrapped<R> {
     type Item = Result<Vec<u8>, BackupError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if let Some(frontend) = self.front.take() {
-            return Some(Ok(frontend));
+        if let Some(preamble) = self.preamble.take() {
+            return Some(Ok(preamble));
         }
         if self.has_ended {
             return None;

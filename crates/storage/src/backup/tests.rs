@@ -36,7 +36,7 @@ impl Cluster {
         BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), &history.state, None, AT).unwrap()
     }
 
-    /// Applies `commands` more commands and takes an incremental backup.
+    /// Applies the given number of additional commands and takes an incremental backup.
     fn increment(&mut self, since: &FullBackup, commands: usize) -> Vec<u8> {
         self.history.run(commands);
         let (keyring, head, state) = (self.keyring.clone(), self.history.head(), &self.history.state);
@@ -51,7 +51,7 @@ impl Cluster {
         self.writer().collect::<Vec<_>>().concat()
     }
 
-    /// Returns the barrier obtained from only the backup file and the keyfile.
+    /// Returns a barrier that was unsealed using only the backup file and the keyfile.
     fn opened(&self, backup: &[u8]) -> Arc<Barrier> {
         let reader = BackupReader::begin(backup).unwrap();
         Arc::new(reader.header().keyring.unseal(&[&self.keyfile]).unwrap().barrier)
@@ -173,13 +173,13 @@ fn forged_header_is_rejected() {
     check(&with_new_trailer(content), &barrier).unwrap();
 
     let reader = BackupReader::begin(content).unwrap();
-    let (frontend, header) = (reader.preamble(), reader.header().clone());
-    assert!(content.starts_with(&frontend));
+    let (preamble, header) = (reader.preamble(), reader.header().clone());
+    assert!(content.starts_with(&preamble));
     let later = BackupHeader { at: AT.next(), ..header.clone() };
     let other = BackupHeader { founding: ClusterEpoch { epoch: 2, ..header.founding }, ..header };
     for forged in [later, other] {
         let forged = RunningChecksum::default().preamble(&forged, &reader.proof);
-        let forged = with_new_trailer(&[&forged, &content[frontend.len()..]].concat());
+        let forged = with_new_trailer(&[&forged, &content[preamble.len()..]].concat());
         finish(&forged).unwrap();
         assert!(matches!(check(&forged, &barrier), Err(BackupError::Proof(_))));
     }
@@ -189,8 +189,8 @@ fn forged_header_is_rejected() {
 fn chunks_from_another_backup_are_rejected() {
     let cluster = Cluster::new(50);
     let (one, other) = (cluster.backup(), cluster.backup());
-    let frontend = BackupReader::begin(&one[..]).unwrap().preamble().len();
-    let mixed = with_new_trailer(&[&one[..frontend], &other[frontend..other.len() - BACKUP_TRAILER_BYTES]].concat());
+    let preamble = BackupReader::begin(&one[..]).unwrap().preamble().len();
+    let mixed = with_new_trailer(&[&one[..preamble], &other[preamble..other.len() - BACKUP_TRAILER_BYTES]].concat());
     finish(&mixed).unwrap();
     let rejected = check(&mixed, &cluster.opened(&one)).unwrap_err();
     assert!(matches!(rejected, BackupError::Content(crate::SnapshotError::WrongSnapshot)), "{rejected}");

@@ -11,11 +11,12 @@ use super::{BackupChecksum, BackupError, BackupHeader, ClusterEpoch, FullBackup,
 use crate::head::Head;
 use crate::snapshot::{Chunks, Entries, chunks_of, entries_of};
 
-/// Produces a backup file lazily. Each item is the next piece of the file and takes at most one chunk's worth of work.
+/// Produces a backup file lazily. Each item is the next piece of the file, and producing it takes at most one chunk's
+/// worth of work.
 pub struct BackupWriter {
     header: BackupHeader,
     /// `None` once it has been yielded.
-    front: Option<Vec<u8>>,
+    preamble: Option<Vec<u8>>,
     /// `None` once the trailer has been yielded.
     chunks: Option<Chunks>,
     tally: RunningChecksum,
@@ -49,9 +50,9 @@ impl BackupWriter {
         };
         let header = BackupHeader { cluster, founding, level, index, since: since.map(|full| full.index), at, keyring };
         let (snapshot, mut tally) = (key_service::random(), RunningChecksum::default());
-        let front = tally.preamble(&header, &header.create_proof(&sealing, &snapshot));
+        let preamble = tally.preamble(&header, &header.create_proof(&sealing, &snapshot));
         let chunks = chunks_of(sealing, snapshot, head, level, entries);
-        Ok(Self { header, front: Some(front), chunks: Some(chunks), tally })
+        Ok(Self { header, preamble: Some(preamble), chunks: Some(chunks), tally })
     }
 
     pub const fn header(&self) -> &BackupHeader {
@@ -68,8 +69,8 @@ impl Iterator for BackupWriter {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
-        if let Some(frontend) = self.front.take() {
-            return Some(frontend);
+        if let Some(preamble) = self.preamble.take() {
+            return Some(preamble);
         }
         if let Some(chunk) = self.chunks.as_mut()?.next() {
             return Some(self.tally.framed(&chunk));

@@ -124,7 +124,8 @@ fn expect_loaded(place: &impl StateStoreFixture, history: &History) {
     assert_eq!(crate::digest(&loaded.state), crate::digest(&history.state));
 }
 
-/// Time between commands. It is long enough for proposal results to expire, so that records get removed too.
+/// Time between commands. It is long enough for proposal results to expire, so that the tests also cover record
+/// removal.
 const STEP_MS: u64 = 20_000;
 
 /// A seeded pseudorandom sequence of commands and the state that they produce.
@@ -148,7 +149,7 @@ impl History {
         Self { draws: !self.draws, ..self }
     }
 
-    /// Applies `commands` more commands and returns the resulting state.
+    /// Applies the given number of additional commands and returns the resulting state.
     pub(crate) fn run(&mut self, commands: usize) -> State {
         for _ in 0..commands {
             let command = if self.index == 0 { Command::Bootstrap(bootstrap()) } else { self.random_command() };

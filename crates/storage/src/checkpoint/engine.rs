@@ -1,9 +1,9 @@
-//! Wrapper around sled that relies on it only as an ordered map with atomic single-key writes.
+//! A wrapper around sled that uses it only as an ordered map with atomic single-key writes.
 //!
 //! It works around three problems:
 //!
-//! * sled's `flush()` ends in `sync_file_range`, which is not durable, so [`Engine::make_durable`] syncs the files
-//!   itself.
+//! * sled's `flush()` ultimately calls `sync_file_range`, which is not durable, so [`Engine::make_durable`] syncs the
+//!   files itself.
 //! * sled panics on corrupt files. [`catch_engine_panic`] converts the panic into an error.
 //! * After a write fails for lack of space, sled blocks forever, even on drop. It is therefore dropped on a separate
 //!   thread, so that the process can still exit.
@@ -23,7 +23,7 @@ use super::{StateStoreError, fsync};
 /// Size of sled's page cache. It only serves writes, because reads use the in-memory state.
 const CACHE_BYTES: u64 = 16 << 20;
 /// Size of a sled segment. Anything larger than a quarter of a segment gets its own file, which every sync has to
-/// visit, so a tree node of full packs should stay below that.
+/// visit. A tree node that holds full packs should therefore stay below a quarter of this size.
 const SEGMENT_BYTES: usize = 2 << 20;
 /// How long to wait for sled to release its files after an earlier store in this process was dropped.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,7 +72,8 @@ impl Engine {
                 .and_then(|opened| opened.map_err(StateStoreError::engine("open its files", &directory)))
             {
                 Ok(db) => return Ok(Self { db: Some(db), directory }),
-                // A dropped engine shuts down in background threads. Our directory lock rules out another process.
+                // A dropped engine shuts down in background threads. Our directory lock guarantees that no other
+                // process holds sled's lock.
                 Err(error) if is_lock_held(&error) && Instant::now() < give_up => thread::sleep(RELEASE_POLL_INTERVAL),
                 Err(error) => return Err(error),
             }

@@ -21,7 +21,7 @@ pub enum StateStoreError {
     UnknownFormat(PathBuf),
     #[error("the storage engine cannot {action} in {}", path.display())]
     Engine { action: &'static str, path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
-    /// The storage engine panicked, as it does on corrupt files.
+    /// The storage engine panicked, which happens when its files are corrupt.
     #[error("the storage engine panicked while trying to {action}: {message}")]
     EnginePanicked { action: &'static str, message: String },
     /// The store's contents differ from what was written.
@@ -42,7 +42,7 @@ pub enum Damage {
     /// The key that identifies the current checkpoint is missing.
     #[error("the checkpoint head is missing")]
     NoHead,
-    /// A checkpoint exists, but the marker file that is written before the first checkpoint does not.
+    /// A checkpoint exists, but the marker file is missing. The marker is always written before the first checkpoint.
     #[error("a checkpoint exists but the marker file is missing")]
     NoMarker,
     /// The engine recovered to a checkpoint older than the last completed one.

@@ -1,4 +1,4 @@
-//! File system helpers that provide the durability the storage engine lacks.
+//! File system helpers that provide the durability guarantees that the storage engine lacks.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

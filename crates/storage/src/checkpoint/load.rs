@@ -2,12 +2,12 @@
 //! and builds the state.
 //!
 //! Packs are ordered by their first record, grouped into chunks, and sent to the decoders round-robin. The builder
-//! therefore knows which decoder has the next pack, and when it has seen every pack that could contain the next record.
-//! All queues are bounded: apart from the growing state, a load holds only a few chunks and one pack per checkpoint
-//! since the base.
+//! therefore knows which decoder has the next pack, and can tell when it has seen every pack that could contain the
+//! next record. All queues are bounded: apart from the growing state, loading holds only a few chunks in memory, plus
+//! one pack for each checkpoint since the last full one.
 //!
 //! With a million secrets, CPU cache misses can dominate startup. The state builder therefore collects and sorts names
-//! and ARNs before inserting them, and checks each secret's invariants while it is still in cache.
+//! and ARNs before inserting them, and checks each secret's invariants while the secret is still in the CPU cache.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -37,8 +37,8 @@ struct SealedPack {
     sealed: IVec,
 }
 
-/// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term that encrypts a
-/// pack, or `u32::MAX` if there are no packs.
+/// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term used to encrypt
+/// any pack, or `u32::MAX` if there are no packs.
 pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(State, u32), StateStoreError> {
     let decoders = thread::available_parallelism().map_or(1, usize::from).min(MAX_DECODERS);
     thread::scope(|scope| {

@@ -1,8 +1,8 @@
 //! The marker file, stored next to the engine's directory. It records the format, the cluster, the number of the last
 //! checkpoint and, after a rewrite, the engine's current directory.
 //!
-//! When its file is damaged or truncated, sled silently recovers to an earlier point. The marker detects this, because
-//! it is replaced after each checkpoint and before the checkpoint is reported as complete.
+//! When sled's data file is corrupt or truncated, sled silently recovers to an earlier point. The marker detects this,
+//! because it is replaced after each checkpoint and before the checkpoint is reported as complete.
 //!
 //! sled keeps overwritten data in its files. Compaction therefore writes the full state to a new engine directory and
 //! then points the marker at it.
@@ -75,7 +75,8 @@ impl Marker {
         }
         let text = fs::read(&path).map_err(StateStoreError::io("read", &path))?;
         let marker = std::str::from_utf8(&text).ok().and_then(Self::parse);
-        // Accept only the canonical encoding, so that a corrupt byte cannot pass as another spelling of a number.
+        // Accept only the canonical encoding, so that a corrupt byte cannot be mistaken for an alternative way of
+        // writing a number.
         marker.filter(|marker| marker.text().as_bytes() == text).map(Some).ok_or_else(unknown)
     }
 

@@ -29,8 +29,8 @@ impl MemoryStateStore {
     /// Opens the store on `disk` and loads its checkpoint.
     ///
     /// # Errors
-    /// Fails if the records do not form a valid state, which can follow an incremental checkpoint against the wrong
-    /// base.
+    /// Fails if the records do not form a valid state. This can happen after an incremental checkpoint was computed
+    /// against the wrong base.
     pub fn open(disk: &MemoryDisk) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
         let contents = disk.0.lock().unwrap_or_else(PoisonError::into_inner);
         let loaded = match contents.head.clone() {

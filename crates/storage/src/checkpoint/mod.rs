@@ -37,28 +37,29 @@ pub(crate) fn pack_key(checkpoint: u64, first: state::RecordKey) -> Vec<u8> {
 /// Durable storage for the latest checkpoint.
 ///
 /// # Correctness
-/// Opening a store yields either the last checkpoint whose call returned or the one that a crash interrupted, and
-/// always in full. A store that cannot provide either fails to open.
+/// Opening a store yields either the last successfully written checkpoint or the one that was being written when a
+/// crash occurred. In both cases, the checkpoint is complete. A store that can provide neither fails to open.
 pub trait StateStore: Send + Sync {
-    /// Writes `next` as the new checkpoint. When this returns, it is durable and the log up to `head` can be purged.
+    /// Writes `next` as the new checkpoint. When this returns, the checkpoint is durable and the log up to `head` can
+    /// be purged.
     ///
-    /// `previous` is the state of this store's last checkpoint, so that only the changes are written. With `None`,
-    /// `next` replaces the entire contents of the store.
+    /// `previous` is the state of this store's last checkpoint, and only the changes since then are written. If
+    /// `previous` is `None`, `next` replaces the entire contents of the store.
     ///
     /// # Errors
-    /// After any error, the store rejects further checkpoints: what a failed write left on disk is unknown until the
-    /// store is reopened.
+    /// After any error, the store rejects further checkpoints, because the on-disk state after a failed write is
+    /// unknown until the store is reopened.
     fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError>;
 
     /// Rewrites the checkpoint into new files and deletes the old ones, including all overwritten data in them. `state`
-    /// and `head` must be those of the last checkpoint.
+    /// and `head` must match the last checkpoint.
     ///
     /// # Errors
     /// If the new files cannot be written, the old ones stay in use. Any other error has the same effect as in
     /// [`Self::checkpoint`].
     fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError>;
 
-    /// Returns how old the data in the store's files can be. Blocks while a checkpoint is being written.
+    /// Returns bounds on the age of the data in the store's files. Blocks while a checkpoint is being written.
     fn retained_data(&self) -> RetainedData;
 }
 
@@ -67,15 +68,15 @@ pub trait StateStore: Send + Sync {
 pub struct RetainedData {
     /// The oldest barrier key term that encrypts any part of the checkpoint.
     pub oldest_term: u32,
-    /// Log index of the first state written to the files. They contain nothing that was deleted from the state before
-    /// it.
+    /// Log index of the first state written to the files. The files contain nothing that was deleted from the state
+    /// before this index.
     pub from: u64,
 }
 
 /// The checkpoint found when a store was opened.
 ///
-/// A directory that was rolled back to an older copy is self-consistent and opens normally. The caller that also opens
-/// the log must check that `head.last` is not before the log's purge point.
+/// A directory that was replaced with a stale copy is self-consistent and opens normally. The caller, which also opens
+/// the log, must therefore check that `head.last` is not before the log's purge point.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LoadedCheckpoint {
     /// The state's position in the Raft log.

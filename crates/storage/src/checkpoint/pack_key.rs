@@ -20,7 +20,7 @@ const TAG_BYTES: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PackKey {
     pub(super) checkpoint: u64,
-    /// The pack's first record. All others have the same kind.
+    /// The pack's first record. All other records in the pack have the same kind.
     pub(super) first: RecordKey,
 }
 

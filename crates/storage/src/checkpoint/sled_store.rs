@@ -1,4 +1,4 @@
-//! Checkpoint store on sled.
+//! A checkpoint store backed by sled.
 //!
 //! # Directory layout
 //! `marker` records the format, the cluster, the last checkpoint and the engine's directory. `lock` is held while the
@@ -20,32 +20,32 @@
 //! # Full checkpoints
 //! A full checkpoint goes into a new directory, because sled reuses space but never releases it. The marker then points
 //! to the new directory, and the old one is deleted. Opening the store deletes any engine directory that the marker
-//! does not name. Only a store's first checkpoint is written in place.
+//! does not refer to. Only a store's first checkpoint is written in place.
 //!
 //! # Space bounds
-//! Superseded entries stay in their packs until the next full checkpoint. One is due when the previous checkpoint left
-//! more than `CHECKPOINT_ENTRIES_PER_RECORD` entries per live record and more than `CHECKPOINT_SPARE_ENTRIES` in total,
-//! or when `INCREMENTAL_CHECKPOINTS` checkpoints have followed the base. With r records, a load therefore reads at most
-//! max(2 r, 65,536) entries plus those of one incremental checkpoint. Full checkpoints are at least r changes apart (r
-//! / 2 if most changes are deletions), or 63 checkpoints.
+//! Superseded entries stay in their packs until the next full checkpoint. A full checkpoint is due when the previous
+//! checkpoint left more than `CHECKPOINT_ENTRIES_PER_RECORD` entries per live record and more than
+//! `CHECKPOINT_SPARE_ENTRIES` in total, or when `INCREMENTAL_CHECKPOINTS` checkpoints have followed the base. With r
+//! records, loading therefore reads at most max(2r, 65,536) entries, plus the entries of one incremental checkpoint.
+//! Full checkpoints are separated by at least r changes (r/2 if most changes are deletions) or by 63 checkpoints.
 //!
 //! An idle cluster may not take another checkpoint for a long time. An incremental checkpoint is therefore rewritten in
 //! full immediately if it leaves more than `DEAD_ENTRIES_PER_RECORD` entries per record and the files exceed
 //! `STATE_FILES_SPARE_BYTES`.
 //!
 //! # Integrity checks
-//! Each pack is authenticated together with its key, which contains the checkpoint number and the first record, so no
-//! pack can be swapped for another or an older one. The packs of a checkpoint must not overlap. The head stores the
-//! digest of all packs since the base, their entry count and the resulting record count, so a store with a missing or
-//! substituted pack fails to open. So does a store whose head is older than its marker, which is how damage to sled's
-//! log shows up.
+//! Each pack is authenticated together with its key, which contains the checkpoint number and the first record, so a
+//! pack cannot be replaced with a different or older pack. The packs of a checkpoint must not overlap. The head stores
+//! the digest of all packs since the base, their entry count and the resulting record count, so a store with a missing
+//! or substituted pack fails to open. A store also fails to open if its head is older than its marker, which is the
+//! symptom of corruption in sled's log.
 //!
 //! # Limitations
 //! sled reuses space as soon as it believes that the replacement data is on disk, which is after `sync_file_range`.
 //! Each batch is therefore fsynced before the next one starts. A power failure *during* a batch can still destroy the
 //! engine's files, including the last checkpoint, if the disk reorders writes or the file system has not yet recorded
 //! that the file grew. The store then fails to open and the node rejoins from its peers. Data is lost only if this
-//! happens to a quorum at once.
+//! happens to a quorum of nodes at once.
 //!
 //! # Why packs
 //! A sled entry costs about 18 us of CPU time regardless of its size, and one put changes four records. Records are
@@ -104,7 +104,7 @@ struct Writer {
     files: EngineGeneration,
     /// The oldest barrier key term that encrypts any pack.
     oldest_term: u32,
-    /// The counters record of the last checkpoint's state, which is its first record.
+    /// The counters record of the last checkpoint's state. It is always the state's first record.
     counters: Option<(RecordKey, Record)>,
     bounds: Bounds,
     failed: bool,
@@ -290,8 +290,8 @@ impl Writer {
         if self.is_mostly_dead() { self.shrink(next, head) } else { Ok(()) }
     }
 
-    /// Rewrites the last checkpoint to reclaim space. An error is only logged and the old files stay in use, unless it
-    /// left the store in the failed state.
+    /// Rewrites the last checkpoint to reclaim space. On error, the error is logged and the old files stay in use. The
+    /// error is returned only if it left the store in the failed state.
     fn shrink(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
         match self.write_new_generation(state, head) {
             Err(error) if !self.failed => {
@@ -302,8 +302,8 @@ impl Writer {
         }
     }
 
-    /// Durably writes the packs and head of the next checkpoint. This commits it, unless the marker names a different
-    /// engine directory.
+    /// Durably writes the packs and head of the next checkpoint. This commits the checkpoint, unless the marker refers
+    /// to a different engine directory.
     fn write_packs(
         &mut self,
         previous: Option<&State>,
@@ -444,7 +444,8 @@ impl<'a> Packs<'a> {
         Ok(records)
     }
 
-    /// Writes the changes from `previous`, which has `records` records, to `next`. Returns the new record count.
+    /// Writes the changes from `previous` to `next`. `records` is the number of records in `previous`. Returns the new
+    /// record count.
     fn write_changes(&mut self, previous: &State, next: &State, mut records: u64) -> Result<u64, StateStoreError> {
         // Entries that arrive out of key order. Buffering them is cheap: there are few, and they share memory with the
         // state.
@@ -511,7 +512,7 @@ impl<'a> Packs<'a> {
     }
 }
 
-/// Writes the head of an empty store, so that a missing head later indicates data loss.
+/// Writes the head of an empty store, so that if the head is later found to be missing, that indicates data loss.
 fn create(engine: &Engine, barrier: &Barrier) -> Result<CheckpointHead, StateStoreError> {
     if engine.scan(&[]).next().transpose()?.is_some() {
         return Err(Damage::NoHead.into());

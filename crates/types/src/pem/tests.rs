@@ -93,7 +93,7 @@ fn key_errors_never_quote_the_key() {
         (block(CERTIFICATE, "a") + &block("ENCRYPTED PRIVATE KEY", "k"), "line 5 starts an encrypted private key"),
         (key.replacen('\n', "\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n", 1), "an encrypted private key"),
         (key.replace('\n', " "), "line breaks are missing"),
-        (block(CERTIFICATE, "k"), "a certificate, and the file has no private key"),
+        (block(CERTIFICATE, "k"), "a certificate, but the file has no private key"),
         (block("PUBLIC KEY", "k"), "a public key"),
         (block("kkkk", "k"), "neither a certificate nor"),
     ] {

@@ -55,7 +55,7 @@ fn in_flight_calls_may_run_until_expiry() {
     let asked_to_leave = ConnectionLifetime { end: Some(now + NOTICE), leave: Some(now), refused: None };
     let left = asked_to_leave.drain_timeout(drain);
     assert!(left > drain && left <= NOTICE, "{left:?}");
-    // A shutdown waits no longer for these connections than for others.
+    // During shutdown, these connections get the same drain timeout as any other.
     assert_eq!(ConnectionLifetime::until(Some(now + 2 * NOTICE), NOTICE, now).drain_timeout(drain), drain);
     assert_eq!(ConnectionLifetime::until(Some(now), NOTICE, now).drain_timeout(drain), drain);
     assert_eq!(ConnectionLifetime::until(None, NOTICE, now).drain_timeout(drain), drain);

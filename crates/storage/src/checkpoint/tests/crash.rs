@@ -42,8 +42,8 @@ impl Crash {
         store.checkpoint(previous, &self.new.state, self.new.head())
     }
 
-    /// Asserts that the files a crash left at `path` hold either the old or the new state, and that the store accepts
-    /// further checkpoints.
+    /// Asserts that the files left at `path` by a crash hold either the old or the new state, and that the store
+    /// accepts further checkpoints.
     fn expect_recovered(&self, step: Step, path: &Path) {
         let barrier = self.place.barrier.clone();
         let (store, loaded) = SledStateStore::open(path, barrier.clone()).unwrap();
@@ -54,7 +54,7 @@ impl Crash {
         assert!(loaded.state == expected.state, "{step:?}: a mix of two checkpoints");
         match (step, self.second) {
             (Step::Batch | Step::Packs, _) => assert!(!is_new, "{step:?}: visible before its head was written"),
-            // New files take effect only once the marker names them.
+            // New files take effect only once the marker refers to them.
             (Step::Head | Step::Committed, SecondCheckpoint::Installed | SecondCheckpoint::Due) => {
                 assert!(!is_new, "{step:?}: not marked yet")
             }
@@ -64,7 +64,7 @@ impl Crash {
         }
         assert_no_stale_packs(&store);
 
-        // Use different changes from those of the lost checkpoint.
+        // Apply changes that differ from the ones in the lost checkpoint.
         let mut later = expected.clone().reseeded();
         store.checkpoint(Some(&loaded.state), &later.run(20), later.head()).unwrap();
         drop(store);
@@ -73,8 +73,8 @@ impl Crash {
     }
 }
 
-/// Copies the store at each step of `write`, to simulate a crash there. Of the batches, only the first and last are
-/// copied.
+/// Copies the store at each step of `write`, to simulate a crash at that step. For the batch steps, a copy is made only
+/// after the first and last batch.
 fn copied_at_each_step(
     place: &SledFixture,
     store: &SledStateStore,

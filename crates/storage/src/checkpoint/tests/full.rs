@@ -108,7 +108,7 @@ fn full_checkpoint_deletes_old_files() {
     assert!(place.open().unwrap().1.unwrap().state == small.state);
 }
 
-/// An idle cluster takes no further checkpoint after the one that deleted its records.
+/// An idle cluster may never take another checkpoint after the one that deleted its records.
 #[test]
 fn mostly_dead_files_are_compacted_immediately() {
     let (mut large, mut small) = (History::new(21), History::new(22));

@@ -1,4 +1,4 @@
-//! Strategies for cluster levels.
+//! Strategies for cluster versions.
 
 use std::sync::Arc;
 
