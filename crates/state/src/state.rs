@@ -56,7 +56,7 @@ fn is_same<R>(record: Option<&Arc<R>>, earlier: Option<&Arc<R>>) -> bool {
 pub struct State {
     pub(crate) time: Timestamp,
     /// The leader's timestamp on the command being applied, or zero between commands. After a forward clock jump, this
-    /// is correct again as soon as the clock is, whereas log time stays ahead.
+    /// recovers once the clock is corrected, whereas log time stays ahead.
     pub(crate) stamped: Timestamp,
     /// Log index of the command being applied, or zero between commands.
     pub(crate) applying: u64,

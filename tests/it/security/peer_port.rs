@@ -75,7 +75,7 @@ impl<'a> Peers<'a> {
         net::connect::peer_channel(&address, tls, Arc::new(exchange)).unwrap()
     }
 
-    /// Opens a channel that proves possession of an encryption barrier.
+    /// Opens a channel that authenticates with the given barrier's key.
     fn channel_with(&self, barrier: &Arc<Barrier>, caller: u64, to: u64) -> Channel {
         self.channel(caller, to, UnsealedHandshake::new(barrier.clone(), NodeId(caller), NodeId(to)))
     }

@@ -185,7 +185,7 @@ impl Reader<'_> {
         let Some(series) = self.newest_series(states, files.keys()).await? else { return Ok(None) };
         let mut segments = Vec::new();
         for segment in series.segments() {
-            // An older manifest can list segments that retention has deleted since.
+            // An older manifest can list segments that have since expired and been deleted.
             if segment.expires < now && !files.contains_key(&segment.name) {
                 continue;
             }

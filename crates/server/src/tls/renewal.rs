@@ -104,7 +104,7 @@ impl CertificateRenewer {
         self.log_new_failures(failures);
     }
 
-    /// Runs the steps that need no other node, and returns their failures.
+    /// Runs the local steps and returns any errors.
     fn check_locally(&mut self, now: SystemTime) -> Vec<String> {
         let mut unusable = self.files.reload(now);
         unusable.extend(self.trust_clients().err());

@@ -1,4 +1,4 @@
-//! Use cases for the web console: sign-in, passwords, and queries about secrets.
+//! Operations behind the web console: sign-in, passwords, and queries about secrets.
 //!
 //! The pages are in the `console` crate. Console requests go through the same request pipeline as all others, with a
 //! cookie as the credential.

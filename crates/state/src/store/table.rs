@@ -80,7 +80,7 @@ pub(crate) trait Rows<R> {
     fn check(&self, state: &State) -> Result<(), BrokenInvariant>;
 }
 
-/// A persistent map of the records of one kind.
+/// A persistent map holding one record type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Table<R: Stored>(OrdMap<R::Key, Arc<R>>);
 

@@ -194,7 +194,7 @@ pub(crate) enum KeyCommand {
         source_key_id: Option<String>,
         #[command(flatten)]
         ciphertext: CiphertextArgs,
-        /// Entry of the current encryption context (repeatable).
+        /// Key-value pair in the ciphertext's encryption context (repeatable).
         #[arg(long = "source-context", value_name = "KEY=VALUE")]
         source_context: Vec<String>,
         /// Entry of the new encryption context (repeatable).

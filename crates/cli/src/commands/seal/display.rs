@@ -46,7 +46,7 @@ fn kept_json(kept: &pb::KeptBackups) -> Value {
     json!({ "backups": kept.count, "opens_with": kept.opens_with })
 }
 
-/// Lists the retained backups that cannot be decrypted by every provider in the new keyring.
+/// Lists the retained backups that at least one provider in the new keyring cannot decrypt.
 fn write_retained_backups(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::Result<()> {
     if changed.kept_backups == 0 {
         return Ok(());

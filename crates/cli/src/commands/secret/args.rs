@@ -196,7 +196,7 @@ pub(crate) enum SecretCommand {
     Diff {
         /// Secret name or ARN.
         secret_id: String,
-        /// Two version numbers, or another secret [default: the previous and current versions].
+        /// Two versions to compare, or another secret [default: the previous and current versions].
         #[arg(value_name = "FROM TO | OTHER", num_args = 0..=2)]
         others: Vec<String>,
         /// Show the values too.
