@@ -82,7 +82,7 @@ mod tests {
     fn unsupported_operation_explains_without_endpoint_advice() {
         for (service, name, reason) in [
             (AwsService::Kms, "GetPublicKey", "symmetric"),
-            (AwsService::Kms, "DescribeCustomKeyStores", "custom key stores"),
+            (AwsService::Kms, "DescribeCustomKeyStores", "Custom key stores are not supported"),
             (AwsService::Logs, "StartQuery", "FilterLogEvents"),
             (AwsService::CloudWatch, "PutDashboard", "monitoring"),
         ] {

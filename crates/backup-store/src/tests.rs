@@ -159,7 +159,8 @@ async fn unreadable_files_are_reported() {
     fs::write(path("half-a-header"), &backup(3).0[0][..20]).unwrap();
     let listing = BackupDestination::Directory(directory.path().to_owned()).list_of(CLUSTER).await.unwrap();
     let problems: Vec<String> = listing.problems.iter().map(ToString::to_string).collect();
-    let expected = [("dangling", "No such file"), ("emptied.backup", "no backup"), ("half-a-header", "cut short")];
+    let expected =
+        [("dangling", "No such file"), ("emptied.backup", "not a backup"), ("half-a-header", "is truncated")];
     assert_eq!(problems.len(), expected.len(), "{problems:?}");
     for (problem, (file, error)) in problems.iter().zip(expected) {
         assert!(problem.starts_with(file) && problem.contains(error), "{problem}");

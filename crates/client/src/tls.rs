@@ -298,10 +298,7 @@ mod tests {
         fs::remove_file(&key).unwrap();
         let kept = tls.current().await;
         assert!(Arc::ptr_eq(&last.pems, &kept.pems));
-        assert!(
-            kept.rejection_reason().unwrap().contains("client.key cannot be read"),
-            "{:?}",
-            kept.rejection_reason()
-        );
+        let reason = kept.rejection_reason().unwrap();
+        assert!(reason.contains(&format!("cannot read the file {}", key.display())), "{reason}");
     }
 }

@@ -225,7 +225,7 @@ mod tests {
         for (metric, cause) in [
             (metric("AWS/EC2", "CPUUtilization", &[]), "built-in namespaces"),
             (metric(SECURITY, "AccessDenies", &[]), "AccessDenied, "),
-            (metric(SECURITY, "AccessDenied", &[("service", "KMS")]), "no dimensions or Service"),
+            (metric(SECURITY, "AccessDenied", &[("service", "KMS")]), "no dimensions or exactly these: Service"),
             (metric(SECURITY, "AccessDenied", &[("Service", "SecretsManager")]), "Secrets Manager"),
             (metric(SECURITY, "SealedNodes", &[("Node", "1")]), "has no dimensions"),
             (metric("AWS/Billing", "EstimatedCharges", &[("Currency", "USD")]), "ServiceName, Currency"),

@@ -75,7 +75,7 @@ mod tests {
     fn oversized_text_is_rejected() {
         assert_eq!(read_text_from(&b"abc"[..], 3).unwrap(), "abc");
         let long = read_text_from(&b"abcd"[..], 3).unwrap_err();
-        assert!(long.to_string().contains("more than 3 bytes"), "{long}");
+        assert!(long.to_string().contains("exceeds the maximum size of 3 bytes"), "{long}");
     }
 
     #[test]

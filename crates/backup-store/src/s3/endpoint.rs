@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn invalid_endpoint_error_names_the_cause() {
         for (endpoint, cause) in [
-            ("store.test:9000", "has no scheme: put https://"),
+            ("store.test:9000", "has no scheme: prefix it with https://"),
             ("store.test", "has no scheme"),
             ("s3://store.test", "must start with https://"),
             ("https://store.test/backup", "must end after the host"),

@@ -89,8 +89,8 @@ mod tests {
             (r#"{"issuer": "https://i", "jwks_uri": "https://i/keys"}"#.to_owned(), "--jwks-url https://i/keys"),
             ("-----BEGIN PUBLIC KEY-----\nAA\n-----END PUBLIC KEY-----\n".to_owned(), "PEM"),
             (format!("{{\"keys\": [{KEY}] // mine\n}}"), "line 1 has a comment"),
-            (KEY.replace("RSA", "rsa"), "key 1 has the kty \"rsa\""),
-            (KEY.replace("AQAB-_", "AQ\\nAB"), "key 1 has an \"n\""),
+            (KEY.replace("RSA", "rsa"), "key 1 has unsupported key type \"rsa\""),
+            (KEY.replace("AQAB-_", "AQ\\nAB"), "the \"n\" field of key 1 is not base64url"),
         ] {
             let rejected = parse_jwks(text.clone()).unwrap_err().to_string();
             assert!(rejected.contains(why), "{text}\n{rejected}");

@@ -144,7 +144,7 @@ async fn hourly_digest_mismatch_blocks_upgrade() {
     // The mismatch remains reported while the digests are from different hours.
     tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
-    assert!(said.starts_with("node 3's state differs"), "{said}");
+    assert!(said.starts_with("node 3 has a different state"), "{said}");
 
     tell(right, &[]).await;
     assert_eq!(cluster.node(1).finalize_upgrade().await.unwrap().level, Level::NEWEST);

@@ -237,7 +237,7 @@ async fn too_many_entries_are_rejected_before_decoding() {
     let request = pb::TagResourceRequest { secret_id: "s".to_owned(), tags };
     let status = secrets(&fake).tag_resource(request).await.unwrap_err();
     assert_eq!((status.code(), wire_error(&status).code), (Code::InvalidArgument, Some(ErrorCode::Validation)));
-    assert!(status.message().contains("more than 4096 entries"), "{}", status.message());
+    assert!(status.message().contains("more than 4096 list entries"), "{}", status.message());
     assert_eq!(fake.seen.lock().unwrap().len(), 0);
     assert_eq!(*fake.turned_away.lock().unwrap(), [(Some("TagResource"), ErrorCode::Validation)]);
 }

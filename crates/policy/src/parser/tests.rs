@@ -110,7 +110,7 @@ fn grammar_violations_are_rejected() {
         (&statement(&format!(r#"{REST},"Condition":{{"StringIs":{{"a:b":"c"}}}}"#)), "not a condition operator"),
         (
             &statement(&format!(r#"{REST},"Condition":{{"Bool":{{"a:b":"yes"}}}}"#)),
-            "invalid for the condition operator",
+            "not a value that the operator can compare",
         ),
         (&statement(&format!(r#"{REST},"Condition":{{"Bool":{{"ab":"true"}}}}"#)), "not a condition key"),
         (&statement(&format!(r#"{REST},"Condition":{{"Bool":{{"a:b":"true","A:B":"true"}}}}"#)), "condition key twice"),

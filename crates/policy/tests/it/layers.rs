@@ -394,8 +394,8 @@ fn explanation_reports_what_is_missing() {
     assert_eq!(
         miss.because,
         [
-            r#"StringEquals wants secretsmanager:VersionStage to be "AWSCURRENT", and the request has "AWSPREVIOUS""#,
-            r#"Bool wants aws:SecureTransport to be "true", and the request does not have the key"#,
+            r#"StringEquals requires secretsmanager:VersionStage to be "AWSCURRENT", but the request has "AWSPREVIOUS""#,
+            r#"Bool requires aws:SecureTransport to be "true", but the request does not have the key"#,
         ]
     );
     assert_eq!(

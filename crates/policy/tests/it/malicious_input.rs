@@ -60,8 +60,8 @@ fn nul_does_not_terminate_strings() {
     for (member, what) in [
         (r#""Sid":"a\u0000""#, "Sid"),
         (r#""Condition":{"StringEquals\u0000":{"a:b":"c"}}"#, "is not a condition operator"),
-        (r#""Condition":{"Bool":{"a:b":"true\u0000"}}"#, "invalid for the condition operator"),
-        (r#""Condition":{"IpAddress":{"a:b":"10.0.0.1\u0000"}}"#, "invalid for the condition operator"),
+        (r#""Condition":{"Bool":{"a:b":"true\u0000"}}"#, "not a value that the operator can compare"),
+        (r#""Condition":{"IpAddress":{"a:b":"10.0.0.1\u0000"}}"#, "not a value that the operator can compare"),
     ] {
         let what_is = refused(&format!(r#"{{"Statement":{{{REST},{member}}}}}"#));
         assert!(what_is.contains(what), "{member} {what_is}");

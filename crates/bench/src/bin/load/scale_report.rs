@@ -264,8 +264,12 @@ mod tests {
         let arn = Operation::GetByArn;
         assert_eq!(costs, [(100_000, 1_000, arn, [2.0, 1.0]), (1_000_000, 1_000, arn, [4.0, 1.0])]);
         let verdict = verdict(&sizes);
-        assert!(verdict.contains("get by ARN of 100000 / of 1000: server CPU 1.00, time: 2.00 (at most 1.3: NOT met)"));
-        assert!(verdict.contains("get by ARN of 1000000 / of 1000: server CPU 1.00, time: 4.00\n"), "{verdict}");
+        let at_limit = "get by ARN with 100000 secrets relative to 1000: server CPU 1.00, time: 2.00";
+        assert!(verdict.contains(&format!("{at_limit} (at most 1.3: NOT met)")), "{verdict}");
+        assert!(
+            verdict.contains("get by ARN with 1000000 secrets relative to 1000: server CPU 1.00, time: 4.00\n"),
+            "{verdict}"
+        );
     }
 
     #[test]
