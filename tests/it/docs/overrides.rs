@@ -206,7 +206,7 @@ pub(super) const GUIDE: &[Page] = &[
             ),
             (
                 "conclave cluster authority rotate server --drop",
-                "while conclave cluster certificates | grep -q 'no new certificate yet'; do sleep 0.2; done",
+                "while conclave cluster certificates | grep -q 'waiting for a new certificate'; do sleep 0.2; done",
             ),
         ],
         ..Page::new("deploy/docs/operations/certificates.md")

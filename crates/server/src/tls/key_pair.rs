@@ -197,7 +197,7 @@ mod tests {
         put(&own);
         assert!(!read().is_renewed());
         let year = std::time::Duration::from_hours(366 * 24);
-        assert!(used.changed(now + year).unwrap_err().to_string().contains("s.pem is valid from"));
+        assert!(used.changed(now + year).unwrap_err().to_string().contains("s.pem is expired or not yet valid"));
         let pair = used.changed(now).unwrap().unwrap();
         used.use_configured(pair);
         assert_eq!(used.pair().certificate, own.certificate);

@@ -389,7 +389,7 @@ async fn audit_record_names_the_watched_secrets() {
     let record = &records.iter().find(|found| found.record.action == "secretsmanager:ListSecrets").unwrap().record;
     assert_eq!((record.resources[0].arn.as_str(), record.resources[0].name.as_deref()), (arn.as_str(), Some("real")));
     let details = format!("{:?}", record.details);
-    let omitted = format!(r#""omittedResources", Whole({})"#, 501 - record.resources.len());
+    let omitted = format!(r#""omittedResources", Integer({})"#, 501 - record.resources.len());
     assert!(details.contains("prod/") && details.contains(&omitted), "{details}");
 }
 
