@@ -22,13 +22,13 @@ pub struct DevArgs {
     /// Root access key ID, 4 to 128 letters and digits [default: random].
     #[arg(long, env = "CONCLAVE_DEV_ACCESS_KEY_ID", value_name = "ID", requires = "secret_access_key")]
     pub access_key_id: Option<String>,
-    /// Root secret access key. Prefer the environment variable, which stays out of shell history.
+    /// Root secret access key. Use the environment variable instead to keep the key out of your shell history.
     #[arg(long, env = DEV_SECRET_ACCESS_KEY, hide_env_values = true, value_name = "KEY", requires = "access_key_id")]
     pub secret_access_key: Option<String>,
     /// Region to serve (repeatable); the first is the default region [default: six AWS regions].
     #[arg(long = "region", value_name = "R")]
     pub regions: Vec<String>,
-    /// First port to use; each node takes two ports [default: any free ports].
+    /// First port to use; each node uses two ports [default: any free ports].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1..))]
     pub base_port: Option<u16>,
     #[command(subcommand)]

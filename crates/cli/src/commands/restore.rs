@@ -36,15 +36,16 @@ pub struct RestoreArgs {
     attended: AttendedArgs,
     #[command(flatten)]
     token: TokenArgs,
-    /// Run every step except writing, and list what would be restored. Without --host, --dir or --data-dir, a running
-    /// cluster and unusable directories are reported but do not fail the check.
+    /// Do a dry run: list what would be restored without writing anything. A cluster that is still running or an
+    /// unusable directory is always reported, but fails the check only if you pass --host, --dir or --data-dir.
     #[arg(long)]
     pub check: bool,
-    /// Skip files that cannot be read or decrypted. If a skipped file is a newer backup, its changes are lost and the
-    /// credentials revoked in it will work again.
+    /// Skip files that cannot be read or decrypted. If a skipped file is a newer backup, the changes it contains are
+    /// lost, and any credentials that it records as revoked will work again.
     #[arg(long)]
     pub skip_unreadable: bool,
-    /// Host name or IP address that clients use to reach the node (repeatable); the first is advertised.
+    /// Host name or IP address that clients use to reach the node (repeatable); the first is the node's advertised
+    /// address.
     #[arg(long = "host", value_name = "H", required_unless_present_any = ["check", "rehearse"])]
     pub hosts: Vec<String>,
     /// Directory for the node's configuration and certificates; must be empty.
@@ -62,26 +63,29 @@ pub struct RestoreArgs {
     /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub bind: IpAddr,
-    /// Region to serve (repeatable); the first is the default region [default: the regions that have secrets, in
-    /// descending order of size].
+    /// Region to serve (repeatable); the first is the default region [default: all regions that have secrets, starting
+    /// with the one that has the most].
     #[arg(long = "region", value_name = "R")]
     pub regions: Vec<String>,
-    /// CA that signs client certificates [default: the CAs that the nodes trusted, or the CA file next to the keyfile].
+    /// CA that signs client certificates [default: the client CAs recorded in the backup or, if there are none, the CA
+    /// file next to the keyfile].
     #[arg(long, value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// Revoke all credentials, because some may have been revoked after the last backup. Deactivates access keys and
-    /// MFA devices, and removes passwords, certificate bindings and the client IDs of identity providers. Each account
-    /// keeps one root certificate.
+    /// Revoke all credentials, so that any revoked after the last backup do not become valid again. Deactivates access
+    /// keys and MFA devices, and removes passwords, certificate bindings and the client IDs of identity providers. Each
+    /// account keeps one root certificate.
     #[arg(long, visible_alias = "deactivate-access-keys")]
     pub revoke_credentials: bool,
-    /// Root certificate to keep for an account; repeat for other accounts [default: the oldest binding].
+    /// Root certificate that an account keeps with --revoke-credentials; repeat for other accounts [default: each
+    /// account's oldest root certificate binding].
     #[arg(long = "keep-root-certificate", value_name = "URI", requires = "revoke_credentials")]
     pub kept_root_certificates: Vec<String>,
-    /// Restore the backup exactly, including credentials, policies and keys that were revoked or deleted since.
+    /// Restore the backup exactly as it was taken, including credentials, policies and keys that have since been
+    /// revoked or deleted.
     #[arg(long, conflicts_with = "revoke_credentials")]
     pub revive: bool,
     /// Create a separate cluster with the same secrets. Access keys are deactivated, and rotation, replication and
-    /// backups are off, so it cannot affect anything the original cluster uses.
+    /// backups are disabled, so the new cluster cannot affect anything that the original cluster uses.
     #[arg(long)]
     pub as_new_cluster: bool,
     /// Test the restore: restore to a temporary directory, start an isolated local node, read one secret, clean up and

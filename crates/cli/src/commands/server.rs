@@ -13,8 +13,8 @@ pub struct ServerArgs {
     /// Validate the configuration and the key and certificate files it refers to, then exit.
     #[arg(long)]
     pub check: bool,
-    /// Start as an empty node with a new ID, moving the previous node's log and state aside within the data directory.
-    /// Pass this flag only once.
+    /// Start as an empty node with a new ID. The previous node's log and state are moved to `aside-TIME` in the data
+    /// directory. Pass this flag only once.
     #[arg(long, conflicts_with = "check")]
     pub rejoin: bool,
     /// Emulate an older release that supports cluster versions up to this level (for tests).

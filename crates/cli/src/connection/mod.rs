@@ -46,7 +46,7 @@ pub(crate) struct ConnectionOptions {
     /// CA certificate for verifying the nodes (PEM) [env: CONCLAVE_CA].
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
     pub(crate) ca: Option<PathBuf>,
-    /// Client certificate (PEM) [env: CONCLAVE_CERT] [default: none; use the same access key as `aws`].
+    /// Client certificate (PEM) [env: CONCLAVE_CERT] [default: none; authenticate with the AWS CLI's access key].
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
     pub(crate) cert: Option<PathBuf>,
     /// Private key of the client certificate (PEM) [env: CONCLAVE_KEY].

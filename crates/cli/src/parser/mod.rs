@@ -52,12 +52,12 @@ pub(crate) enum Command {
     Server(ServerArgs),
     /// Run a local cluster for development and testing.
     Dev(DevArgs),
-    /// Initialize a cluster, issue certificates, seal and unseal.
+    /// Initialize, seal and unseal a cluster, and issue certificates.
     #[command(subcommand)]
     Operator(OperatorCommand),
     /// Restore a cluster from a backup.
     ///
-    /// Creates the first node. Add the others with `cluster add-node`.
+    /// Creates the cluster's first node. Add the other nodes with `cluster add-node`.
     Restore(Box<RestoreArgs>),
     /// Inspect the cluster and manage membership, upgrades and CAs.
     #[command(subcommand)]
@@ -94,9 +94,10 @@ pub(crate) enum Command {
     Sts(Box<StsCommand>),
     /// Save a cluster's connection settings or start a session.
     ///
-    /// Subsequent commands use the session. A session can be authenticated with an MFA code, assume a role, or both.
+    /// Subsequent commands use the session. When you start a session, you can authenticate with an MFA code, assume a
+    /// role, or do both.
     Login(Box<LoginArgs>),
-    /// End the local session and remove the saved cluster given by `--cluster`.
+    /// End the local session; with `--cluster`, also remove that saved cluster.
     Logout {
         #[command(flatten)]
         connection: ConnectionOptions,

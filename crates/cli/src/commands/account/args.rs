@@ -21,19 +21,20 @@ pub(crate) enum AccountCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// List all accounts except the first, including purged ones.
+    /// List tenant accounts, including purged ones. The cluster's first account is not listed.
     List {
         #[command(flatten)]
         connection: Connection,
     },
     /// Close an account.
     ///
-    /// Its users and root user lose access immediately. Its data is destroyed at the end of the recovery window.
+    /// All users, including the root user, lose access immediately. The account's data is destroyed at the end of the
+    /// recovery window.
     Close {
         /// Account ID, or account name if it is unique.
         #[arg(value_name = "ACCOUNT")]
         account: String,
-        /// Recovery window in days, during which the account can be reopened, 7 to 90 [default: 90].
+        /// Number of days during which the account can be reopened (the recovery window), 7 to 90 [default: 90].
         #[arg(long, value_name = "DAYS")]
         window_in_days: Option<i64>,
         #[command(flatten)]

@@ -37,7 +37,7 @@ pub(crate) struct EventArgs {
     /// Operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
     #[arg(long, value_name = "NAME")]
     pub(crate) event: Option<String>,
-    /// Caller: a user or session name, `root`, an ARN, or a name from the WHO column.
+    /// Caller: a user or session name, `root`, an ARN, or a name from the WHO column of the output.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
     /// Name or ARN of a resource, such as a secret.
@@ -49,11 +49,11 @@ pub(crate) struct EventArgs {
     /// Service, such as `kms`.
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
-    /// Error code as reported by a client or in an audit record, such as `AccessDeniedException`; `*` matches any
-    /// error.
+    /// Error code, as shown by a client or in an audit record, such as `AccessDeniedException`; `*` matches any error.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
-    /// Show only events within this period, such as 30m, 12h or 7d [default: 90d; new events only for `tail`].
+    /// Show only events newer than this age, such as 30m, 12h or 7d [default: 90d for `lookup`; `tail` shows only new
+    /// events].
     #[arg(long, value_name = "AGE", value_parser = parse_duration)]
     pub(crate) since: Option<Duration>,
     /// Include events from all accounts (cluster operators only).

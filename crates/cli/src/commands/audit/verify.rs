@@ -29,9 +29,10 @@ const ANCHOR_WORDS: usize = 9;
 pub(crate) enum TrailCommand {
     /// Verify that no audit record was changed or removed.
     ///
-    /// Exits 1 if verification fails, and 3 if there are only known gaps.
+    /// Exits 1 if verification fails, or 3 if the only problems are known gaps (records that a restore recorded as
+    /// lost).
     Verify(Box<VerifyArgs>),
-    /// Print the audit trail's signed anchors, to store outside the cluster.
+    /// Print the audit trail's signed anchors for safekeeping outside the cluster.
     Anchors {
         #[command(flatten)]
         connection: Connection,
@@ -40,13 +41,13 @@ pub(crate) enum TrailCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// Verify a copy of a node's `audit` directory, without the cluster.
+    /// Verify a copy of a node's `audit` directory without contacting the cluster.
     #[arg(long, value_name = "DIR", requires = "config")]
     pub(crate) offline: Option<PathBuf>,
-    /// Saved output of `conclave audit anchors` to check the copy against.
+    /// Check the --offline copy against this saved output of `conclave audit anchors`.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) anchors: Option<PathBuf>,
-    /// Configuration file of a node whose keyring can decrypt the copy.
+    /// Configuration file of a node whose keyring can decrypt the --offline copy.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) config: Option<PathBuf>,
     /// Write the decrypted records to this new file. See the manual for the audit format.

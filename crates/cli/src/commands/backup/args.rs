@@ -45,7 +45,8 @@ pub(crate) enum BackupCommand {
     },
     /// Rewrap a backup so that the current unseal keys can decrypt it.
     ///
-    /// This does not protect against stolen old keys. For that, create new backups and delete the old ones.
+    /// Rewrapping does not protect you if the old keys were stolen. In that case, create new backups and delete the old
+    /// ones.
     Rewrap {
         /// Backup file to rewrite in place.
         file: PathBuf,

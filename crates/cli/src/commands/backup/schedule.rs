@@ -33,10 +33,12 @@ pub(crate) enum ScheduleCommand {
         /// Directory shared by all nodes, such as a network mount, or `s3://bucket/prefix`.
         #[arg(long, value_name = "DIR|s3://...")]
         to: String,
-        /// Cron schedule for full backups, in UTC: `cron(30 2 * * ? *)` or `30 2 * * *` for 02:30 daily.
+        /// Cron schedule for full backups, in UTC. For example, `cron(30 2 * * ? *)` and `30 2 * * *` both mean 02:30
+        /// daily.
         #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
         full: Option<String>,
-        /// Maximum interval between backups, such as 5m or 12h. With --full, the backups in between are incremental.
+        /// Maximum interval between backups, such as 5m or 12h. With --full, the backups taken between full backups are
+        /// incremental.
         #[arg(long, value_name = "TIME", value_parser = parse_duration)]
         every: Option<Duration>,
         /// Retention period. For backups older than one day, only the last full backup of each day is retained.

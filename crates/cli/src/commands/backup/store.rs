@@ -14,7 +14,8 @@ use crate::connection::aws::S3Settings;
 /// Options for commands that can access an S3 bucket.
 #[derive(Clone, Debug, Default, Args)]
 pub struct StoreArgs {
-    /// AWS profile with the object store's endpoint, region and access key [default: same as `aws s3`]
+    /// AWS profile with the object store's endpoint, region and access key [default: the profile that `aws s3` would
+    /// use]
     #[arg(long, value_name = "NAME")]
     pub(crate) s3_profile: Option<String>,
 }

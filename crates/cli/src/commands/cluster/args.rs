@@ -46,8 +46,8 @@ pub(crate) enum ClusterCommand {
         /// Node ID.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
-        /// Skip the confirmation prompt that appears on a terminal if only one node would remain or the node is not a
-        /// member.
+        /// Skip the confirmation prompt. The prompt appears on a terminal if the removal would leave only one node, or
+        /// if the node is not a cluster member.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) enum ClusterCommand {
     },
     /// Transfer leadership to another voter.
     ///
-    /// Use this before maintenance on the leader's machine, for example.
+    /// For example, run this before maintenance on the leader's machine.
     TransferLeader {
         /// ID of the new leader [default: the most up-to-date voter].
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -65,9 +65,9 @@ pub(crate) enum ClusterCommand {
     },
     /// Resume rotations and scheduled deletions after a restore.
     ///
-    /// Any secret whose value is no longer accepted by its database is listed and rotated again.
+    /// Also lists any secrets whose values the database no longer accepts, and rotates them again.
     Resume {
-        /// Skip the confirmation prompt that lists the due deletions on a terminal.
+        /// Skip the confirmation prompt. The prompt appears on a terminal if any scheduled deletions are due.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]

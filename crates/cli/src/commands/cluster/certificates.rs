@@ -27,14 +27,14 @@ const EXPIRY_THRESHOLD: Duration = Duration::from_hours(14 * 24);
 pub(crate) enum AuthorityCommand {
     /// Import a CA from the operator directory into the cluster.
     ///
-    /// Lets the nodes of a cluster created by an older release renew their certificates automatically.
+    /// Enables automatic renewal of node certificates in a cluster that was created by an older release.
     Import(AuthorityArgs),
     /// Replace a CA with a new one.
     ///
     /// Nodes get new certificates immediately, without a restart.
     Rotate {
-        /// Stop trusting the previous CA (automatic for `node`). For `server`, this rewrites client-ca.pem, which you
-        /// must then distribute to clients.
+        /// Stop trusting the previous CA. For the `node` CA, this happens automatically. For the `server` CA, this
+        /// option rewrites client-ca.pem, which you must then distribute to clients.
         #[arg(long)]
         drop: bool,
         #[command(flatten)]

@@ -30,15 +30,15 @@ pub(crate) enum UpgradeCommand {
     },
     /// Raise the cluster version now.
     ///
-    /// Otherwise it is raised one day after the last node is upgraded. Nodes running the previous release are rejected
-    /// from then on.
+    /// Without this command, the cluster version is raised one day after the last node is upgraded. Once it is raised,
+    /// nodes running the previous release are rejected.
     Finalize {
         #[command(flatten)]
         connection: Connection,
     },
     /// Lower the cluster version to allow a downgrade.
     ///
-    /// Works only if nothing depends on the current version. You can then reinstall the previous release.
+    /// Works only if nothing depends on the current cluster version. You can then reinstall the previous release.
     Revert {
         #[command(flatten)]
         connection: Connection,

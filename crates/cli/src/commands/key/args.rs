@@ -18,7 +18,7 @@ pub(crate) enum KeyCommand {
         /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        /// Key policy file (JSON), or `-` for stdin [default: a policy that allows the account's root user].
+        /// Key policy file (JSON), or `-` for stdin [default: a policy that grants access to the account's root user].
         #[arg(long, value_name = "FILE")]
         policy_file: Option<PathBuf>,
         /// Accept the policy even if it would prevent you from changing it later.
@@ -47,7 +47,7 @@ pub(crate) enum KeyCommand {
     SetDescription {
         /// Key ID or ARN.
         key_id: String,
-        /// New description; empty to remove it.
+        /// New description; pass an empty string to remove the description.
         #[arg(value_name = "TEXT")]
         description: String,
         #[command(flatten)]
@@ -57,7 +57,7 @@ pub(crate) enum KeyCommand {
     Enable(SingleKeyArgs),
     /// Disable a key.
     ///
-    /// Its ciphertexts cannot be decrypted until it is enabled again.
+    /// Data encrypted under the key cannot be decrypted until the key is enabled again.
     Disable(SingleKeyArgs),
     /// Schedule a key for deletion.
     ///
@@ -73,12 +73,12 @@ pub(crate) enum KeyCommand {
     },
     /// Cancel a scheduled deletion, leaving the key disabled.
     CancelDeletion(SingleKeyArgs),
-    /// Show what remains of a destroyed key on each node's disk.
+    /// Show whether a deleted key's material may still be on any node's disk.
     ShredStatus {
         /// Key ID or ARN.
         key_id: String,
-        /// Before reporting, make every node rewrite its state and delete the older log entries. Requires free space
-        /// equal to the size of the state; a node that was offline receives a snapshot.
+        /// Before reporting, make every node rewrite its state and delete the older log entries. Each node needs free
+        /// disk space equal to the size of its state. A node that was offline catches up from a snapshot.
         #[arg(long)]
         compact: bool,
         #[command(flatten)]
@@ -197,7 +197,7 @@ pub(crate) enum KeyCommand {
         /// Key-value pair in the ciphertext's encryption context (repeatable).
         #[arg(long = "source-context", value_name = "KEY=VALUE")]
         source_context: Vec<String>,
-        /// Entry of the new encryption context (repeatable).
+        /// Key-value pair in the new encryption context (repeatable).
         #[arg(long = "destination-context", value_name = "KEY=VALUE")]
         destination_context: Vec<String>,
         #[command(flatten)]
@@ -212,7 +212,7 @@ pub(crate) enum KeyCommand {
         /// Key type: `AES_256` or `AES_128` [default: AES_256].
         #[arg(long, value_name = "SPEC", conflicts_with = "number_of_bytes")]
         key_spec: Option<String>,
-        /// Key length in bytes, 1 to 1024, instead of --key-spec.
+        /// Key length in bytes, 1 to 1024; an alternative to --key-spec.
         #[arg(long, value_name = "N")]
         number_of_bytes: Option<i64>,
         /// Omit the plaintext key.
@@ -314,10 +314,10 @@ pub(crate) enum GrantCommand {
         /// Grant name; setting one makes retries idempotent.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// Require the encryption context to include this entry (repeatable).
+        /// Require the encryption context to include this key-value pair (repeatable).
         #[arg(long = "context-subset", value_name = "KEY=VALUE", conflicts_with = "context_equals")]
         context_subset: Vec<String>,
-        /// Require the encryption context to consist of exactly these entries (repeatable).
+        /// Require the encryption context to consist of exactly these key-value pairs (repeatable).
         #[arg(long = "context-equals", value_name = "KEY=VALUE")]
         context_equals: Vec<String>,
         #[command(flatten)]
@@ -346,7 +346,7 @@ pub(crate) enum GrantCommand {
     },
     /// Retire a grant, as its retiring principal or grantee.
     Retire {
-        /// Grant token printed by `create`.
+        /// Grant token printed by `key grant create`.
         #[arg(long, value_name = "TOKEN", required_unless_present = "grant_id", conflicts_with_all = ["key_id", "grant_id"])]
         grant_token: Option<String>,
         /// Key ARN.
@@ -363,7 +363,7 @@ pub(crate) enum GrantCommand {
 /// Encryption context options.
 #[derive(Debug, Args)]
 pub(crate) struct ContextArgs {
-    /// Encryption context entry (repeatable). The context is not secret.
+    /// Key-value pair in the encryption context (repeatable). The context is not secret.
     #[arg(long = "context", value_name = "KEY=VALUE")]
     pub(crate) context: Vec<String>,
 }

@@ -7,7 +7,7 @@ use crate::connection::ConnectionOptions;
 /// Save a cluster's connection settings or start a session.
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
-    /// Read defaults from this profile in the configuration directory's `config.toml`.
+    /// Read defaults from this profile, defined in `config.toml` in your Conclave configuration directory.
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
     pub(crate) profile: Option<String>,
     /// Role to assume [default: none; keep the certificate's identity].
@@ -19,7 +19,7 @@ pub(crate) struct LoginArgs {
     /// MFA device ARN; the code is read from a prompt or stdin.
     #[arg(long, value_name = "ARN")]
     pub(crate) mfa_serial: Option<String>,
-    /// External ID agreed with the role's owner.
+    /// External ID required by the role's trust policy.
     #[arg(long, value_name = "ID")]
     pub(crate) external_id: Option<String>,
     /// Session duration in seconds.

@@ -36,13 +36,13 @@ pub(crate) struct InitArgs {
     /// Region to serve (repeatable); the first is the default region.
     #[arg(long = "region", value_name = "R", default_value = "us-east-1")]
     pub(crate) regions: Vec<String>,
-    /// Provider that protects the root key. A passphrase is read from a prompt or stdin.
+    /// Provider that protects the root key. With `passphrase`, the passphrase is read from a prompt or stdin.
     #[arg(long, value_enum, default_value = "keyfile")]
     pub(crate) provider: ProviderChoice,
-    /// Number of unseal shares to generate, with `--provider shamir`.
+    /// Number of unseal shares to generate (`--provider shamir` only).
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub(crate) shares: u8,
-    /// Number of shares required to unseal, with `--provider shamir`.
+    /// Number of shares required to unseal (`--provider shamir` only).
     #[arg(long, value_name = "K", default_value_t = 3)]
     pub(crate) threshold: u8,
     #[command(flatten)]
@@ -62,8 +62,8 @@ pub(crate) struct IssueNodeArgs {
     /// Node ID; must never have been used in this cluster.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) id: u64,
-    /// Host name or IP address that clients use to reach the node (repeatable); the first is advertised [default with
-    /// --reissue: the node's current hosts].
+    /// Host name or IP address that clients use to reach the node (repeatable); the first is the node's advertised
+    /// address [default with --reissue: the node's current hosts].
     #[arg(long = "host", value_name = "H", required_unless_present = "reissue")]
     pub(crate) hosts: Vec<String>,
     /// Client port.
@@ -85,12 +85,12 @@ pub(crate) struct IssueNodeArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) install_dir: Option<PathBuf>,
     /// Directory for the log, state and keyring on the node's machine, ideally on a different device from the keyfile.
-    /// Copy the contents of the generated `data` directory there [default: /var/lib/conclave/data with --install-dir,
-    /// otherwise `data` in --out].
+    /// Copy the contents of the generated `data` directory to this path [default: /var/lib/conclave/data if
+    /// --install-dir is set, otherwise `data` in the --out directory].
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Issue only new certificates, for an existing node whose certificates are expiring or lost. Never use this for a
-    /// node that lost its data: that node needs a new ID.
+    /// Reissue only the certificates, for an existing node whose certificates are about to expire or have been lost.
+    /// Never use this for a node that lost its data: that node needs a new ID.
     #[arg(long, conflicts_with = "first")]
     pub(crate) reissue: bool,
     /// Allow this node and its peers to unseal each other. Anyone who steals the node's disk and can reach the
@@ -127,7 +127,7 @@ pub(crate) struct IssueRootArgs {
     /// Operator directory created by `operator init`.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// ID of the first account or of one created with `account create`.
+    /// Account ID: either the cluster's first account or an account created with `account create`.
     #[arg(long, value_name = "ID")]
     pub(crate) account_id: String,
     /// Output directory for `root.pem` and `root.key`; must be empty if it exists.

@@ -12,8 +12,8 @@ pub(crate) enum IamPolicyCommand {
     ///
     /// Shows the deciding statement and what would change the decision.
     Explain {
-        /// Caller: a user or role name (`role/NAME` if a user has the same name), or the ARN of a user, role, session,
-        /// OIDC provider or root user.
+        /// Caller: a user name, a role name, or the ARN of a user, role, session, OIDC provider or root user. If a user
+        /// and a role have the same name, write `role/NAME` for the role.
         #[arg(long)]
         principal: String,
         /// Action, as `service:Operation`.
@@ -22,8 +22,8 @@ pub(crate) enum IamPolicyCommand {
         /// Resource: an ARN, or the name of a secret or key.
         #[arg(long)]
         resource: Option<String>,
-        /// Condition key to set in addition to the keys that the cluster sets. Repeat for multiple keys or multiple
-        /// values of one key.
+        /// Condition key and value to add to those that the cluster sets. Repeat the option to set several keys, or
+        /// several values for one key.
         #[arg(long, value_name = "KEY=VALUE")]
         context: Vec<String>,
         #[command(flatten)]
@@ -62,10 +62,10 @@ pub(crate) enum IamPolicyCommand {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PolicyKindArg {
-    /// Policy or permissions boundary of a user, group or role.
+    /// Identity-based policy or permissions boundary.
     #[default]
     Identity,
-    /// Policy of a secret or key.
+    /// Resource policy for a secret or key.
     Resource,
     /// Trust policy, which controls who may assume a role.
     Trust,

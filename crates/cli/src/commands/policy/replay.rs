@@ -43,7 +43,7 @@ pub(crate) struct ReplayArgs {
     /// Replay only calls by this user or role session.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Replay only calls within this period, such as 12h or 30d.
+    /// Replay only calls newer than this age, such as 12h or 30d.
     #[arg(long, value_name = "AGE", value_parser = parse_duration, default_value = "30d")]
     pub(crate) since: Duration,
 }

@@ -16,7 +16,7 @@ pub(crate) enum RotatorCommand {
         name: String,
         #[command(flatten)]
         rotator: Box<NewRotator>,
-        /// Tenant account whose secrets the rotator rotates [default: the caller's account].
+        /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
         #[command(flatten)]
@@ -24,7 +24,7 @@ pub(crate) enum RotatorCommand {
     },
     /// List the rotators in the region.
     List {
-        /// Tenant account whose rotators to list [default: the caller's account].
+        /// List the rotators for this tenant account [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
         #[command(flatten)]
@@ -47,7 +47,7 @@ pub(crate) enum RotatorCommand {
     Delete {
         /// Rotator name.
         name: String,
-        /// Tenant account whose secrets the rotator rotates [default: the caller's account].
+        /// Tenant account that the rotator serves [default: the caller's account].
         #[arg(long, value_name = "ID")]
         account: Option<String>,
         #[command(flatten)]
@@ -59,8 +59,8 @@ pub(crate) enum RotatorCommand {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("kind").required(true))]
 pub(crate) struct NewRotator {
-    /// URL of an AWS Lambda rotation function, served by its container, the runtime interface emulator or a
-    /// Lambda-compatible server.
+    /// URL of an AWS Lambda rotation function. The function can run in its own container, in the Lambda Runtime
+    /// Interface Emulator or on a Lambda-compatible server.
     #[arg(long, value_name = "URL", group = "kind")]
     pub(crate) lambda_url: Option<String>,
     /// URL of a gRPC service that implements `conclave.rotator.v1`.
@@ -69,7 +69,8 @@ pub(crate) struct NewRotator {
     /// Use the built-in rotator for this database.
     #[arg(long, value_enum, value_name = "DATABASE", group = "kind")]
     pub(crate) builtin: Option<BuiltInDatabase>,
-    /// Host that the rotator may connect to, as written in secrets; `*.db.internal` matches a suffix (repeatable).
+    /// Host that the rotator may connect to, as it appears in the secret (repeatable). A wildcard such as
+    /// `*.db.internal` matches any host with that suffix.
     #[arg(long = "allow-host", value_name = "H", requires = "builtin")]
     pub(crate) allow_hosts: Vec<String>,
     /// Address range that the rotator may connect to, such as 10.1.0.0/16 (repeatable).
@@ -84,14 +85,14 @@ pub(crate) struct NewRotator {
     /// CA certificates for verifying the remote server (PEM) [default: the system trust store].
     #[arg(long, value_name = "FILE")]
     pub(crate) rotator_ca: Option<PathBuf>,
-    /// Minimum TLS mode; a secret can require a stricter one with `sslmode` [default: verify-full with --rotator-ca,
-    /// otherwise the secret's setting, otherwise prefer].
+    /// Minimum TLS mode; a secret can require a stricter one with `sslmode` [default: verify-full if --rotator-ca is
+    /// set; otherwise the secret's `sslmode`, or prefer if the secret has none].
     #[arg(long, value_name = "MODE", requires = "builtin", value_parser = PossibleValuesParser::new(TlsMode::ALL.map(TlsMode::name)))]
     pub(crate) tls_mode: Option<String>,
-    /// Timeout for each step, in seconds [default: 30].
+    /// Timeout for each rotation step, in seconds [default: 30].
     #[arg(long, value_name = "SECONDS")]
     pub(crate) timeout: Option<u64>,
-    /// Maximum number of concurrent steps [default: 16, or 1 with --lambda-url].
+    /// Maximum number of concurrent rotation steps [default: 16, or 1 with --lambda-url].
     #[arg(long, value_name = "N")]
     pub(crate) at_once: Option<u32>,
 }

@@ -14,7 +14,7 @@ use crate::connection::Connection;
 pub(crate) enum LiveCommand {
     /// Show whether each node is sealed and which providers can unseal it.
     SealStatus {
-        /// Also exit 1 if any node is sealed.
+        /// Exit 1 if any node is sealed. Unresponsive nodes cause a failure even without this option.
         #[arg(long)]
         exit_code: bool,
         #[command(flatten)]
@@ -62,7 +62,7 @@ pub(crate) enum LiveCommand {
     },
     /// Replace the unseal shares.
     ///
-    /// Generates new shares, asks you to re-enter the threshold number of them, then removes the old shares.
+    /// Generates new shares, asks you to re-enter enough of them to meet the threshold, then removes the old shares.
     Rekey {
         /// Number of shares to generate.
         #[arg(long, value_name = "N", default_value_t = 5)]
@@ -70,7 +70,7 @@ pub(crate) enum LiveCommand {
         /// Number of shares required to unseal.
         #[arg(long, value_name = "K", default_value_t = 3)]
         threshold: u8,
-        /// Provider whose shares to replace [default: the only Shamir provider].
+        /// Shamir provider to rekey [default: the existing one, if there is only one].
         #[arg(long, value_name = "PROVIDER")]
         replaces: Option<String>,
         #[command(flatten)]
@@ -84,7 +84,7 @@ pub(crate) enum LiveCommand {
 /// then any new passphrase. Once enough shares have been entered, an empty line ends the list of shares.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct AttendedArgs {
-    /// Prompt for a passphrase; pass twice for two passphrases.
+    /// Prompt for a passphrase; repeat the option to enter two passphrases.
     #[arg(long, action = ArgAction::Count)]
     pub(crate) with_passphrase: u8,
     /// Prompt for unseal shares, one at a time.
@@ -110,8 +110,8 @@ pub(crate) enum ProviderCommand {
     ///
     /// New unseal shares are shown only once.
     Add {
-        /// Provider type. Keyfile and PKCS#11 settings come from the responding node's configuration; the other nodes
-        /// need them too.
+        /// Provider type. Keyfile and PKCS#11 settings are read from the configuration of the node that handles the
+        /// request; configure them on the other nodes too.
         #[arg(value_enum)]
         kind: NewProviderKind,
         /// Generate the key on the token before using it (`pkcs11` only).
@@ -134,7 +134,7 @@ pub(crate) enum ProviderCommand {
     ///
     /// The last provider cannot be removed.
     Remove {
-        /// Provider ID, as shown by `list`.
+        /// Provider ID, as shown by `operator provider list`.
         id: String,
         #[command(flatten)]
         attended: AttendedArgs,
@@ -150,7 +150,7 @@ pub(crate) enum ProviderChoice {
     Keyfile,
     /// A passphrase that an operator enters at each start.
     Passphrase,
-    /// Key shares. Operators enter the threshold number of shares at each start.
+    /// Key shares. At each start, operators enter enough shares to meet the threshold.
     Shamir,
     /// A key in a hardware security module (HSM) that every node can reach.
     Pkcs11,
@@ -159,8 +159,8 @@ pub(crate) enum ProviderChoice {
 /// Key derivation cost for a new passphrase.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct PassphraseArgs {
-    /// Memory cost in MiB of deriving a key from the new passphrase, 64 to 4096. Applies to every attempt, including on
-    /// the nodes [default: 1024].
+    /// Memory used to derive a key from the new passphrase, in MiB, 64 to 4096. Every attempt to use the passphrase
+    /// needs this much memory, including attempts on the nodes [default: 1024].
     #[arg(long, value_name = "MIB", value_parser = memory_mib)]
     pub(crate) passphrase_memory_mib: Option<u32>,
 }
@@ -177,7 +177,7 @@ pub(crate) struct TokenArgs {
     /// Path to the vendor's PKCS#11 library.
     #[arg(long, value_name = "FILE", requires = "pkcs11_token", requires = "pkcs11_pin_file")]
     pkcs11_module: Option<PathBuf>,
-    /// Token label.
+    /// PKCS#11 token label.
     #[arg(long, value_name = "LABEL", requires = "pkcs11_module")]
     pkcs11_token: Option<String>,
     /// Label of the key on the token.

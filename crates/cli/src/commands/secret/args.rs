@@ -92,7 +92,7 @@ pub(crate) enum SecretCommand {
         /// Filter by tag (repeatable).
         #[arg(long = "tag", value_name = "KEY[=VALUE]")]
         tags: Vec<String>,
-        /// Filter by word prefixes in the name, description or tags.
+        /// Search names, descriptions and tags for words that start with the given words.
         #[arg(long, value_name = "WORDS")]
         search: Option<String>,
         /// Also show each secret's modification time and description.
@@ -108,7 +108,7 @@ pub(crate) enum SecretCommand {
     },
     /// Schedule a secret for deletion.
     ///
-    /// It can be restored until the recovery window ends.
+    /// The secret can be restored until the recovery window ends.
     Delete {
         /// Secret name or ARN.
         secret_id: String,
@@ -128,10 +128,10 @@ pub(crate) enum SecretCommand {
     Update {
         /// Secret name or ARN.
         secret_id: String,
-        /// New description; empty to remove it.
+        /// New description; pass an empty string to remove the description.
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
-        /// KMS key that encrypts the secret; empty for the default key.
+        /// KMS key that encrypts the secret; pass an empty string to use the default key.
         #[arg(long, value_name = "ID")]
         kms_key_id: Option<String>,
         /// Read a new value verbatim from a file, or `-` for stdin [default: keep the current value].
@@ -196,10 +196,11 @@ pub(crate) enum SecretCommand {
     Diff {
         /// Secret name or ARN.
         secret_id: String,
-        /// Two versions to compare, or another secret [default: the previous and current versions].
+        /// Two version numbers to compare, or a second secret to compare with [default: the previous and current
+        /// versions].
         #[arg(value_name = "FROM TO | OTHER", num_args = 0..=2)]
         others: Vec<String>,
-        /// Show the values too.
+        /// Show the secret values, which are hidden by default.
         #[arg(long)]
         reveal: bool,
         /// Exit 3 if there are differences.
@@ -215,7 +216,7 @@ pub(crate) enum SecretCommand {
         /// Version number, as shown by `secret history`.
         #[arg(long, value_name = "N")]
         to: u64,
-        /// Move the label even if rotation is enabled. The database password is not changed.
+        /// Move the AWSCURRENT label even if rotation is enabled. This does not change the password in the database.
         #[arg(long)]
         label_only: bool,
         #[command(flatten)]
@@ -242,7 +243,7 @@ pub(crate) enum SecretCommand {
     Access {
         /// Secret name or ARN.
         secret_id: String,
-        /// Show only reads within this period, such as 12h or 30d.
+        /// Show only reads newer than this age, such as 12h or 30d.
         #[arg(long, value_name = "AGE", value_parser = values::parse_duration, default_value = "90d")]
         since: Duration,
         #[command(flatten)]
@@ -309,7 +310,7 @@ pub(crate) enum SecretCommand {
     },
     /// Inspect, retry, cancel or roll back a secret's latest rotation.
     ///
-    /// Without options, shows its progress and, if it is stuck, the reason.
+    /// Without options, shows the rotation's progress and explains why if it is stuck.
     Rotation {
         /// Secret name or ARN.
         secret_id: String,
@@ -344,7 +345,7 @@ pub(crate) enum SecretCommand {
     RemoveRegions {
         /// Secret name or ARN.
         secret_id: String,
-        /// Regions whose replicas to delete.
+        /// Regions to delete the replicas from.
         #[arg(required = true, value_name = "REGION")]
         regions: Vec<String>,
         #[command(flatten)]
@@ -413,7 +414,8 @@ pub(crate) struct FreshnessArgs {
     /// Read consistency; weaker modes must be enabled in the node configuration.
     #[arg(long, value_enum, value_name = "CONSISTENCY", default_value_t)]
     consistency: ConsistencyArg,
-    /// Maximum staleness of a stale read in seconds, such as 5s [default: the nodes' configured limit].
+    /// With `--consistency stale`, the maximum age of the data in seconds, such as 5s [default: the nodes' configured
+    /// limit].
     #[arg(long, value_name = "AGE", value_parser = seconds)]
     max_age: Option<Duration>,
 }
@@ -475,7 +477,7 @@ pub(crate) struct PasswordArgs {
     /// Allow spaces.
     #[arg(long)]
     pub(crate) include_space: bool,
-    /// Do not require a character of each allowed type.
+    /// Do not require at least one character of each allowed type.
     #[arg(long)]
     pub(crate) no_require_each_included_type: bool,
 }

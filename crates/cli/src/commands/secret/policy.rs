@@ -65,8 +65,8 @@ pub(crate) enum PolicyCommand {
 /// Policy input options.
 #[derive(Debug, Args)]
 pub(crate) struct DocumentArgs {
-    /// Read the policy (JSON) from a file, or `-` for stdin [default: stdin]. Also accepts `aws` output that contains a
-    /// policy.
+    /// Read the policy (JSON) from a file, or `-` for stdin [default: stdin]. The input can also be AWS CLI output that
+    /// contains a policy.
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
 }

@@ -24,7 +24,7 @@ pub(crate) struct RotationArgs {
     /// Length of the rotation window in hours, such as `3h`.
     #[arg(long, value_name = "HOURS")]
     pub(crate) duration: Option<String>,
-    /// Only save the configuration; rotate in the next window.
+    /// Save the configuration, but do not rotate until the next rotation window.
     #[arg(long)]
     pub(crate) no_rotate_immediately: bool,
     /// ID of the version that the rotation creates [default: a random UUID].
@@ -39,7 +39,7 @@ pub(crate) struct ProgressArgs {
     /// Retry a waiting or failed rotation now.
     #[arg(long)]
     pub(crate) retry: bool,
-    /// Cancel the rotation and disable future ones. The version that it created is kept.
+    /// Cancel the rotation and disable future rotations. The version created by the canceled rotation is kept.
     #[arg(long)]
     pub(crate) cancel: bool,
     /// Roll back an unfinished rotation: reinstate the current value and discard the rotation's changes.

@@ -6,7 +6,7 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UsageCommand {
-    /// Report a month's secrets, API calls and cost.
+    /// Report secret counts, API calls and cost for one month.
     ///
     /// Use `--output csv` for spreadsheets.
     Report {

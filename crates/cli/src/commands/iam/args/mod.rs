@@ -34,7 +34,7 @@ pub(crate) enum IamCommand {
     /// Manage MFA devices.
     #[command(subcommand)]
     Mfa(MfaCommand),
-    /// Manage OIDC identity providers, whose tokens can assume roles.
+    /// Manage OIDC identity providers, whose tokens can be used to assume roles.
     #[command(subcommand)]
     OidcProvider(OidcProviderCommand),
 }
@@ -388,7 +388,8 @@ pub(crate) enum RoleCommand {
 pub(crate) enum CertificateCommand {
     /// Bind a client certificate to a user or role.
     ///
-    /// The certificate then authenticates as that principal. If neither is given, it is bound to the caller.
+    /// Clients that present the certificate then authenticate as that user or role. If you specify neither, the
+    /// certificate is bound to the caller.
     BindCertificate {
         /// The certificate's URI, as passed to `operator issue-client`. The certificate must have exactly one URI.
         #[arg(long)]
@@ -454,7 +455,7 @@ pub(crate) enum AccountCommand {
     },
     /// Simulate requests against the policies of a user, group or role.
     SimulatePrincipalPolicy {
-        /// ARN of the user, group or role whose policies to simulate.
+        /// ARN of the user, group or role to simulate.
         #[arg(long)]
         policy_source_arn: String,
         /// Additional policy document, as JSON or `file://PATH` (repeatable).

@@ -50,7 +50,7 @@ pub(crate) enum StsCommand {
         /// Inline policy that restricts the session, as JSON or `file://PATH`.
         #[arg(long)]
         policy: Option<String>,
-        /// Session duration in seconds, 900 to 43200, up to the role's maximum.
+        /// Session duration in seconds, 900 to 43200; cannot exceed the role's maximum session duration.
         #[arg(long)]
         duration_seconds: Option<i64>,
         /// Session tag (repeatable).
@@ -59,7 +59,7 @@ pub(crate) enum StsCommand {
         /// Key of a tag to pass on to chained sessions (repeatable).
         #[arg(long = "transitive-tag-key", value_name = "KEY")]
         transitive_tag_keys: Vec<String>,
-        /// External ID agreed with the role's owner.
+        /// External ID required by the role's trust policy.
         #[arg(long)]
         external_id: Option<String>,
         /// MFA device serial number (ARN).
@@ -85,7 +85,7 @@ pub(crate) enum StsCommand {
         /// File containing the OIDC token.
         #[arg(long, value_name = "FILE")]
         web_identity_token_file: PathBuf,
-        /// Session duration in seconds, 900 to 43200, up to the role's maximum.
+        /// Session duration in seconds, 900 to 43200; cannot exceed the role's maximum session duration.
         #[arg(long)]
         duration_seconds: Option<i64>,
         #[command(flatten)]
@@ -111,7 +111,7 @@ pub(crate) struct RevokeArgs {
 pub(crate) enum MfaCommand {
     /// Create an MFA device and enable it for a user.
     ///
-    /// Shows the seed as a QR code for an authenticator app, then prompts for two codes.
+    /// Shows the seed as a QR code for an authenticator app, then prompts for two consecutive codes from the app.
     Enable {
         /// User name [default: the caller].
         #[arg(long)]
@@ -133,7 +133,7 @@ pub(crate) enum MfaCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Resynchronize an MFA device's clock using two codes.
+    /// Resynchronize an MFA device using two consecutive codes.
     Resync {
         /// User name.
         #[arg(long)]
@@ -157,13 +157,13 @@ pub(crate) enum MfaCommand {
 /// Source of an OIDC provider's signing keys.
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
-    /// JWKS file with the provider's signing keys [default: fetch them].
+    /// JWKS file with the provider's signing keys [default: fetch the keys from the JWKS URL].
     #[arg(long, value_name = "FILE", conflicts_with_all = ["jwks_url", "authorities"])]
     pub(crate) jwks: Option<PathBuf>,
     /// URL of the JWKS [default: the URL that the issuer advertises].
     #[arg(long, value_name = "URL")]
     pub(crate) jwks_url: Option<String>,
-    /// Trust only these CAs when fetching keys (PEM) [default: each node's system trust store].
+    /// Trust only the CAs in this PEM file when fetching the signing keys [default: each node's system trust store].
     #[arg(long = "ca-file", value_name = "FILE")]
     pub(crate) authorities: Option<PathBuf>,
 }
@@ -176,8 +176,8 @@ pub(crate) enum OidcProviderCommand {
         /// Issuer URL as it appears in tokens (`https://...`).
         #[arg(long)]
         url: String,
-        /// Issuer that appears in the tokens, if another provider is already registered with that URL (for example,
-        /// when Kubernetes clusters share an issuer).
+        /// Issuer that appears in the tokens, if it differs from --url. Use this when another provider is already
+        /// registered under the issuer's URL, for example when Kubernetes clusters share an issuer.
         #[arg(long, value_name = "URL")]
         token_issuer: Option<String>,
         /// Client ID (audience) to accept (repeatable).
@@ -228,7 +228,8 @@ pub(crate) enum OidcProviderCommand {
         /// File containing the token of a service account that may create TokenReviews.
         #[arg(long, value_name = "FILE", required_unless_present = "off", conflicts_with = "off")]
         credential_file: Option<PathBuf>,
-        /// Trust only these CAs for the API server (PEM) [default: each node's system trust store].
+        /// Trust only the CAs in this PEM file when connecting to the API server [default: each node's system trust
+        /// store].
         #[arg(long = "ca-file", value_name = "FILE", conflicts_with = "off")]
         authorities: Option<PathBuf>,
         /// Disable token review.
