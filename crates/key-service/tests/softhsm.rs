@@ -148,7 +148,7 @@ fn unwrap_requires_matching_key_and_aad() {
 fn key_must_exist_and_is_created_once() {
     let hsm = SoftHsm::new();
     let missing = hsm.provider("root").health().unwrap_err().to_string();
-    assert!(missing.ends_with("token conclave test has no AES key root"), "{missing}");
+    assert!(missing.ends_with("token conclave test has no AES key with the label root"), "{missing}");
     let provider = hsm.with_key("root");
     let twice = provider.create_key().unwrap_err().to_string();
     assert!(twice.ends_with("token conclave test already has a key with the label root"), "{twice}");

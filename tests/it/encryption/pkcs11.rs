@@ -176,7 +176,10 @@ async fn missing_token_falls_back_to_second_provider() {
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     let keyless = cluster.conclave(["operator", "provider", "add", "pkcs11"]).run().unwrap();
-    assert!(keyless.code == Some(1) && keyless.stderr.contains("token conclave has no AES key root"), "{keyless:?}");
+    assert!(
+        keyless.code == Some(1) && keyless.stderr.contains("token conclave has no AES key with the label root"),
+        "{keyless:?}"
+    );
     let added = operator(&cluster, &["provider", "add", "pkcs11", "--create-key"]);
     assert_eq!(added["providers"][1]["id"], provider_id(), "{added}");
     let reports = operator(&cluster, &["provider", "verify"]);
