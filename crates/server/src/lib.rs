@@ -1,6 +1,6 @@
 //! A Conclave node: it loads the configuration, unseals the keyring, and wires the other crates together.
 //!
-//! [`run`] is the entry point, and the `node` module holds the order of startup and shutdown. Requests are handled by
+//! [`run`] is the entry point, and the `node` module defines the startup and shutdown order. Requests are handled by
 //! `service` and the frontends, not here. This crate does not parse the command line or write to stdout.
 
 mod audit;

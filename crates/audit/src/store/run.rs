@@ -172,7 +172,7 @@ impl RunSummary {
 /// A plaintext run.
 pub(crate) struct Run {
     pub(crate) facts: RunSummary,
-    /// The hash before the first frame, followed by the frames. Not zeroized, because records contain no secrets.
+    /// The preceding chain hash, followed by the frames. Not zeroized, because records contain no secrets.
     bytes: Vec<u8>,
 }
 

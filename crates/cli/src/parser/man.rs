@@ -20,11 +20,11 @@ pub(crate) fn write(dir: &Path) -> anyhow::Result<()> {
 }
 
 fn write_tree(command: &Command, words: &str, dir: &Path) -> anyhow::Result<()> {
-    let man =
-        Man::new(command.clone()).source(concat!("Conclave ", env!("CARGO_PKG_VERSION"))).manual("Conclave Manual");
+    let man = Man::new(command.clone()).source(concat!("Conclave ", env!("CARGO_PKG_VERSION"))).manual("Conclave");
     // roff would drop an empty date and shift the other header fields.
     let man = man.date("\"\"");
-    let mut page = Vec::new();
+    // Disable hyphenation, which would split flags and variable names across lines.
+    let mut page = b".nr HY 0\n.nh\n".to_vec();
     man.render(&mut page)?;
     page.extend(examples_section(help::examples(words)).into_bytes());
     let path = dir.join(man.get_filename());

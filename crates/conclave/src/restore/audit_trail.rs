@@ -109,10 +109,7 @@ impl AuditRestore {
         if self.skipped.len() > MAX_SHOWN_FILES {
             writeln!(out, "              and {} more files", self.skipped.len() - MAX_SHOWN_FILES)?;
         }
-        writeln!(
-            out,
-            "              recorded as an AuditGap. Keep old data directories: they may hold the lost records"
-        )
+        writeln!(out, "              an AuditGap record marks the loss. Old data directories may hold the lost records")
     }
 
     /// Writes the first node's audit trail. Blocks, and must be called from within a Tokio runtime.

@@ -66,7 +66,7 @@ pub(crate) struct NewRotator {
     /// URL of a gRPC service that implements `conclave.rotator.v1`.
     #[arg(long, value_name = "URL", group = "kind")]
     pub(crate) grpc_url: Option<String>,
-    /// Use the built-in rotator for this database.
+    /// Database engine whose built-in rotator to use.
     #[arg(long, value_enum, value_name = "DATABASE", group = "kind")]
     pub(crate) builtin: Option<BuiltInDatabase>,
     /// Host that the rotator may connect to, as it appears in the secret (repeatable). A wildcard such as

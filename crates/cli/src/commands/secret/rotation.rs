@@ -42,7 +42,7 @@ pub(crate) struct ProgressArgs {
     /// Cancel the rotation and disable future rotations. The version created by the canceled rotation is kept.
     #[arg(long)]
     pub(crate) cancel: bool,
-    /// Roll back an unfinished rotation: reinstate the current value and discard the rotation's changes.
+    /// Roll back an unfinished rotation: restore the AWSCURRENT value and discard the rotation's changes.
     #[arg(long)]
     pub(crate) rollback: bool,
     /// Test the current value with the rotation function, without rotating.
