@@ -1,6 +1,6 @@
 //! Generates Rust from `proto/`: an input type for each request, and the descriptor tables that drive the frontends.
 //!
-//! A new operation may need entries in [`declarations`] and [`audit_fields`]. The other modules generate the code.
+//! A new operation may need entries in `declarations` and `audit_fields`. The other modules generate the code.
 
 #![allow(clippy::print_stdout, reason = "Cargo reads build script directives from stdout")]
 
