@@ -291,7 +291,7 @@ async fn serve(
     metrics.sources.clients.get_or_init(|| clients.stats().clone());
     certificates.count_clients(clients.stats());
     tracing::info!(node = %config.node.id, cluster = %config.cluster.id, client = %config.client.listen,
-        peer = %config.peer.listen, version = VERSION, "node is listening");
+        peer = %config.peer.listen, version = VERSION, "the node listens for connections");
     if let Some(advice) = unjoined.advice() {
         tracing::warn!("{advice}");
     }

@@ -171,7 +171,7 @@ async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
 
 /// Starts a node and waits until it logs that it is listening. It may have exited again by then.
 fn start_node(cluster: &Cluster, node: &Node) -> Result<()> {
-    let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("node is listening").count());
+    let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("the node listens").count());
     let before = starts()?;
     let _may_have_ended = cluster.restart_command(node.id).run()?;
     until(&format!("node {} to start on a full disk", node.id), WAIT_TIMEOUT, || {
