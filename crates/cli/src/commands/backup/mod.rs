@@ -86,7 +86,7 @@ async fn create(client: &Client, place: Option<BackupDestination>, output: Outpu
     drop(progress);
     let (created, took) = (CreatedBackup { name, header, bytes: sum.bytes }, began.elapsed());
     output.print(&created.json(secrets, took), |out| {
-        created.lines(secrets, took, "verified").iter().try_for_each(|line| writeln!(out, "{line}"))
+        created.lines(secrets, took, "read back and verified").iter().try_for_each(|line| writeln!(out, "{line}"))
     })
 }
 

@@ -133,7 +133,7 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, described: &DescribeBac
     match last {
         Some(MadeBackup { name, at_ms, secrets, bytes, .. }) => {
             let (at, size) = (format_timestamp(Timestamp::from_millis(at_ms)), size(bytes));
-            writeln!(out, "last    {at}  {name}: {secrets} secrets, {size}, verified")?;
+            writeln!(out, "last    {at}  {name}: {secrets} secrets, {size}, read back and verified")?;
         }
         None => writeln!(out, "last    none yet")?,
     }
