@@ -101,9 +101,9 @@ mod tests {
 
     #[test]
     fn endpoint_must_be_host_and_port() {
-        for good in ["127.0.0.1:7400", "[::1]:7400", "node-1.internal:7400", "localhost:1"] {
-            let target = Target::parse(good).unwrap();
-            assert_eq!(target.origin.to_string(), format!("https://{good}/"));
+        for valid in ["127.0.0.1:7400", "[::1]:7400", "node-1.internal:7400", "localhost:1"] {
+            let target = Target::parse(valid).unwrap();
+            assert_eq!(target.origin.to_string(), format!("https://{valid}/"));
         }
         for bad in
             ["", "localhost", "localhost:", ":7400", "a@b:1", "https://localhost:1", "localhost:99999", "localhost:0"]

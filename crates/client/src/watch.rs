@@ -156,7 +156,7 @@ impl Watch {
             has_told: false,
             failures: 0,
             best: BestFailure::default(),
-            strangers: 0,
+            unsupported_responses: 0,
             is_over: false,
         };
         let events = unfold(follower, |mut follower| async move {
@@ -226,7 +226,7 @@ struct WatchDriver {
     /// The most informative failure since the last progress event.
     best: BestFailure,
     /// Number of consecutive nodes that do not support watches.
-    strangers: usize,
+    unsupported_responses: usize,
     is_over: bool,
 }
 
@@ -273,7 +273,7 @@ impl WatchDriver {
     }
 
     fn handle_message(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
-        (self.has_told, self.strangers) = (true, 0);
+        (self.has_told, self.unsupported_responses) = (true, 0);
         // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
         // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
@@ -307,7 +307,7 @@ impl WatchDriver {
         };
         let nodes = self.cluster.endpoints.count();
         self.failures += 1;
-        self.strangers = if is_unsupported(&error) { self.strangers + 1 } else { 0 };
+        self.unsupported_responses = if is_unsupported(&error) { self.unsupported_responses + 1 } else { 0 };
         let ends_with_session = self.held.as_ref().is_some_and(|held| held.needs_renewal(&error));
         if !ends_with_session {
             self.held = None;
@@ -315,7 +315,7 @@ impl WatchDriver {
         // If the stream delivered a message, the watch was authorized when it started. Opening the next stream shows
         // whether it is still authorized.
         let is_final = is_refusal && !self.has_told && !ends_with_session;
-        if is_final && (self.strangers == 0 || self.strangers >= nodes) {
+        if is_final && (self.unsupported_responses == 0 || self.unsupported_responses >= nodes) {
             self.is_over = true;
             return Some(Err(final_error(error, false, AttemptOutcome::Refused)));
         }

@@ -126,7 +126,7 @@ pub struct ReplicaConfig {
     /// Addresses to dial instead of the addresses recorded in the membership.
     pub dial: BTreeMap<NodeId, String>,
     pub timing: Timing,
-    pub patience: Timeouts,
+    pub timeouts: Timeouts,
     /// Encrypts and decrypts stored data.
     pub barrier: Arc<storage::Barrier>,
     pub dialer: net::tls::PeerDialer,

@@ -112,7 +112,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) level: Arc<DataLevel>,
     /// A peer counts as unavailable after this long without a response.
     pub(crate) silence: Duration,
-    pub(crate) patience: Timeouts,
+    pub(crate) timeouts: Timeouts,
     /// Whether this node has caught up with the cluster since it started.
     pub(crate) caught_up: AtomicBool,
     /// Set during shutdown, so that no leader transfers leadership to this node.
@@ -215,7 +215,7 @@ impl Replica {
             peers,
             publisher,
             rounds,
-            quorum: Quorum::new(config.timing.election_max * config.patience.elections),
+            quorum: Quorum::new(config.timing.election_max * config.timeouts.elections),
             round_trips: RoundTrips::new(config.timing.heartbeat),
             forward,
             in_flight: InFlight::default(),
@@ -224,7 +224,7 @@ impl Replica {
             version: config.version,
             level,
             silence: config.timing.election_max,
-            patience: config.patience,
+            timeouts: config.timeouts,
             caught_up: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             outlived: AtomicBool::new(false),

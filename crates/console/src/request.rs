@@ -176,7 +176,7 @@ pub(crate) fn caller(head: &Parts, region: Region) -> Caller {
         tls: connection.and_then(|connection| connection.tls),
         host: None,
         arrived: Instant::now(),
-        patience: None,
+        response_timeout: None,
     }
 }
 

@@ -103,7 +103,7 @@ fn caller(
         host: None,
         // The time that a slow client takes to send its message does not count against the service's deadline.
         arrived: Instant::now(),
-        patience: extensions.get::<ResponseDeadline>().map(|moment| moment.remaining()),
+        response_timeout: extensions.get::<ResponseDeadline>().map(|moment| moment.remaining()),
     })
 }
 

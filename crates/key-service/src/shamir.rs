@@ -386,8 +386,8 @@ mod tests {
         let others = Shamir::from_shares(picked(&shares, &[1, 2, 3]), None).unwrap();
         assert!(others.unwrap(&rewrapped, b"aad").unwrap().expose_secret().ct_eq(new.expose_secret()));
         let (_, strange, _) = wrapped();
-        let strangers = Shamir::from_shares(picked(&strange, &[0, 1, 2]), None).unwrap();
-        assert!(matches!(strangers.rewrap(&wrap, &new, b"aad"), Err(ProviderError::Refused)));
+        let unrelated = Shamir::from_shares(picked(&strange, &[0, 1, 2]), None).unwrap();
+        assert!(matches!(unrelated.rewrap(&wrap, &new, b"aad"), Err(ProviderError::Refused)));
     }
 
     #[test]
@@ -416,8 +416,8 @@ mod tests {
             let wrong = matches!(forged, Err(ProviderError::Shares(ShareError::Forged { index: at })) if at == index);
             assert!(wrong, "{index}");
         }
-        let (_, strangers) = Shamir::generate(3, 5).unwrap();
-        let rejected = strangers[1].check(&keyring);
+        let (_, unrelated) = Shamir::generate(3, 5).unwrap();
+        let rejected = unrelated[1].check(&keyring);
         assert!(matches!(rejected, Err(ProviderError::Shares(ShareError::NoSuchSet { index: 2, .. }))));
         // An index beyond the real share count.
         let beyond = Share { index: 6, count: 6, ..shares[0].duplicate() };

@@ -154,9 +154,9 @@ mod tests {
 
     #[test]
     fn address_requires_host_and_port() {
-        for good in ["127.0.0.1:7401", "[::1]:7401", "node-1.internal:7401", "localhost:1"] {
-            let target = Target::parse(good).unwrap();
-            assert_eq!(target.origin.to_string(), format!("https://{good}/"));
+        for valid in ["127.0.0.1:7401", "[::1]:7401", "node-1.internal:7401", "localhost:1"] {
+            let target = Target::parse(valid).unwrap();
+            assert_eq!(target.origin.to_string(), format!("https://{valid}/"));
         }
         for bad in ["", "localhost", "localhost:", ":7401", "a@localhost:1", "https://localhost:1", "localhost:99999"] {
             assert!(Target::parse(bad).is_err(), "{bad}");

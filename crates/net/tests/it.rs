@@ -248,8 +248,8 @@ async fn dialer_rejects_other_cluster_or_ca() {
     let error = call_peer(&server, &pki.dialer(&own), 1).await.unwrap_err();
     assert!(causes(&error).contains("OtherCluster"), "{}", causes(&error));
 
-    let strangers = Pki::new();
-    let server = start(strangers.peer_port(1), ListenerLimits::peer()).await;
+    let foreign_pki = Pki::new();
+    let server = start(foreign_pki.peer_port(1), ListenerLimits::peer()).await;
     let error = call_peer(&server, &pki.dialer(&own), 1).await.unwrap_err();
     assert!(causes(&error).contains("invalid peer certificate"), "{}", causes(&error));
 }

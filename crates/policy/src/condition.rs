@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn invalid_operands_are_detected() {
-        for (name, good, bad) in [
+        for (name, valid, bad) in [
             ("NumericLessThan", "3.50", "three"),
             ("NumericLessThan", "-1", "1e5"),
             ("DateGreaterThan", "2026-01-01", "yesterday"),
@@ -226,7 +226,7 @@ mod tests {
             ("NotIpAddress", "2001:db8::1", "localhost"),
             ("ArnLike", "arn:aws:iam::*:role/*", "role/*"),
         ] {
-            assert!(operator(name).accepts(good), "{name} {good}");
+            assert!(operator(name).accepts(valid), "{name} {valid}");
             assert!(!operator(name).accepts(bad), "{name} {bad}");
         }
         assert!(operator("StringEquals").accepts("anything"));

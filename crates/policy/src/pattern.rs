@@ -56,8 +56,8 @@ mod tests {
 
     #[test]
     fn resource_is_wildcard_or_arn() {
-        for good in ["*", "arn:aws:secretsmanager:*:*:secret:prod/*", "arn:aws:s3:::bucket", "arn:aws:a:b:c:"] {
-            assert!(ResourcePattern::parse(good).is_some(), "{good}");
+        for valid in ["*", "arn:aws:secretsmanager:*:*:secret:prod/*", "arn:aws:s3:::bucket", "arn:aws:a:b:c:"] {
+            assert!(ResourcePattern::parse(valid).is_some(), "{valid}");
         }
         for bad in ["", "prod", "arn:aws:s3", "arn:aws:s3::bucket", "urn:a:b:c:d:e"] {
             assert_eq!(ResourcePattern::parse(bad), None, "{bad}");

@@ -82,13 +82,13 @@ mod tests {
 
     #[test]
     fn principal_arns_cannot_have_wildcards() {
-        for good in [
+        for valid in [
             "arn:aws:iam::123456789012:user/alice",
             "arn:aws:iam::123456789012:user/division/alice",
             "arn:aws:iam::123456789012:role/app",
             "arn:aws:sts::123456789012:assumed-role/app/session",
         ] {
-            assert_eq!(PrincipalPattern::aws(good), Some(PrincipalPattern::Arn(good.to_owned())));
+            assert_eq!(PrincipalPattern::aws(valid), Some(PrincipalPattern::Arn(valid.to_owned())));
         }
         for bad in [
             "",

@@ -194,8 +194,8 @@ mod tests {
 
     #[test]
     fn non_error_response_is_success() {
-        for good in ["", " \n", "null", "{}", "\"done\"", "{\"statusCode\": 200}", " null\n"] {
-            assert_eq!(of(good), Ok(()), "{good}");
+        for valid in ["", " \n", "null", "{}", "\"done\"", "{\"statusCode\": 200}", " null\n"] {
+            assert_eq!(of(valid), Ok(()), "{valid}");
         }
         for (bad, said) in [
             ("Task timed out after 3.00 seconds", "time was up"),

@@ -170,7 +170,7 @@ async fn open(
         data_dir: config.node.data_dir.clone(),
         dial: config.peer.dial.clone(),
         timing: config.raft.timing(),
-        patience: Timeouts::default(),
+        timeouts: Timeouts::default(),
         barrier: barrier.clone(),
         dialer: tls.dialer.clone(),
         clock: Arc::new(SystemClock),

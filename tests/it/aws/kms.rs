@@ -273,9 +273,9 @@ async fn rust_client_and_cli_use_keys() {
     let bare = keys.generate_data_key_without_plaintext(GenerateDataKey::new("alias/app")).await.unwrap();
     assert_eq!(keys.decrypt(Decrypt::new(bare.ciphertext_blob)).await.unwrap().plaintext.expose_bytes().len(), 32);
     assert_eq!(keys.generate_random(7).await.unwrap().expose_bytes().len(), 7);
-    let anew = ReEncrypt::new(sealed.ciphertext_blob, &key.key_id).source_context("app", "billing");
-    let anew = keys.re_encrypt(anew.destination_context("app", "other")).await.unwrap();
-    let opened = keys.decrypt(Decrypt::new(anew.ciphertext_blob).context("app", "other")).await.unwrap();
+    let request = ReEncrypt::new(sealed.ciphertext_blob, &key.key_id).source_context("app", "billing");
+    let reencrypted = keys.re_encrypt(request.destination_context("app", "other")).await.unwrap();
+    let opened = keys.decrypt(Decrypt::new(reencrypted.ciphertext_blob).context("app", "other")).await.unwrap();
     assert_eq!(opened.plaintext.expose_bytes(), b"hunter2");
 
     keys.rotate_key_on_demand(&key.key_id).await.unwrap();

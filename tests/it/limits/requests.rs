@@ -150,21 +150,21 @@ async fn unauthenticated_bodies_are_not_amplified_in_memory() {
     }
 
     let before = resident(&cluster);
-    let mut strangers = JoinSet::new();
+    let mut unauthenticated = JoinSet::new();
     for _ in 0..UNAUTHENTICATED_REQUESTS {
         let (client, signed) = (client.clone(), signed.clone());
-        strangers.spawn(async move { client.send(signed).await.unwrap().status.as_u16() });
+        unauthenticated.spawn(async move { client.send(signed).await.unwrap().status.as_u16() });
     }
-    for response in strangers.join_all().await {
+    for response in unauthenticated.join_all().await {
         assert_eq!(response, 503);
     }
     let channel = cluster.channel_as(NODE, "spiffe://nobody/at-all").unwrap();
-    let mut strangers = JoinSet::new();
+    let mut unauthenticated = JoinSet::new();
     for _ in 0..UNAUTHENTICATED_REQUESTS {
         let (mut client, certified) = (SecretsClient::new(channel.clone()), certified.clone());
-        strangers.spawn(async move { client.create_secret(certified).await.unwrap_err() });
+        unauthenticated.spawn(async move { client.create_secret(certified).await.unwrap_err() });
     }
-    strangers.join_all().await;
+    unauthenticated.join_all().await;
     let (most, bound) =
         (peak(&cluster), before + UNAUTHENTICATED_REQUESTS * BYTES_PER_UNAUTHENTICATED_REQUEST + OVERHEAD_BYTES);
     print_line(&format!(

@@ -189,9 +189,9 @@ async fn rotations_complete_once_across_leader_changes() {
     cluster.kill_9(&[leader]).unwrap();
     cluster.restart(leader).unwrap();
 
-    let patience = Instant::now() + ROTATION_TIMEOUT;
+    let deadline = Instant::now() + ROTATION_TIMEOUT;
     for (arn, version) in &versions {
-        wait_for_result(&client, arn, patience).await;
+        wait_for_result(&client, arn, deadline).await;
         let progress = client.describe_rotation(arn).await.unwrap().progress.unwrap();
         assert_eq!(progress.ended.as_ref().unwrap().1, "succeeded", "{:?}: {progress:?}", halts.get(arn));
         assert_eq!(progress.version_id, *version);

@@ -137,7 +137,7 @@ pub(crate) struct Committer {
     state: Mutex<State>,
     enough: Condvar,
     /// Gauge of this node's in-flight requests.
-    under_way: OnceLock<Arc<AtomicUsize>>,
+    load_gauge: OnceLock<Arc<AtomicUsize>>,
     /// Returns whether intents may currently be written.
     may_begin: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     /// Number of this node's records made durable since startup.
@@ -175,15 +175,15 @@ impl Committer {
             failed: None,
         };
         let (state, enough) = (Mutex::new(state), Condvar::new());
-        let (under_way, may_begin) = (OnceLock::new(), OnceLock::new());
+        let (load_gauge, may_begin) = (OnceLock::new(), OnceLock::new());
         let (written, recent) = (AtomicU64::new(0), RecentRuns::default());
-        Self { node, catalog, state, enough, under_way, may_begin, written, recent }
+        Self { node, catalog, state, enough, load_gauge, may_begin, written, recent }
     }
 
     /// Sets the gauge of in-flight requests that drives batching.
     pub(crate) fn set_load_gauge(&self, in_flight: Arc<AtomicUsize>) {
         // A node has only one service, so this is set once.
-        let _first = self.under_way.set(in_flight);
+        let _first = self.load_gauge.set(in_flight);
     }
 
     /// Enables intents whenever `may_begin` returns true.
@@ -439,7 +439,7 @@ impl Committer {
 
     /// Returns whether the open batch should be submitted without waiting for more records.
     fn is_batch_ready(&self, state: &State) -> bool {
-        let in_flight = self.under_way.get().map_or(0, |count| count.load(Ordering::Relaxed));
+        let in_flight = self.load_gauge.get().map_or(0, |count| count.load(Ordering::Relaxed));
         let (started, awaited) = (state.begun, state.open.awaited);
         // Requests without an intent join a batch only when they complete.
         let to_come = in_flight.saturating_sub(started);

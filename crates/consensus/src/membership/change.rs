@@ -299,7 +299,7 @@ impl ReplicaCore {
         };
         let node = Node { member: member.clone(), ..Node::default() };
         let mut client = self.peers.client(id, &node, Traffic::Command).map_err(|error| refused(&error.to_string()))?;
-        let deadline = Instant::now() + self.patience.newcomer;
+        let deadline = Instant::now() + self.timeouts.newcomer;
         loop {
             if self.leader() != Some(self.id) {
                 return Err(MembershipError::NoLeader);
@@ -388,7 +388,7 @@ impl ReplicaCore {
         let needed = remaining.len() / 2 + 1;
         let same = || ChangeMembers::SetNodes(BTreeMap::new());
         let shown = change_with_retry(|| self.raft.change_membership(same(), true));
-        let shown = tokio::time::timeout(self.patience.sign_of_life, shown).await.map_err(|_| {
+        let shown = tokio::time::timeout(self.timeouts.sign_of_life, shown).await.map_err(|_| {
             let reason = "the cluster has no quorum, and a quorum is required to remove a node. Start another voter";
             MembershipError::NotAllowed(reason.to_owned())
         })??;
@@ -403,7 +403,7 @@ impl ReplicaCore {
                 metrics.changed().await.map_err(|_| MembershipError::NoLeader)?;
             }
         };
-        match tokio::time::timeout(self.patience.sign_of_life, enough).await {
+        match tokio::time::timeout(self.timeouts.sign_of_life, enough).await {
             Ok(enough) => enough,
             Err(_) => Err(MembershipError::NotAllowed(format!(
                 "without node {id} the cluster would have no quorum: of the {} remaining voters, {needed} must be \

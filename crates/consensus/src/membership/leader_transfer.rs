@@ -161,11 +161,11 @@ impl ReplicaCore {
                 return Ok(to);
             }
         }
-        let patience = adaptive_clock::stretch(self.patience.successor);
+        let successor_timeout = adaptive_clock::stretch(self.timeouts.successor);
         let mut unready = BTreeSet::new();
         let next = loop {
             let next = tokio::select! {
-                next = tokio::time::timeout(patience, self.successor(to, &unready)) => next.ok().transpose()?,
+                next = tokio::time::timeout(successor_timeout, self.successor(to, &unready)) => next.ok().transpose()?,
                 () = self.wait_until_no_successor(to) => None,
             };
             match next {

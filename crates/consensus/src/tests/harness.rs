@@ -167,7 +167,7 @@ pub(super) struct Cluster {
     pub(super) barrier: Arc<Barrier>,
     /// Applies to nodes started from now on.
     pub(super) timing: Timing,
-    patience: Timeouts,
+    timeouts: Timeouts,
     tuning: Tuning,
     links: HashMap<(u64, u64), Link>,
     clocks: BTreeMap<u64, Arc<TestClock>>,
@@ -204,7 +204,7 @@ impl Cluster {
         Self::start_all(timing, Timeouts::default(), tuning).await
     }
 
-    async fn start_all(timing: Timing, patience: Timeouts, mut tuning: Tuning) -> Self {
+    async fn start_all(timing: Timing, timeouts: Timeouts, mut tuning: Tuning) -> Self {
         tuning.log = LogOptions { segment_bytes: 1 << 20, ..tuning.log };
         let authority = CertificateAuthority::create("node CA", SystemTime::now()).unwrap();
         let mut cluster = Self {
@@ -213,7 +213,7 @@ impl Cluster {
             authority,
             barrier: Arc::new(Barrier::ephemeral(CLUSTER)),
             timing,
-            patience,
+            timeouts,
             tuning,
             links: HashMap::new(),
             clocks: (1..=4).map(|id| (id, Arc::default())).collect(),
@@ -308,7 +308,7 @@ impl Cluster {
             let config = ReplicaConfig {
                 dial: self.dial(id),
                 timing: self.timing,
-                patience: self.patience,
+                timeouts: self.timeouts,
                 clock: self.clocks[&id].clone(),
                 custody: self.custody[&id].clone(),
                 levels: self.levels[&id],
@@ -455,7 +455,7 @@ pub(super) fn config(
         data_dir,
         dial: BTreeMap::new(),
         timing: Timing::default(),
-        patience: Timeouts::default(),
+        timeouts: Timeouts::default(),
         barrier,
         dialer: dialer(authority, id, SystemTime::now()),
         clock: Arc::new(TestClock::default()),

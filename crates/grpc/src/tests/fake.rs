@@ -28,7 +28,7 @@ pub(super) struct RecordedCall {
     pub(super) credential: String,
     pub(super) region: String,
     pub(super) request_id: String,
-    pub(super) patience: Option<Duration>,
+    pub(super) response_timeout: Option<Duration>,
     /// The input's `Debug` output.
     pub(super) input: String,
     /// The secret values in the input.
@@ -90,7 +90,7 @@ impl Fake {
             credential: credential.to_owned(),
             region: caller.region.as_str().to_owned(),
             request_id: caller.request_id.clone(),
-            patience: caller.patience,
+            response_timeout: caller.response_timeout,
             input,
             values: values.iter().flatten().map(|value| value.expose_secret().to_vec()).collect(),
         });

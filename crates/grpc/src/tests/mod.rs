@@ -321,11 +321,11 @@ async fn metadata_has_two_spellings_and_rejects_unknown_keys() {
 async fn client_timeout_reaches_the_service() {
     let fake = Fake::new();
     secrets(&fake).describe_secret(describe()).await.unwrap();
-    assert_eq!(fake.only_call().patience, None);
+    assert_eq!(fake.only_call().response_timeout, None);
     let mut request = Request::new(describe());
     request.set_timeout(Duration::from_secs(5));
     secrets(&fake).describe_secret(request).await.unwrap();
-    let timeout = fake.only_call().patience.unwrap();
+    let timeout = fake.only_call().response_timeout.unwrap();
     assert!(timeout > Duration::from_secs(4) && timeout < Duration::from_secs(5), "{timeout:?}");
 }
 

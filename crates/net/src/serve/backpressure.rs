@@ -246,8 +246,8 @@ mod tests {
             let frame = std::future::poll_fn(|context| Pin::new(&mut endless).poll_frame(context)).await.unwrap();
             frame.map(|frame| frame.into_data().unwrap())
         };
-        let patience = Duration::from_secs(10);
-        let is_stuck = async || tokio::time::timeout(3 * patience, line.stalled(patience)).await.is_ok();
+        let stall_timeout = Duration::from_secs(10);
+        let is_stuck = async || tokio::time::timeout(3 * stall_timeout, line.stalled(stall_timeout)).await.is_ok();
         assert!(!is_stuck().await);
         let one = next().await.unwrap();
         assert_eq!((&*one, room.in_use()), (&b"one"[..], OVERHEAD_BYTES + 3));

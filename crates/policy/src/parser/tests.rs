@@ -147,11 +147,11 @@ fn required_elements_depend_on_kind() {
     let full = statement(REST);
     let without_principal = statement(r#""Effect":"Allow","Action":"*","Resource":"*""#);
     let without_resource = statement(r#""Effect":"Allow","Principal":"*","Action":"*""#);
-    for (kind, good) in
+    for (kind, valid) in
         [(Kind::Identity, &without_principal), (Kind::Resource, &full), (Kind::Trust, &without_resource)]
     {
         for text in [&full, &without_principal, &without_resource] {
-            assert_eq!(Policy::parse(text, kind).is_ok(), text == good, "{kind:?} {text}");
+            assert_eq!(Policy::parse(text, kind).is_ok(), text == valid, "{kind:?} {text}");
         }
     }
     let spaced = statement(r#""Sid":"a b","Effect":"Allow","Action":"*","Resource":"*""#);

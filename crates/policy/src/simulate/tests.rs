@@ -178,13 +178,13 @@ fn parses_aws_context_key_types() {
     for bad in ["", "list", "text", "string list", "stringlists"] {
         assert_eq!(EntryKind::parse(bad), None, "{bad}");
     }
-    for (kind, good, bad) in [
+    for (kind, valid, bad) in [
         ("ip", "10.0.0.1", "10.0.0.0/8"),
         ("date", "2026-01-01", "tomorrow"),
         ("binary", "AAEC", "A"),
         ("booleanList", "true", "yes"),
     ] {
         let kind = EntryKind::parse(kind).unwrap();
-        assert!(kind.accepts(good) && !kind.accepts(bad), "{kind:?}");
+        assert!(kind.accepts(valid) && !kind.accepts(bad), "{kind:?}");
     }
 }

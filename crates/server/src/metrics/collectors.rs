@@ -156,8 +156,8 @@ fn terms(sheet: &MetricSet, barrier: &Barrier, created: Option<Timestamp>, now: 
 
 /// Adds metrics for the rotations that this node has run as leader since it started.
 fn rotations(sheet: &MetricSet, counts: RotationCounts) {
-    let RotationCounts { succeeded, failed, abandoned, under_way } = counts;
-    sheet.gauge("rotations_under_way", "Number of secret rotations in progress on this node.", under_way as f64);
+    let RotationCounts { succeeded, failed, abandoned, in_progress } = counts;
+    sheet.gauge("rotations_under_way", "Number of secret rotations in progress on this node.", in_progress as f64);
     let ended = [("succeeded", succeeded), ("failed", failed), ("abandoned", abandoned)];
     sheet.counters(
         "rotation_total",
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn rotations_are_counted_by_result() {
-        let counts = RotationCounts { succeeded: 5, failed: 1, abandoned: 2, under_way: 3 };
+        let counts = RotationCounts { succeeded: 5, failed: 1, abandoned: 2, in_progress: 3 };
         let lines = ["s_under_way 3", "_total{result=\"succeeded\"} 5", "_total{result=\"abandoned\"} 2"];
         shown(|sheet| rotations(sheet, counts), "rotation", &lines);
     }

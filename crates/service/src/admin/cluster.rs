@@ -446,8 +446,8 @@ mod tests {
 
     #[test]
     fn address_requires_host_and_port() {
-        for good in ["127.0.0.1:7401", "node-1.example:1", "[::1]:7401"] {
-            assert!(is_address(good), "{good}");
+        for valid in ["127.0.0.1:7401", "node-1.example:1", "[::1]:7401"] {
+            assert!(is_address(valid), "{valid}");
         }
         for bad in ["", "host", "host:", ":7401", "host:0", "host:70000", "a b:1", "a/b:1"] {
             assert!(!is_address(bad), "{bad}");

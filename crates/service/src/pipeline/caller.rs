@@ -116,7 +116,7 @@ pub struct Caller {
     /// When the request arrived. The deadline is measured from this time.
     pub arrived: Instant,
     /// The client's timeout, if the request specifies one.
-    pub patience: Option<Duration>,
+    pub response_timeout: Option<Duration>,
 }
 
 impl Caller {
@@ -130,7 +130,7 @@ impl Caller {
             user_agent: self.user_agent.clone(),
             host: self.host.clone(),
             arrived: Instant::now(),
-            patience: None,
+            response_timeout: None,
             ..*self
         }
     }
@@ -148,7 +148,7 @@ impl Caller {
             tls: None,
             host: None,
             arrived: Instant::now(),
-            patience: None,
+            response_timeout: None,
         }
     }
 }

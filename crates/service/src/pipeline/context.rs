@@ -128,5 +128,5 @@ pub(crate) fn not_on_a_replica() -> ApiError {
 }
 
 pub(crate) fn deadline(caller: &Caller) -> Instant {
-    caller.arrived + caller.patience.map_or(limits::REQUEST_DEADLINE, |told| told.min(limits::REQUEST_DEADLINE))
+    caller.arrived + caller.response_timeout.map_or(limits::REQUEST_DEADLINE, |told| told.min(limits::REQUEST_DEADLINE))
 }

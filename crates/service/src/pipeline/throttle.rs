@@ -433,7 +433,7 @@ mod tests {
             tls: None,
             host: None,
             arrived,
-            patience: None,
+            response_timeout: None,
         }
     }
 

@@ -32,7 +32,7 @@ pub(crate) struct Counters {
     succeeded: AtomicU64,
     failed: AtomicU64,
     abandoned: AtomicU64,
-    under_way: AtomicU64,
+    in_progress: AtomicU64,
 }
 
 /// This node's rotation counts since startup.
@@ -45,7 +45,7 @@ pub struct RotationCounts {
     /// Rotations that were cancelled, superseded or rolled back.
     pub abandoned: u64,
     /// Rotations in progress on this node.
-    pub under_way: u64,
+    pub in_progress: u64,
 }
 
 impl Counters {
@@ -63,7 +63,7 @@ impl Counters {
     }
 
     pub(super) fn set_in_flight(&self, count: usize) {
-        self.under_way.store(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.in_progress.store(u64::try_from(count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     pub(crate) fn counts(&self) -> RotationCounts {
@@ -72,7 +72,7 @@ impl Counters {
             succeeded: read(&self.succeeded),
             failed: read(&self.failed),
             abandoned: read(&self.abandoned),
-            under_way: read(&self.under_way),
+            in_progress: read(&self.in_progress),
         }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct Touches {
 #[derive(Default)]
 struct Rounds {
     /// The batch that is being proposed.
-    under_way: Option<Batch>,
+    in_flight: Option<Batch>,
     next: Option<Batch>,
 }
 
@@ -69,12 +69,12 @@ impl Touches {
 
     fn join(self: &Arc<Self>, read: FirstRead) -> Option<watch::Receiver<()>> {
         let mut rounds = self.lock();
-        if let Some(batch) = rounds.under_way.as_ref().filter(|batch| batch.covers(&read)) {
+        if let Some(batch) = rounds.in_flight.as_ref().filter(|batch| batch.covers(&read)) {
             return Some(batch.over.subscribe());
         }
         let over = rounds.next.get_or_insert_with(|| Batch::new(&read)).add(&read)?;
-        if rounds.under_way.is_none() {
-            rounds.under_way = rounds.next.take();
+        if rounds.in_flight.is_none() {
+            rounds.in_flight = rounds.next.take();
             tasks::spawn(self.clone().run());
         }
         Some(over)
@@ -88,14 +88,14 @@ impl Touches {
                 tracing::debug!(?receipt, "failed to update LastAccessedDate");
             }
             let mut rounds = self.lock();
-            rounds.under_way = rounds.next.take();
+            rounds.in_flight = rounds.next.take();
         }
     }
 
     /// Builds the proposal for the current round.
     fn proposal(&self) -> Option<Proposal> {
         let rounds = self.lock();
-        let batch = rounds.under_way.as_ref()?;
+        let batch = rounds.in_flight.as_ref()?;
         Some(Proposal {
             id: ProposalId::new(batch.decided_at, key_service::random()),
             principal: Principal::System,

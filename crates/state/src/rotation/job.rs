@@ -99,7 +99,7 @@ pub struct RotationJob {
     pub began: Timestamp,
     /// The end of the rotation window, or `None` for an on-demand rotation.
     pub until: Option<Timestamp>,
-    /// The current step, or the last one if the job has ended.
+    /// The current step, or the last step if the job has finished.
     pub step: RotationStep,
     /// Failed attempts at the current step. For a rollback, the total over all steps.
     pub failures: u32,

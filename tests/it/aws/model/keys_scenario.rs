@@ -65,12 +65,12 @@ async fn encryption(checks: &mut Checks<'_>, key: &str) {
         "CiphertextBlob": blob, "EncryptionContext": context, "KeyId": key, "EncryptionAlgorithm": ALGORITHM,
     });
     checks.call_ok("Decrypt", common(decrypt)).await;
-    let anew = json!({
+    let re_encrypt = json!({
         "CiphertextBlob": blob, "SourceEncryptionContext": context, "SourceKeyId": key,
         "DestinationKeyId": "alias/model", "DestinationEncryptionContext": context,
         "SourceEncryptionAlgorithm": ALGORITHM, "DestinationEncryptionAlgorithm": ALGORITHM,
     });
-    checks.call_ok("ReEncrypt", common(anew)).await;
+    checks.call_ok("ReEncrypt", common(re_encrypt)).await;
     for operation in ["GenerateDataKey", "GenerateDataKeyWithoutPlaintext"] {
         let by_spec = json!({"KeyId": key, "EncryptionContext": context, "KeySpec": "AES_128"});
         checks.call_ok(operation, common(by_spec)).await;

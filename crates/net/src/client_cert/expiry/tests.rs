@@ -70,10 +70,10 @@ fn expired_rejection_matches_request_protocol() {
     assert_eq!((status.code(), status.message()), (tonic::Code::Unauthenticated, EXPIRED_MESSAGE));
     let plain = ended.rejection(&Request::get("/healthz").body(()).unwrap()).unwrap();
     assert_eq!(plain.status(), StatusCode::UNAUTHORIZED);
-    for good in
+    for valid in
         [ConnectionLifetime::until(Some(now + NOTICE), NOTICE, now), ConnectionLifetime::until(None, NOTICE, now)]
     {
-        assert!(good.rejection(&call).is_none());
+        assert!(valid.rejection(&call).is_none());
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) struct Recording {
     state: Box<dyn Fn() -> Arc<Published> + Send + Sync>,
     /// The region in which IAM, STS and cluster events appear.
     global_region: Option<Region>,
-    strangers: UnauthenticatedLimiter,
+    unauthenticated_limiter: UnauthenticatedLimiter,
 }
 
 /// An event in the deletion of a secret's versions.
@@ -98,7 +98,7 @@ impl Recording {
             clock,
             state: Box::new(state),
             global_region: global.cloned(),
-            strangers: UnauthenticatedLimiter::default(),
+            unauthenticated_limiter: UnauthenticatedLimiter::default(),
         }
     }
 
@@ -112,7 +112,7 @@ impl Recording {
 
     /// Adds the record of an unauthenticated request, subject to rate limits.
     pub(super) fn add_unauthenticated(&self, record: Record) -> Vec<Ticket> {
-        self.strangers.take(record).into_iter().map(|record| self.trail.add(record)).collect()
+        self.unauthenticated_limiter.take(record).into_iter().map(|record| self.trail.add(record)).collect()
     }
 
     /// Returns the account in which an unauthenticated request is recorded: the owner of the claimed access key,
@@ -251,7 +251,7 @@ impl Recording {
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        self.strangers.drain_summaries().into_iter().for_each(|record| drop(self.trail.add(record)));
+        self.unauthenticated_limiter.drain_summaries().into_iter().for_each(|record| drop(self.trail.add(record)));
     }
 }
 
@@ -262,7 +262,11 @@ pub(crate) async fn flush_pending_records(pipeline: Weak<Pipeline<Replica>>) {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let Some(pipeline) = pipeline.upgrade() else { return };
         let recording = &pipeline.recording;
-        recording.strangers.take_due(recording.now()).into_iter().for_each(|record| drop(recording.trail.add(record)));
+        recording
+            .unauthenticated_limiter
+            .take_due(recording.now())
+            .into_iter()
+            .for_each(|record| drop(recording.trail.add(record)));
         recording.complete_interrupted(&(recording.state)().state);
     }
 }

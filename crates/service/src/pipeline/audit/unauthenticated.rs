@@ -163,26 +163,26 @@ mod tests {
 
     #[test]
     fn flood_yields_ten_records_and_summary() {
-        let strangers = UnauthenticatedLimiter::default();
-        let passed = (0..500).map(|_| strangers.take(refused([10, 0, 0, 1], 5_100)).len()).sum::<usize>();
+        let unauthenticated_limiter = UnauthenticatedLimiter::default();
+        let passed = (0..500).map(|_| unauthenticated_limiter.take(refused([10, 0, 0, 1], 5_100)).len()).sum::<usize>();
         assert_eq!(passed, 10);
         // The flood does not hide another sender.
-        assert_eq!(strangers.take(refused([10, 0, 0, 2], 5_200)).len(), 1);
-        assert!(strangers.take_due(Timestamp::from_millis(5_999)).is_empty());
-        let ended = strangers.take_due(Timestamp::from_millis(6_000));
+        assert_eq!(unauthenticated_limiter.take(refused([10, 0, 0, 2], 5_200)).len(), 1);
+        assert!(unauthenticated_limiter.take_due(Timestamp::from_millis(5_999)).is_empty());
+        let ended = unauthenticated_limiter.take_due(Timestamp::from_millis(6_000));
         assert_eq!(ended.iter().map(|record| record.count).collect::<Vec<_>>(), [490]);
-        assert_eq!(strangers.take(refused([10, 0, 0, 1], 6_100)).len(), 1);
+        assert_eq!(unauthenticated_limiter.take(refused([10, 0, 0, 1], 6_100)).len(), 1);
     }
 
     /// Sends 3,000 requests within one second and returns their records. Every request must be counted.
     fn flood(vary: impl Fn(u32, &mut Record)) -> Vec<Record> {
-        let (strangers, mut written) = (UnauthenticatedLimiter::default(), Vec::new());
+        let (unauthenticated_limiter, mut written) = (UnauthenticatedLimiter::default(), Vec::new());
         for number in 0..3_000 {
             let mut record = refused([10, 0, 0, 1], 5_000);
             vary(number, &mut record);
-            written.extend(strangers.take(record));
+            written.extend(unauthenticated_limiter.take(record));
         }
-        written.extend(strangers.drain_summaries());
+        written.extend(unauthenticated_limiter.drain_summaries());
         assert_eq!(written.iter().map(|record| record.count).sum::<u64>(), 3_000);
         written
     }

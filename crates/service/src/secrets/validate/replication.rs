@@ -171,8 +171,8 @@ mod tests {
 
     #[test]
     fn region_pattern_matches_aws_model() {
-        for good in ["us-east-1", "a-1", "us-gov-west-10"] {
-            assert!((REGION.matches)(good), "{good}");
+        for valid in ["us-east-1", "a-1", "us-gov-west-10"] {
+            assert!((REGION.matches)(valid), "{valid}");
         }
         for bad in ["", "us", "1", "-1", "us-east", "us--1", "US-east-1", "us-east-1a", "us-east-1-", "us1-east-1"] {
             assert!(!(REGION.matches)(bad), "{bad}");

@@ -123,7 +123,7 @@ async fn token_of_another_listing_is_rejected() {
         assert_eq!(world.versions(other).await.unwrap_err().code, ErrorCode::InvalidNextToken);
     }
     world.force_delete("s").await.unwrap();
-    world.create("s", Some("anew")).await.unwrap();
+    world.create("s", Some("recreated")).await.unwrap();
     let stale = ListSecretVersionIdsInput { next_token, ..versions("s") };
     assert_eq!(world.versions(stale).await.unwrap_err().code, ErrorCode::InvalidNextToken);
 }

@@ -519,7 +519,7 @@ pub(crate) fn caller(credential: Credential, region_text: &str) -> Caller {
         tls: None,
         host: None,
         arrived: Instant::now(),
-        patience: None,
+        response_timeout: None,
     }
 }
 

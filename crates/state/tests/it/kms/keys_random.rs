@@ -387,7 +387,7 @@ impl World {
             for entry in secret.versions.iter() {
                 let by = entry.version.value.as_ref().map(|value| value.wrapped_by());
                 if let Some(by) = by.filter(|by| by.key == id && by.material < job.material) {
-                    let (part, wrapped_key) = (entry.version.part, crate::support::kms::bytes("anew"));
+                    let (part, wrapped_key) = (entry.version.part, crate::support::kms::bytes("rewrapped"));
                     rewraps.push(Rewrap { secret: secret.uid, part, from: by.material, wrapped_key });
                 }
             }

@@ -30,7 +30,7 @@ fn rewrap(by: KeyVersion, versions: &[&str]) -> VersionWraps {
     let rewrapped = |version: &&str| VersionWrap {
         version: token(version),
         from: OLD,
-        wrapped_key: Some(bytes(&format!("{version} anew"))),
+        wrapped_key: Some(bytes(&format!("{version} rewrapped"))),
     };
     VersionWraps { by, versions: versions.iter().map(rewrapped).collect() }
 }
@@ -66,7 +66,7 @@ fn key_change_rewraps_labelled_versions() {
     assert_eq!(node.secret("s").last_changed, node.now);
     assert_eq!(value(&node, "s", "1"), before[0], "an unlabelled version is unchanged");
     for (version, before) in ["2", "3", "4"].into_iter().zip(&before[1..]) {
-        let wrapped_key = bytes(&format!("{version} anew"));
+        let wrapped_key = bytes(&format!("{version} rewrapped"));
         let expected = SealedValue { key: own.key, material: 1, wrapped_key, ..before.clone() };
         assert_eq!(value(&node, "s", version), expected);
     }
@@ -358,7 +358,7 @@ fn step(node: &Node, cursor: u64, next: Option<u64>, rewraps: Vec<Rewrap>) -> Re
 fn rewrap_of(node: &Node, secret: &str, version: &str, from: u32) -> Rewrap {
     let secret = node.secret(secret);
     let part = secret.version(&token(version)).unwrap().version.part;
-    Rewrap { secret: secret.uid, part, from, wrapped_key: bytes("anew") }
+    Rewrap { secret: secret.uid, part, from, wrapped_key: bytes("rewrapped") }
 }
 
 fn run(node: &mut Node, step: RewrapDataKeys) -> Outcome {

@@ -105,13 +105,13 @@ fn failed_rotation_resumes_in_next_window() {
 
 #[test]
 fn external_change_ends_rotation() {
-    let under_way = || {
+    let rotating_node = || {
         let mut node = node();
         rotate(&mut node, "2", true).unwrap();
         assert_eq!(result(&node), None);
         node
     };
-    let mut node = under_way();
+    let mut node = rotating_node();
     node.put("a", "3", "mine", "AWSCURRENT").unwrap();
     assert_eq!((result(&node), node.stages("a", "2").as_str()), (Some(RotationResult::Superseded), ""));
     // A write that was still in flight does not revive the version.
@@ -119,17 +119,17 @@ fn external_change_ends_rotation() {
     let late = Proposal { principal: Principal::System, ..node.proposal(late) };
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
 
-    let mut node = under_way();
+    let mut node = rotating_node();
     let target = node.secret("a").arn.clone();
     node.run(Command::CancelRotateSecret(state::CancelRotateSecret { target })).unwrap();
     assert_eq!((result(&node), node.stages("a", "2").as_str()), (Some(RotationResult::Cancelled), "AWSPENDING"));
     assert_eq!(node.state.rotations().configured(node.secret("a").uid), None);
 
-    let mut node = under_way();
+    let mut node = rotating_node();
     node.move_stage("a", "AWSPENDING", "", "2").unwrap();
     assert_eq!(result(&node), Some(RotationResult::Superseded));
 
-    let mut node = under_way();
+    let mut node = rotating_node();
     node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
     assert_eq!(result(&node), Some(RotationResult::Cancelled));
     node.restore("a").unwrap();

@@ -312,7 +312,7 @@ impl World {
         let wrap = |at: &usize| VersionWrap {
             version: token(&at.to_string()),
             from: version_of(model.versions[*at].own),
-            wrapped_key: opened.contains(at).then(|| bytes("anew")),
+            wrapped_key: opened.contains(at).then(|| bytes("rewrapped")),
         };
         let rewrap = Some(VersionWraps { by: version_of(to), versions: labelled.iter().map(wrap).collect() });
         let expected = match self.using(opened.iter().map(key_of).chain([number])) {
@@ -463,7 +463,7 @@ impl World {
                     let Some(used) = state.used_wrap(secret, &entry.version) else { continue };
                     let is_own = secret.uid == primary.uid || !used.is_borrowed;
                     if is_own && used.by.key == id && used.by.material < job.material {
-                        let (part, from, wrapped_key) = (entry.version.part, used.by.material, bytes("anew"));
+                        let (part, from, wrapped_key) = (entry.version.part, used.by.material, bytes("rewrapped"));
                         rewraps.push(Rewrap { secret: secret.uid, part, from, wrapped_key });
                     }
                 }

@@ -99,7 +99,7 @@ async fn assume(people: &People, cluster: &Cluster, role: &str, credential: Cred
 #[tokio::test]
 async fn shared_issuer_does_not_allow_impersonation() {
     let people = People::new();
-    let [west, east, stranger] = ["west", "east", "stranger"].map(Cluster::new);
+    let [west, east, untrusted] = ["west", "east", "untrusted"].map(Cluster::new);
     register_provider(&people, &west, ISSUER).await.unwrap();
     assert_eq!(register_provider(&people, &east, ISSUER).await.unwrap_err().code, ErrorCode::EntityAlreadyExists);
     register_provider(&people, &east, "https://east.example").await.unwrap();
@@ -117,7 +117,7 @@ async fn shared_issuer_does_not_allow_impersonation() {
         (&east, "shared", Ok("east.example")),
         (&east, "western", Err(ErrorCode::AccessDenied)),
         (&west, "eastern", Err(ErrorCode::AccessDenied)),
-        (&stranger, "shared", Err(ErrorCode::InvalidIdentityToken)),
+        (&untrusted, "shared", Err(ErrorCode::InvalidIdentityToken)),
     ] {
         let started = assume(&people, cluster, role, Credential::Nothing).await.map_err(|error| error.code);
         assert_eq!(started.as_deref(), expected.as_deref(), "{} {role}", cluster.0);
