@@ -51,6 +51,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tasks", &[]),
     ("console", &["api", "service", "net", "diff"]),
     ("client", &["proto"]),
+    ("chaos", &["client", "files", "net", "proto"]),
     (
         "server",
         &[
