@@ -3,3 +3,7 @@
 //! `conclave chaos`, `conclave dev --faults` and the cluster tests share this crate. It treats a cluster as a black box:
 //! faults are signals and TCP proxies, and every observation comes from the public APIs. Servers contain no hooks for it,
 //! and nothing here needs root.
+
+pub mod cluster;
+pub mod links;
+pub mod nemesis;

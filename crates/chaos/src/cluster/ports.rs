@@ -1,6 +1,6 @@
-//! Allocation and reservation of a dev cluster's ports.
+//! Allocation and reservation of a local cluster's ports.
 //!
-//! A node's TCP ports are free while the node is down, so another dev cluster could take them and prevent the restart.
+//! A node's TCP ports are free while the node is down, so another local cluster could take them and prevent the restart.
 //! Each cluster therefore binds a UDP socket to each of its port numbers, and allocation skips ports that are reserved
 //! in this way. The sockets are never read.
 //!
@@ -15,8 +15,6 @@ use std::ops::Range;
 
 use socket2::{Domain, Socket, Type};
 
-use super::layout::NodeEntry;
-
 /// Lower ports are left to well-known services.
 const FIRST_PORT: u16 = 10_000;
 /// The number of random ports to try before giving up.
@@ -24,22 +22,20 @@ const PORT_ATTEMPTS: usize = 1_000;
 
 /// The ports that this process reserves for its cluster. Child processes inherit them.
 #[derive(Debug, Default)]
-pub(crate) struct PortReservations(BTreeMap<u16, Socket>);
+pub struct PortReservations(BTreeMap<u16, Socket>);
 
 impl PortReservations {
-    /// Reserves a random port that is free and that no dev cluster has reserved.
+    /// Reserves a random port that is free and that no local cluster has reserved.
     ///
     /// The port is chosen outside the ephemeral range. Otherwise, an outgoing connection could take it while its node
     /// is down.
-    pub(crate) fn allocate(&mut self) -> anyhow::Result<u16> {
+    pub fn allocate(&mut self) -> anyhow::Result<u16> {
         let port = random_ports().find(|port| self.try_allocate(*port));
-        port.ok_or_else(|| {
-            anyhow::anyhow!("no free port found in {:?}; choose one with --base-port", listening_ports())
-        })
+        port.ok_or_else(|| anyhow::anyhow!("no free port found in {:?}", listening_ports()))
     }
 
     /// Returns a console address for a node: its previous one if that is still free, or a newly allocated one.
-    pub(crate) fn console_addr(&mut self, previous: Option<SocketAddr>) -> anyhow::Result<SocketAddr> {
+    pub fn console_addr(&mut self, previous: Option<SocketAddr>) -> anyhow::Result<SocketAddr> {
         let port = match previous.map(|address| address.port()).filter(|port| is_free(*port)) {
             Some(port) => port,
             None => self.allocate()?,
@@ -49,21 +45,13 @@ impl PortReservations {
     }
 
     /// Reserves a port that already belongs to the cluster, even if another process of the cluster already holds it.
-    pub(crate) fn hold(&mut self, port: u16) {
+    pub fn hold(&mut self, port: u16) {
         // If an unrelated program has bound the UDP port, its socket also prevents other clusters from allocating the
         // port.
         if !self.0.contains_key(&port)
             && let Ok(socket) = bind(port, Sharing::Shared)
         {
             self.0.insert(port, socket);
-        }
-    }
-
-    /// Reserves all ports of `nodes`.
-    pub(crate) fn hold_nodes(&mut self, nodes: &[NodeEntry]) {
-        for node in nodes {
-            let addresses = [node.client_addr.parse().ok(), node.peer_addr.parse().ok(), node.console_addr];
-            addresses.into_iter().flatten().for_each(|address| self.hold(address.port()));
         }
     }
 
@@ -98,11 +86,11 @@ fn is_free(port: u16) -> bool {
 
 fn random_ports() -> impl Iterator<Item = u16> {
     let range = listening_ports();
-    (0..PORT_ATTEMPTS).map(move |_| range.start + u16::from_le_bytes(key_service::random()) % (range.end - range.start))
+    (0..PORT_ATTEMPTS).map(move |_| fastrand::u16(range.clone()))
 }
 
 /// Returns the larger of the port ranges below and above the ephemeral range.
-pub(super) fn listening_ports() -> Range<u16> {
+pub fn listening_ports() -> Range<u16> {
     let outgoing = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let mut bounds = outgoing.split_whitespace().filter_map(|bound| bound.parse::<u16>().ok());
     let (first, last) = (bounds.next().unwrap_or(32_768), bounds.next().unwrap_or(60_999));

@@ -10,29 +10,16 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
+use super::{Flow, LinkState};
+
 /// Maximum number of connections per proxy. Further connections wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
 /// Number of bytes read at a time.
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Maximum number of chunks in flight per direction, enough that a delay does not limit throughput.
 const CHUNKS: usize = 256;
-
-/// The faults applied to one direction.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Flow {
-    pub(super) passage: LinkState,
-    pub(super) delay: Duration,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum LinkState {
-    #[default]
-    Open,
-    /// Data is buffered until the link reopens.
-    Held,
-    /// Connections are closed.
-    Refused,
-}
+/// The pause after a failed `accept`, which would otherwise fail again at once.
+const ACCEPT_RETRY: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 pub(super) struct Proxy {
@@ -50,7 +37,10 @@ impl Proxy {
         let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         while let Ok(place) = places.clone().acquire_owned().await {
             // Either the connection was aborted before it was accepted, or the process is out of file descriptors.
-            let Ok((dialled, _)) = self.listener.accept().await else { continue };
+            let Ok((dialled, _)) = self.listener.accept().await else {
+                tokio::time::sleep(ACCEPT_RETRY).await;
+                continue;
+            };
             let (server, there, back) = (self.server, self.there.clone(), self.back.clone());
             tokio::spawn(async move {
                 // Either side may close the connection at any time.
@@ -68,7 +58,7 @@ async fn connection(
     there: watch::Receiver<Flow>,
     back: watch::Receiver<Flow>,
 ) -> io::Result<()> {
-    let held = [&there, &back].into_iter().any(|flow| flow.borrow().passage == LinkState::Held);
+    let held = [&there, &back].into_iter().any(|flow| flow.borrow().state == LinkState::Cut);
     let (refused_there, refused_back) =
         (wait_for_state(there.clone(), LinkState::Refused), wait_for_state(back.clone(), LinkState::Refused));
     let carried = async {
@@ -145,7 +135,10 @@ async fn write_chunks(
     flow: watch::Receiver<Flow>,
 ) -> io::Result<()> {
     while let Some((due, chunk)) = chunks.recv().await {
-        tokio::time::sleep_until(due).await;
+        // Even an expired timer can wait for the next millisecond tick.
+        if due > Instant::now() {
+            tokio::time::sleep_until(due).await;
+        }
         wait_for_state(flow.clone(), LinkState::Open).await?;
         to.write_all(&chunk).await?;
     }
@@ -153,8 +146,8 @@ async fn write_chunks(
     to.shutdown().await
 }
 
-/// Waits until the link is in the state `passage`. Fails if the links have been dropped.
-async fn wait_for_state(mut flow: watch::Receiver<Flow>, passage: LinkState) -> io::Result<()> {
-    let reached = flow.wait_for(|flow| flow.passage == passage).await;
+/// Waits until the link is in the state `state`. Fails if the links have been dropped.
+async fn wait_for_state(mut flow: watch::Receiver<Flow>, state: LinkState) -> io::Result<()> {
+    let reached = flow.wait_for(|flow| flow.state == state).await;
     reached.map(drop).map_err(|_| io::Error::from(io::ErrorKind::ConnectionAborted))
 }

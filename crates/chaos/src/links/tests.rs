@@ -7,8 +7,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 use super::*;
-use crate::WAIT_TIMEOUT;
 
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// A link counts as cut after this much silence. A value that is too short can only cause a false pass, never a
 /// failure.
 const SILENCE: Duration = Duration::from_millis(150);
@@ -32,7 +32,7 @@ async fn echo_links() -> Links {
 }
 
 async fn dial(links: &Links, from: u64, to: u64) -> TcpStream {
-    TcpStream::connect(links.address(from, to)).await.unwrap()
+    TcpStream::connect(links.proxies_of(from)[&to]).await.unwrap()
 }
 
 /// Sends a byte and waits for its echo.
@@ -62,20 +62,20 @@ async fn cut_buffers_data_until_healed() {
 
     // Block node 1's requests first, then node 2's responses.
     for (from, to) in [(1, 2), (2, 1)] {
-        links.cut(from, to);
+        links.apply(&Change::Cut { from: vec![from], to: vec![to] }).unwrap();
         socket.write_all(b"x").await.unwrap();
         assert!(is_silent(&mut socket).await, "{from} to {to}");
-        links.heal(from, to);
+        links.apply(&Change::Heal { from, to }).unwrap();
         assert!(receives_echo(&mut socket).await);
         assert!(is_echoed(&mut socket).await);
     }
     // A connection dialled by node 2 uses the same two links.
     let mut other = dial(&links, 2, 1).await;
     assert!(is_echoed(&mut other).await);
-    links.cut(1, 2);
+    links.apply(&Change::Cut { from: vec![1], to: vec![2] }).unwrap();
     other.write_all(b"x").await.unwrap();
     assert!(is_silent(&mut other).await);
-    links.heal_all();
+    links.apply(&Change::HealAll).unwrap();
     assert!(receives_echo(&mut other).await);
 }
 
@@ -89,7 +89,7 @@ async fn cut_affects_only_one_direction() {
     let mut dialler = dial(&links, 1, 2).await;
     let (mut server, _) = listener.accept().await.unwrap();
 
-    links.cut(1, 2);
+    links.apply(&Change::Cut { from: vec![1], to: vec![2] }).unwrap();
     dialler.write_all(b"x").await.unwrap();
     server.write_all(b"x").await.unwrap();
     assert!(receives_echo(&mut dialler).await, "2 can still send to 1");
@@ -97,7 +97,7 @@ async fn cut_affects_only_one_direction() {
     // EOF does not arrive before healing either.
     drop(dialler);
     assert!(is_silent(&mut server).await);
-    links.heal(1, 2);
+    links.apply(&Change::Heal { from: 1, to: 2 }).unwrap();
     let mut rest = Vec::new();
     timeout(WAIT_TIMEOUT, server.read_to_end(&mut rest)).await.unwrap().unwrap();
     assert_eq!(rest, b"x");
@@ -107,11 +107,11 @@ async fn cut_affects_only_one_direction() {
 async fn connection_dialled_during_cut_fails() {
     let links = echo_links().await;
     for (from, to) in [(1, 2), (2, 1)] {
-        links.cut(from, to);
+        links.apply(&Change::Cut { from: vec![from], to: vec![to] }).unwrap();
         let mut started = dial(&links, 1, 2).await;
         started.write_all(b"x").await.unwrap();
         assert!(is_silent(&mut started).await);
-        links.heal(from, to);
+        links.apply(&Change::Heal { from, to }).unwrap();
         // The connection is closed so that the node dials again, and none of its data has arrived.
         assert!(!matches!(timeout(WAIT_TIMEOUT, started.read(&mut [0])).await.unwrap(), Ok(1..)));
         assert!(works(&links, 1, 2).await);
@@ -132,13 +132,13 @@ async fn partition_separates_groups() {
             }
         }
     };
-    links.partition(&[&[1], &[2, 3]]);
+    links.apply(&Change::Partition(vec![vec![1], vec![2, 3]])).unwrap();
     open_are(&[(2, 3), (3, 2)]).await;
-    links.heal_all();
+    links.apply(&Change::HealAll).unwrap();
     open_are(&[(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)]).await;
-    links.isolate(2);
+    links.apply(&Change::Isolate(2)).unwrap();
     open_are(&[(1, 3), (3, 1)]).await;
-    links.cut_both(3, 1);
+    links.apply(&Change::Partition(vec![vec![3], vec![1]])).unwrap();
     open_are(&[]).await;
 }
 
@@ -147,7 +147,7 @@ async fn delay_preserves_data_and_order() {
     const DELAY: Duration = Duration::from_millis(100);
     const BYTES: usize = 1 << 20;
     let links = echo_links().await;
-    links.delay(1, 2, DELAY);
+    links.apply(&Change::Delay { from: 1, to: 2, delay: DELAY }).unwrap();
     let mut socket = dial(&links, 1, 2).await;
     let began = Instant::now();
     assert!(is_echoed(&mut socket).await);
@@ -168,15 +168,24 @@ async fn refused_link_closes_connections() {
     let links = echo_links().await;
     let (mut one, mut other) = (dial(&links, 1, 2).await, dial(&links, 2, 1).await);
     assert!(is_echoed(&mut one).await && is_echoed(&mut other).await);
-    links.refuse(1, 2);
+    links.apply(&Change::Refuse(1, 2)).unwrap();
     assert!(!is_echoed(&mut one).await && !is_echoed(&mut other).await);
     assert!(!works(&links, 1, 2).await && works(&links, 1, 3).await);
-    links.heal_all();
+    links.apply(&Change::HealAll).unwrap();
     assert!(works(&links, 1, 2).await && works(&links, 2, 1).await);
 }
 
 #[tokio::test]
-#[should_panic(expected = "there is no link from 1 to 4")]
-async fn cutting_unknown_link_panics() {
-    echo_links().await.cut(1, 4);
+async fn change_with_unknown_node_has_no_effect() {
+    let links = echo_links().await;
+    assert_eq!(links.apply(&Change::Partition(vec![vec![1], vec![2, 4]])), Err(UnknownNode(4)));
+    assert!(links.list().iter().all(|link| link.flow == Flow::default()));
+}
+
+#[tokio::test]
+async fn node_outside_all_groups_is_a_bridge() {
+    let links = echo_links().await;
+    links.apply(&Change::Partition(vec![vec![1], vec![3]])).unwrap();
+    let cut = links.list().into_iter().filter(|link| link.flow.state == LinkState::Cut);
+    assert_eq!(cut.map(|link| (link.from, link.to)).collect::<Vec<_>>(), [(1, 3), (3, 1)]);
 }

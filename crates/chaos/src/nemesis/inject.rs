@@ -1,0 +1,123 @@
+//! Turns a planned fault into signals, link changes and admin calls.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
+
+use super::LEADER_TIMEOUT;
+use super::plan::{Fault, LEADER, Rank};
+use crate::cluster::{LocalCluster, Node};
+use crate::links::Change;
+
+/// What a node logs when it has received a snapshot.
+const SNAPSHOT_RECEIVED: &str = "snapshot received";
+/// How many checkpoints are taken while a node is down. A leader postpones a purge while it is trying to replicate the
+/// affected entries, even to a dead node, so one is not enough.
+const CHECKPOINTS: usize = 3;
+/// The time before each checkpoint, in which clients write the entries that the node misses.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a restarted node may take to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The nodes of a cluster, indexed by rank.
+#[derive(Debug)]
+pub(super) struct Roles {
+    nodes: Vec<Node>,
+    /// The IDs that replacements would get.
+    successors: Vec<u64>,
+}
+
+impl Roles {
+    pub(super) fn new(cluster: &LocalCluster, leader: Node) -> Self {
+        let mut nodes = cluster.nodes();
+        nodes.sort_by_key(|node| (*node != leader, node.slot));
+        Self { successors: nodes.iter().map(|node| cluster.successor(*node).id).collect(), nodes }
+    }
+
+    /// Returns the node IDs in ascending order.
+    pub(super) fn ids(&self, ranks: &[Rank]) -> Vec<u64> {
+        let mut ids: Vec<u64> = ranks.iter().map(|rank| self.nodes[*rank].id).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    pub(super) fn describe(&self, fault: &Fault) -> String {
+        let detail = match fault {
+            Fault::Kill(_) | Fault::KillAll(_) | Fault::Stop(_) | Fault::Pause(_) | Fault::Snapshot(_) => {
+                self.list(&fault.targets())
+            }
+            Fault::Partition { minority, majority } => format!("{} | {}", self.list(minority), self.list(majority)),
+            Fault::OneWay { from, to } => format!("block from {} to {}", self.list(from), self.list(to)),
+            Fault::Bridge { left, bridge, right } => {
+                format!("{} | {} via {}", self.list(left), self.list(right), self.list(&[*bridge]))
+            }
+            Fault::Delay(node, delay) => format!("{} by {} ms", self.list(&[*node]), delay.as_millis()),
+            Fault::Transfer { to } => format!("from {} to {}", self.list(&[LEADER]), self.list(&[*to])),
+            Fault::Replace(node) => format!("{} with {}", self.list(&[*node]), self.successors[*node]),
+        };
+        format!("{} {detail}", fault.kind())
+    }
+
+    fn list(&self, ranks: &[Rank]) -> String {
+        let name = |id: u64| if id == self.nodes[LEADER].id { format!("{id} (leader)") } else { id.to_string() };
+        self.ids(ranks).into_iter().map(name).collect::<Vec<_>>().join(", ")
+    }
+
+    fn select(&self, ranks: &[Rank]) -> Vec<Node> {
+        ranks.iter().map(|rank| self.nodes[*rank]).collect()
+    }
+
+    fn slots(&self, ranks: &[Rank]) -> Vec<u64> {
+        ranks.iter().map(|rank| self.nodes[*rank].slot).collect()
+    }
+}
+
+/// Injects a fault. Even after an error, the cluster needs to be healed.
+pub(super) async fn inject(cluster: &LocalCluster, fault: &Fault, roles: &Roles) -> Result<()> {
+    let change = |change: Change| anyhow::Ok(cluster.links().apply(&change)?);
+    match fault {
+        Fault::Kill(nodes) | Fault::KillAll(nodes) => cluster.terminate(&roles.select(nodes), Signal::KILL).await,
+        Fault::Stop(node) => cluster.terminate(&[roles.nodes[*node]], Signal::TERM).await,
+        Fault::Pause(node) => cluster.pause(roles.nodes[*node]),
+        Fault::Partition { minority: left, majority: right } | Fault::Bridge { left, right, .. } => {
+            change(Change::Partition(vec![roles.slots(left), roles.slots(right)]))
+        }
+        Fault::OneWay { from, to } => change(Change::Cut { from: roles.slots(from), to: roles.slots(to) }),
+        Fault::Delay(node, delay) => change(Change::DelayNode(roles.nodes[*node].slot, *delay)),
+        Fault::Transfer { to } => cluster.transfer_leadership(roles.nodes[LEADER], roles.nodes[*to]).await,
+        Fault::Snapshot(node) => force_snapshot(cluster, roles.nodes[*node]).await,
+        Fault::Replace(node) => cluster.replace(roles.nodes[*node]).await,
+    }
+}
+
+/// Kills a node, makes the others purge the entries that it misses, and restarts it.
+async fn force_snapshot(cluster: &LocalCluster, node: Node) -> Result<()> {
+    cluster.terminate(&[node], Signal::KILL).await?;
+    let before = cluster.count_in_log(node.id, SNAPSHOT_RECEIVED)?;
+    let leader = cluster.wait_for_leader(LEADER_TIMEOUT).await?;
+    for _ in 0..CHECKPOINTS {
+        tokio::time::sleep(CHECKPOINT_INTERVAL).await;
+        cluster.checkpoint(leader).await?;
+    }
+    cluster.heal().await?;
+    wait_for_catch_up(cluster, node, leader).await?;
+    let received = cluster.count_in_log(node.id, SNAPSHOT_RECEIVED)? > before;
+    ensure!(received, "node {} missed too few writes and caught up from the log", node.id);
+    Ok(())
+}
+
+/// Waits until `node` has applied the entries in the checkpoint of `leader`.
+async fn wait_for_catch_up(cluster: &LocalCluster, node: Node, leader: Node) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        let members = cluster.status(leader.slot).await.unwrap_or_default();
+        let facts = |id: u64| members.iter().find(|member| member.id == id)?.facts.as_ref();
+        if facts(node.id).zip(facts(leader.id)).is_some_and(|(node, leader)| node.applied >= leader.checkpoint) {
+            return Ok(());
+        }
+        ensure!(began.elapsed() < CATCH_UP_TIMEOUT, "node {} did not catch up", node.id);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

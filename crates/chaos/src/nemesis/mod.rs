@@ -1,0 +1,152 @@
+//! The nemesis: injects a seeded sequence of faults into a [`LocalCluster`] and records what it did.
+//!
+//! Each step waits for a leader, injects one fault and sometimes a second, and then heals both.
+
+mod inject;
+mod kind;
+mod plan;
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use tokio_util::sync::CancellationToken;
+
+pub use self::kind::{FaultKind, UnknownFault};
+pub use self::plan::Plan;
+
+use self::inject::Roles;
+use self::plan::{Fault, Step};
+use crate::cluster::LocalCluster;
+
+/// How long a step waits for a leader before it gives up on its fault.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// No step begins this close to the end of a run, where its fault would be healed before it had any effect.
+const FINAL_MARGIN: Duration = Duration::from_millis(800);
+
+/// A fault that the nemesis injected or tried to inject. Times are relative to the `origin` passed to [`run`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FaultRecord {
+    pub kind: FaultKind,
+    /// The IDs of the targeted nodes.
+    pub nodes: Vec<u64>,
+    /// A phrase such as `partition 1 (leader) | 2, 3`.
+    pub description: String,
+    pub started: Duration,
+    /// When the fault was healed, with all links open and all nodes listening.
+    pub ended: Duration,
+    /// Why the fault could not be injected. Such a fault does not count as tested, although it may have disturbed the
+    /// cluster.
+    pub error: Option<String>,
+}
+
+/// Live progress of a run.
+#[derive(Clone, Copy, Debug)]
+pub enum Event<'a> {
+    /// The fault is about to be injected. Its `ended` and `error` fields are not final.
+    Started(&'a FaultRecord),
+    /// The fault has been healed, or could not be injected.
+    Ended(&'a FaultRecord),
+}
+
+/// The result of [`run`].
+#[derive(Debug)]
+pub struct Outcome {
+    /// In order of injection.
+    pub faults: Vec<FaultRecord>,
+    /// Whether every node was running and a member at the end. See also [`LocalCluster::crashes`].
+    pub healed: Result<()>,
+}
+
+/// Executes `plan` until its duration has elapsed or `cancel` is triggered, then heals the cluster.
+///
+/// The `snapshot` fault needs clients that write in the meantime.
+pub async fn run(
+    cluster: &LocalCluster,
+    plan: &Plan,
+    origin: Instant,
+    cancel: &CancellationToken,
+    observe: &(dyn Fn(Event<'_>) + Sync),
+) -> Outcome {
+    let mut nemesis =
+        Nemesis { cluster, origin, began: Instant::now(), duration: plan.duration(), observe, active: Vec::new() };
+    let mut faults = Vec::new();
+    for step in plan.steps() {
+        if nemesis.remaining() < step.quiet + FINAL_MARGIN {
+            break;
+        }
+        if cancel.run_until_cancelled(Box::pin(nemesis.execute(&step))).await.is_none() {
+            break;
+        }
+        // Healing is idempotent, so the final attempt reports any error that persists.
+        let _retried = cancel.run_until_cancelled(Box::pin(cluster.heal())).await;
+        faults.extend(nemesis.end_active());
+    }
+    cancel.run_until_cancelled(tokio::time::sleep(nemesis.remaining())).await;
+    let healed = Box::pin(cluster.heal()).await;
+    faults.extend(nemesis.end_active());
+    Outcome { faults, healed }
+}
+
+struct Nemesis<'a> {
+    cluster: &'a LocalCluster,
+    origin: Instant,
+    began: Instant,
+    duration: Duration,
+    observe: &'a (dyn Fn(Event<'_>) + Sync),
+    /// The faults of the current step.
+    active: Vec<FaultRecord>,
+}
+
+impl Nemesis<'_> {
+    fn remaining(&self) -> Duration {
+        self.duration.saturating_sub(self.began.elapsed())
+    }
+
+    async fn sleep(&self, duration: Duration) {
+        tokio::time::sleep(duration.min(self.remaining())).await;
+    }
+
+    /// Injects the faults of a step and returns when they are due to be healed.
+    async fn execute(&mut self, step: &Step) {
+        self.sleep(step.quiet).await;
+        let roles = match self.cluster.wait_for_leader(LEADER_TIMEOUT).await {
+            Ok(leader) => Roles::new(self.cluster, leader),
+            Err(error) => {
+                let kind = step.fault.kind();
+                return self.begin(kind, Vec::new(), kind.to_string(), format!("{error:#}"));
+            }
+        };
+        self.inject(&step.fault, &roles).await;
+        self.sleep(step.hold / 2).await;
+        if let Some(second) = step.overlap.as_ref().filter(|_| !self.remaining().is_zero()) {
+            self.inject(second, &roles).await;
+        }
+        self.sleep(step.hold / 2).await;
+    }
+
+    async fn inject(&mut self, fault: &Fault, roles: &Roles) {
+        // The error stays in the record if this future is dropped.
+        let cancelled = "the run was cancelled".to_owned();
+        self.begin(fault.kind(), roles.ids(&fault.targets()), roles.describe(fault), cancelled);
+        let injected = inject::inject(self.cluster, fault, roles).await;
+        if let Some(record) = self.active.last_mut() {
+            record.error = injected.err().map(|error| format!("{error:#}"));
+        }
+    }
+
+    fn begin(&mut self, kind: FaultKind, nodes: Vec<u64>, description: String, error: String) {
+        let now = self.origin.elapsed();
+        let record = FaultRecord { kind, nodes, description, started: now, ended: now, error: None };
+        (self.observe)(Event::Started(&record));
+        self.active.push(FaultRecord { error: Some(error), ..record });
+    }
+
+    fn end_active(&mut self) -> Vec<FaultRecord> {
+        let mut records = std::mem::take(&mut self.active);
+        for record in &mut records {
+            record.ended = self.origin.elapsed();
+            (self.observe)(Event::Ended(record));
+        }
+        records
+    }
+}

@@ -1,0 +1,259 @@
+//! Seeded fault plans.
+//!
+//! A plan refers to nodes by rank, because the identity of the leader at the time of a fault depends on timing, not on
+//! the seed.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use super::FaultKind;
+
+/// How long a fault lasts, from about one election to several.
+const HOLD_MS: Range<u64> = 600..2_600;
+/// How long the cluster is left alone before a fault.
+const QUIET_MS: Range<u64> = 400..1_100;
+/// The one-way latency of a delayed link. The upper end exceeds the default election timeout.
+const DELAY_MS: Range<u64> = 30..500;
+/// How often a fault targets the leader.
+const LEADER_PERCENT: u8 = 65;
+/// How often a second fault is added to a fault that allows it.
+const OVERLAP_PERCENT: u8 = 30;
+/// The kinds that can be added to a fault in progress.
+const OVERLAPPING: [FaultKind; 5] =
+    [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::OneWay, FaultKind::Delay];
+
+/// A node's position at the start of a step: the leader, followed by the other nodes in slot order.
+pub(super) type Rank = usize;
+pub(super) const LEADER: Rank = 0;
+
+/// The faults of a run. The same seed, cluster size and kinds always produce the same sequence. The duration only
+/// determines how much of it is executed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    seed: u64,
+    nodes: usize,
+    duration: Duration,
+    kinds: Vec<FaultKind>,
+}
+
+impl Plan {
+    /// Creates a plan for a cluster of `nodes`. The order of `kinds` and duplicates do not matter. Without kinds, or
+    /// with fewer than three nodes, the plan has no faults.
+    pub fn new(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultKind]) -> Self {
+        let kinds = FaultKind::ALL.into_iter().filter(|kind| nodes >= 3 && kinds.contains(kind)).collect();
+        Self { seed, nodes, duration, kinds }
+    }
+
+    pub fn duration(&self) -> Duration {
+        self.duration
+    }
+
+    /// Returns the endless sequence of steps. Every kind occurs once before any kind is repeated.
+    pub(super) fn steps(&self) -> impl Iterator<Item = Step> + Send + '_ {
+        let mut generator = Generator { random: Rng::with_seed(self.seed), nodes: self.nodes, kinds: &self.kinds };
+        let mut round = Vec::new();
+        std::iter::from_fn(move || {
+            if round.is_empty() {
+                round.clone_from(&self.kinds);
+                generator.random.shuffle(&mut round);
+            }
+            round.pop().map(|kind| generator.step(kind))
+        })
+    }
+}
+
+/// A fault and its timing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Step {
+    /// The time before the fault.
+    pub(super) quiet: Duration,
+    pub(super) fault: Fault,
+    /// A second fault that starts halfway through the first.
+    pub(super) overlap: Option<Fault>,
+    /// The time until both are healed.
+    pub(super) hold: Duration,
+}
+
+/// A [`FaultKind`] with its parameters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Kill(Vec<Rank>),
+    KillAll(Vec<Rank>),
+    Stop(Rank),
+    Pause(Rank),
+    Partition { minority: Vec<Rank>, majority: Vec<Rank> },
+    OneWay { from: Vec<Rank>, to: Vec<Rank> },
+    Bridge { left: Vec<Rank>, bridge: Rank, right: Vec<Rank> },
+    Delay(Rank, Duration),
+    Transfer { to: Rank },
+    Snapshot(Rank),
+    Replace(Rank),
+}
+
+impl Fault {
+    pub(super) fn kind(&self) -> FaultKind {
+        match self {
+            Self::Kill(_) => FaultKind::Kill,
+            Self::KillAll(_) => FaultKind::KillAll,
+            Self::Stop(_) => FaultKind::Stop,
+            Self::Pause(_) => FaultKind::Pause,
+            Self::Partition { .. } => FaultKind::Partition,
+            Self::OneWay { .. } => FaultKind::OneWay,
+            Self::Bridge { .. } => FaultKind::Bridge,
+            Self::Delay(..) => FaultKind::Delay,
+            Self::Transfer { .. } => FaultKind::Transfer,
+            Self::Snapshot(_) => FaultKind::Snapshot,
+            Self::Replace(_) => FaultKind::Replace,
+        }
+    }
+
+    /// Returns the nodes that the fault is aimed at. For a network fault, these are the smaller side.
+    pub(super) fn targets(&self) -> Vec<Rank> {
+        match self {
+            Self::Kill(nodes) | Self::KillAll(nodes) | Self::Partition { minority: nodes, .. } => nodes.clone(),
+            Self::Stop(node)
+            | Self::Pause(node)
+            | Self::Delay(node, _)
+            | Self::Snapshot(node)
+            | Self::Replace(node) => {
+                vec![*node]
+            }
+            Self::OneWay { from, to } if from.len() == to.len() => [from.as_slice(), to].concat(),
+            Self::OneWay { from, to } => if from.len() < to.len() { from } else { to }.clone(),
+            Self::Bridge { left, right, .. } => [left.as_slice(), right].concat(),
+            Self::Transfer { to } => vec![LEADER, *to],
+        }
+    }
+}
+
+struct Generator<'a> {
+    random: Rng,
+    nodes: usize,
+    kinds: &'a [FaultKind],
+}
+
+impl Generator<'_> {
+    fn step(&mut self, kind: FaultKind) -> Step {
+        let order = self.order();
+        let fault = self.fault(kind, &order);
+        // These faults run a procedure to completion, so there is nothing to hold.
+        let is_procedure = matches!(kind, FaultKind::Transfer | FaultKind::Snapshot | FaultKind::Replace);
+        let hold = if is_procedure { Duration::ZERO } else { self.duration(HOLD_MS) };
+        let overlaps = !is_procedure && kind != FaultKind::KillAll && self.chance(OVERLAP_PERCENT);
+        let overlap = if overlaps { self.overlap(kind, order) } else { None };
+        Step { quiet: self.duration(QUIET_MS), fault, overlap, hold }
+    }
+
+    /// Generates a second fault. It picks its targets from the other end of `order`, so they are still running.
+    fn overlap(&mut self, first: FaultKind, mut order: Vec<Rank>) -> Option<Fault> {
+        let kinds: Vec<_> =
+            OVERLAPPING.into_iter().filter(|kind| *kind != first && self.kinds.contains(kind)).collect();
+        let kind = self.random.choice(kinds)?;
+        order.reverse();
+        Some(self.fault(kind, &order))
+    }
+
+    /// Generates a fault that is aimed at the first nodes in `order`.
+    fn fault(&mut self, kind: FaultKind, order: &[Rank]) -> Fault {
+        let (target, half) = (order[0], (self.nodes - 1) / 2);
+        let (minority, majority) = order.split_at(self.random.usize(1..=half));
+        match kind {
+            FaultKind::Kill => Fault::Kill(minority.to_vec()),
+            FaultKind::KillAll => Fault::KillAll((0..self.nodes).collect()),
+            FaultKind::Stop => Fault::Stop(target),
+            FaultKind::Pause => Fault::Pause(target),
+            FaultKind::Partition => Fault::Partition { minority: minority.to_vec(), majority: majority.to_vec() },
+            FaultKind::OneWay => {
+                let others = if self.random.bool() { &order[1..] } else { &order[1..2] };
+                let (one, others) = (vec![target], others.to_vec());
+                let (from, to) = if self.random.bool() { (one, others) } else { (others, one) };
+                Fault::OneWay { from, to }
+            }
+            FaultKind::Bridge => {
+                Fault::Bridge { left: order[..half].to_vec(), bridge: order[half], right: order[half + 1..].to_vec() }
+            }
+            FaultKind::Delay => Fault::Delay(target, self.duration(DELAY_MS)),
+            FaultKind::Transfer => Fault::Transfer { to: self.random.usize(1..self.nodes) },
+            FaultKind::Snapshot => Fault::Snapshot(target),
+            FaultKind::Replace => Fault::Replace(target),
+        }
+    }
+
+    /// Returns all ranks in random order, usually with the leader first.
+    fn order(&mut self) -> Vec<Rank> {
+        let mut order: Vec<Rank> = (1..self.nodes).collect();
+        self.random.shuffle(&mut order);
+        let position = if self.chance(LEADER_PERCENT) { 0 } else { self.random.usize(1..self.nodes) };
+        order.insert(position, LEADER);
+        order
+    }
+
+    fn chance(&mut self, percent: u8) -> bool {
+        self.random.u8(..100) < percent
+    }
+
+    fn duration(&mut self, milliseconds: Range<u64>) -> Duration {
+        Duration::from_millis(self.random.u64(milliseconds))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn steps(seed: u64, nodes: usize, kinds: &[FaultKind], count: usize) -> Vec<Step> {
+        Plan::new(seed, nodes, Duration::MAX, kinds).steps().take(count).collect()
+    }
+
+    #[test]
+    fn plan_depends_only_on_seed_size_and_set_of_kinds() {
+        let (kill, pause) = (FaultKind::Kill, FaultKind::Pause);
+        assert_eq!(steps(1, 3, &[kill, pause], 50), steps(1, 3, &[pause, kill, pause], 50));
+        assert_ne!(steps(1, 3, &[kill, pause], 50), steps(2, 3, &[kill, pause], 50));
+    }
+
+    #[test]
+    fn every_round_covers_all_kinds() {
+        for seed in 0..50 {
+            for round in steps(seed, 3, &FaultKind::ALL, 3 * FaultKind::ALL.len()).chunks(FaultKind::ALL.len()) {
+                assert_eq!(round.iter().map(|step| step.fault.kind()).collect::<BTreeSet<_>>(), FaultKind::ALL.into());
+            }
+        }
+    }
+
+    #[test]
+    fn only_selected_kinds_occur() {
+        let kinds = [FaultKind::Bridge, FaultKind::Delay];
+        for step in steps(7, 5, &kinds, 200) {
+            assert!(step.overlap.iter().chain([&step.fault]).all(|fault| kinds.contains(&fault.kind())), "{step:?}");
+        }
+        assert_eq!(steps(7, 3, &[], 1), []);
+    }
+
+    #[test]
+    fn leader_is_favored_and_some_faults_overlap() {
+        for nodes in [3, 5] {
+            let steps = steps(3, nodes, &[FaultKind::Pause, FaultKind::Kill], 1_000);
+            let at_leader = steps.iter().filter(|step| step.fault.targets().contains(&LEADER)).count();
+            assert!((550..850).contains(&at_leader), "{at_leader}");
+            assert!((200..400).contains(&steps.iter().filter(|step| step.overlap.is_some()).count()));
+            for step in steps {
+                let first = step.fault.targets();
+                assert!(first.len() <= nodes / 2 && first.iter().all(|rank| *rank < nodes), "{step:?}");
+                assert!(step.overlap.iter().flat_map(Fault::targets).all(|rank| !first.contains(&rank)), "{step:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn fifteen_seconds_fit_several_faults() {
+        for seed in 0..200 {
+            let planned: Duration = steps(seed, 3, &FaultKind::ALL, 4).iter().map(|step| step.quiet + step.hold).sum();
+            assert!(planned < Duration::from_secs(15), "seed {seed}");
+        }
+    }
+}
