@@ -21,7 +21,7 @@ use crate::output::Output;
 use crate::parser::{Command, aliases};
 
 pub use crate::commands::backup::{keyring, store};
-pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand};
+pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCommand, FaultGroup, FaultTarget};
 pub use crate::commands::operator;
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::server::ServerArgs;

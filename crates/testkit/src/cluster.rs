@@ -91,19 +91,20 @@ impl Cluster {
     /// Starts a cluster in a temporary directory, overriding node settings with environment variables such as
     /// `("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "20")`.
     pub fn start_with(nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
-        Self::start_temporary(Provision::from_environment()?, nodes, settings)
+        Self::start_temporary(Provision::from_environment()?, nodes, &[], settings)
     }
 
     /// Starts a cluster from another Conclave binary in a temporary directory, with `settings` as environment
     /// variables.
     pub fn start_build(binary: &Path, nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
-        Self::start_temporary(Provision::from_environment()?.with_binary(binary), nodes, settings)
+        Self::start_temporary(Provision::from_environment()?.with_binary(binary), nodes, &[], settings)
     }
 
-    fn start_temporary(provision: Provision, nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
+    fn start_temporary(provision: Provision, nodes: usize, flags: &[&str], settings: &[(&str, &str)]) -> Result<Self> {
         let start = |provision| -> Result<Self> {
             let temporary = TempDir::with_prefix("conclave-test-")?;
-            let arguments = ["--nodes", &nodes.to_string()];
+            let nodes = nodes.to_string();
+            let arguments = [&["--nodes", nodes.as_str()], flags].concat();
             let mut cluster = Self::start_configured(provision, temporary.path(), &arguments, settings)?;
             cluster.temporary = Some(temporary);
             Ok(cluster)
@@ -117,8 +118,9 @@ impl Cluster {
 
     /// Starts a cluster in a temporary directory, with fault-injecting proxies between its nodes.
     pub async fn with_links(nodes: usize) -> Result<(Self, Links)> {
-        let cluster = Self::start(nodes)?;
-        let links = Links::install(&cluster).await?;
+        let cluster = Self::start_temporary(Provision::from_environment()?, nodes, &["--faults"], &[])?;
+        let links = Links::of(&cluster)?;
+        cluster.settled().await?;
         Ok((cluster, links))
     }
 
@@ -440,7 +442,6 @@ impl Cluster {
 
     /// Sends SIGTERM to `dev`, waits for it to exit and returns its exit code.
     pub fn terminate(&mut self) -> Result<Option<i32>> {
-        resume_all(&self.dir);
         signal(self.dev.id(), Signal::TERM);
         let status = until("dev to exit", WAIT_TIMEOUT, || Ok(self.dev.try_wait()?))?;
         Ok(status.code())
@@ -543,7 +544,8 @@ fn parse_node(entry: &Value) -> Result<Node> {
 /// Asks `dev` to stop its nodes, then kills any that remain.
 fn stop(dir: &Path, dev: &mut Child) {
     if matches!(dev.try_wait(), Ok(None)) {
-        resume_all(dir);
+        // Older releases do not resume paused nodes, which cannot handle a shutdown signal.
+        signal_all(dir, Signal::CONT);
         signal(dev.id(), Signal::TERM);
         let _in_vain = until("dev to exit", STOP_TIMEOUT, || Ok(dev.try_wait()?));
     }
@@ -554,11 +556,6 @@ fn kill_all(dir: &Path, dev: &mut Child) {
     let _gone = dev.kill();
     let _reaped = dev.wait();
     signal_all(dir, Signal::KILL);
-}
-
-/// Resumes all nodes, because a paused node cannot handle a shutdown signal.
-fn resume_all(dir: &Path) {
-    signal_all(dir, Signal::CONT);
 }
 
 fn signal_all(dir: &Path, which: Signal) {

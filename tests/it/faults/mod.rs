@@ -5,6 +5,8 @@ mod crash;
 pub(crate) mod disk_full;
 mod durability;
 pub(crate) mod fsync;
+mod manual;
+mod nemesis;
 mod partition;
 mod quorum_loss;
 mod stale_data_dir;

@@ -1,11 +1,15 @@
 //! The arguments of `conclave dev`. The command itself is implemented in the binary crate.
 
 use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
 /// Environment variable from which `dev` reads the root secret access key.
 pub const DEV_SECRET_ACCESS_KEY: &str = "CONCLAVE_DEV_SECRET_ACCESS_KEY";
+/// The longest delay that `fault delay` accepts.
+const MAX_DELAY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = false, subcommand_negates_reqs = true)]
@@ -31,6 +35,9 @@ pub struct DevArgs {
     /// First port to use; each node uses two ports [default: any free ports].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1..))]
     pub base_port: Option<u16>,
+    /// Route traffic between the nodes through proxies, and enable the `fault` commands.
+    #[arg(long)]
+    pub faults: bool,
     #[command(subcommand)]
     pub command: Option<DevCommand>,
 }
@@ -44,4 +51,112 @@ pub enum DevCommand {
         /// Node ID.
         id: u64,
     },
+    /// Inject or heal a fault in a cluster that was started with --faults.
+    ///
+    /// Faults add up until you run `fault heal`. Network faults affect only traffic between nodes, so clients can still
+    /// reach every node.
+    #[command(subcommand)]
+    Fault(FaultCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum FaultCommand {
+    /// Kill a node with SIGKILL.
+    Kill {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Freeze a node with SIGSTOP.
+    Pause {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Resume a paused node.
+    Resume {
+        /// Node ID, or `leader` for the only paused node, which may have lost its leadership.
+        node: FaultTarget,
+    },
+    /// Block all traffic between a node and its peers.
+    Isolate {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+    },
+    /// Block all traffic between groups of nodes.
+    ///
+    /// A node that is in no group can still reach all other nodes.
+    Partition {
+        /// Two or more groups of comma-separated nodes, such as `1,2 3`.
+        #[arg(value_name = "GROUP", num_args = 2.., required = true)]
+        groups: Vec<FaultGroup>,
+    },
+    /// Delay all traffic between a node and its peers.
+    Delay {
+        /// Node ID, or `leader`.
+        node: FaultTarget,
+        /// Delay in each direction, such as 200ms or 2s; at most 60s.
+        #[arg(value_parser = parse_delay)]
+        delay: Duration,
+    },
+    /// Show the state of each node and all network faults.
+    Status,
+    /// Remove all network faults, resume paused nodes and restart dead ones.
+    Heal,
+}
+
+/// The node that a fault is aimed at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultTarget {
+    Id(u64),
+    Leader,
+}
+
+impl FromStr for FaultTarget {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "leader" => Ok(Self::Leader),
+            _ => text.parse().map(Self::Id).map_err(|_| "expected a node ID or `leader`"),
+        }
+    }
+}
+
+/// One side of a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FaultGroup(pub Vec<FaultTarget>);
+
+impl FromStr for FaultGroup {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.split(',').map(str::parse).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+fn parse_delay(text: &str) -> Result<Duration, String> {
+    let delay = text.parse::<jiff::SignedDuration>().ok().and_then(|delay| Duration::try_from(delay).ok());
+    let delay = delay.filter(|delay| *delay <= MAX_DELAY);
+    delay.ok_or_else(|| format!("expected a duration of at most {}s, such as 200ms", MAX_DELAY.as_secs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delay_needs_a_unit_and_is_limited() {
+        assert_eq!(parse_delay("200ms"), Ok(Duration::from_millis(200)));
+        assert_eq!(parse_delay("1.5s"), Ok(Duration::from_millis(1_500)));
+        for invalid in ["", "200", "-1s", "61s", "fast", "99999999999999999999h"] {
+            assert!(parse_delay(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn group_is_a_list_of_nodes() {
+        assert_eq!("leader,2".parse(), Ok(FaultGroup(vec![FaultTarget::Leader, FaultTarget::Id(2)])));
+        for invalid in ["", "1,", "1 2", "-1", "follower"] {
+            assert!(invalid.parse::<FaultGroup>().is_err(), "{invalid}");
+        }
+    }
 }

@@ -5,6 +5,9 @@ use std::process::Child;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
+use chaos::cluster::ports::PortReservations;
+use chaos::links::Links;
+use chaos::links::control::ControlServer;
 use cli::operator::{self, Credentials, InitOptions, InitProvider, NodeAddresses, NodeOptions, OperatorDir, Tuning};
 use client::Client;
 use files::read_text;
@@ -14,7 +17,6 @@ use types::shell::{path_text, quoted};
 
 use super::layout::{Layout, NodeEntry};
 use super::options::{DevOptions, Ports, SavedOptions};
-use super::ports::PortReservations;
 use super::{certificates, env, node};
 
 /// The node that bootstraps the cluster.
@@ -35,11 +37,13 @@ pub(crate) struct DevCluster {
     credentials: Credentials,
     reserved: PortReservations,
     children: Vec<(NodeId, Child)>,
+    /// The proxies between the nodes. `None` without `--faults`.
+    proxies: Option<ControlServer>,
 }
 
 impl DevCluster {
     /// Creates the cluster's files, or loads them from an earlier run.
-    pub(crate) async fn open(layout: Layout, options: DevOptions) -> anyhow::Result<Self> {
+    pub(crate) async fn open(layout: Layout, options: DevOptions, faults: bool) -> anyhow::Result<Self> {
         let mut remembered = SavedOptions::read(&layout)?;
         if remembered.as_ref().is_some_and(|remembered| remembered.unfinished) {
             discard(&layout).await.context("cannot remove a cluster that never became ready")?;
@@ -57,7 +61,12 @@ impl DevCluster {
             None => create_cluster(&layout, options, &mut reserved).context("cannot create the cluster")?,
         };
         remembered.ports.iter().flat_map(|ports| [ports.client, ports.peer]).for_each(|port| reserved.hold(port));
-        Ok(Self { layout, remembered, credentials, reserved, children: Vec::new() })
+        let proxies = faults.then(|| start_proxies(&layout, &remembered)).transpose()?;
+        Ok(Self { layout, remembered, credentials, reserved, children: Vec::new(), proxies })
+    }
+
+    pub(crate) fn has_proxies(&self) -> bool {
+        self.proxies.is_some()
     }
 
     pub(crate) fn layout(&self) -> &Layout {
@@ -84,7 +93,8 @@ impl DevCluster {
     async fn start_processes(&mut self) -> anyhow::Result<()> {
         let lock = self.layout.lock_nodes()?;
         let mut nodes = self.layout.read_nodes()?;
-        self.reserved.hold_nodes(&nodes);
+        nodes.iter().flat_map(NodeEntry::ports).for_each(|port| self.reserved.hold(port));
+        self.prepare_survivors(&nodes).await?;
         // Reserve every port before the first node starts, so that each node inherits all reservations.
         let mut pending = Vec::new();
         for (id, ports) in self.remembered.nodes() {
@@ -100,9 +110,9 @@ impl DevCluster {
             entry.console_addr = Some(self.reserved.console_addr(known.and_then(|at| nodes[at].console_addr))?);
             pending.push((id, known, entry));
         }
+        let links = self.proxies.as_ref().map(ControlServer::list).unwrap_or_default();
         for (id, known, mut entry) in pending {
-            let child = node::spawn(&self.layout, &entry)?;
-            entry.pid = child.id();
+            let child = node::spawn(&self.layout, &mut entry, &links)?;
             match known {
                 Some(at) => nodes[at] = entry,
                 None => nodes.push(entry),
@@ -115,6 +125,19 @@ impl DevCluster {
         for (id, child) in &mut self.children {
             if let Some(entry) = nodes.iter().find(|entry| entry.id == id.0) {
                 node::wait_until_listening(entry, child).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Resumes the nodes that outlived an earlier `dev`. Kills those that dial that process's proxies or would bypass
+    /// ours, so that they are started again.
+    async fn prepare_survivors(&self, nodes: &[NodeEntry]) -> anyhow::Result<()> {
+        for entry in nodes {
+            if entry.proxied || self.has_proxies() {
+                node::kill(&self.layout, entry).await?;
+            } else {
+                node::signal(&self.layout, entry, Signal::CONT);
             }
         }
         Ok(())
@@ -205,7 +228,7 @@ impl DevCluster {
         let _lock = self.layout.lock_nodes()?;
         let nodes = self.layout.read_nodes()?;
         for entry in &nodes {
-            node::signal(&self.layout, entry, Signal::TERM);
+            node::terminate(&self.layout, entry);
         }
         for entry in &nodes {
             if !node::wait_for_exit(&self.layout, entry, STOP_TIMEOUT).await {
@@ -216,8 +239,15 @@ impl DevCluster {
         for (_, child) in &mut self.children {
             child.wait()?;
         }
+        // Closed under the lock, so that a concurrent `fault heal` fails instead of restarting the nodes.
+        self.proxies = None;
         Ok(())
     }
+}
+
+fn start_proxies(layout: &Layout, options: &SavedOptions) -> anyhow::Result<ControlServer> {
+    let links = Links::between(&options.nodes().map(|(id, ports)| (id.0, ports.peer_addr())).collect())?;
+    ControlServer::start(layout.dir(), links)
 }
 
 fn entry(layout: &Layout, id: NodeId, ports: Ports) -> NodeEntry {
@@ -230,6 +260,7 @@ fn entry(layout: &Layout, id: NodeId, ports: Ports) -> NodeEntry {
         console_addr: None,
         data_dir: dir.join("data"),
         log: dir.join("server.log"),
+        proxied: false,
     }
 }
 
@@ -243,9 +274,7 @@ fn report_exit(layout: &Layout, id: u64, how: &str) {
 async fn discard(layout: &Layout) -> anyhow::Result<()> {
     let _lock = layout.lock_nodes()?;
     for entry in layout.read_nodes()? {
-        node::signal(layout, &entry, Signal::KILL);
-        anyhow::ensure!(node::wait_for_exit(layout, &entry, STOP_TIMEOUT).await, "node {} did not exit", entry.id);
-        node::wait_for_thread_exit(entry.pid).await?;
+        node::kill(layout, &entry).await?;
     }
     for created in [layout.staging_dir(), layout.nodes(), layout.operator().0] {
         if created.exists() {

@@ -1,49 +1,37 @@
 //! The `env` file, which a shell sources to point the AWS SDKs and the `conclave` command at the dev cluster.
 
 use anyhow::Context;
+use chaos::cluster::ClientSettings;
 use cli::operator::Credentials;
 use cli::operator::env::{key_lines, push_line, read_key};
 use files::Access;
-use types::shell::path_text;
 use zeroize::Zeroizing;
 
 use super::layout::Layout;
 use super::options::SavedOptions;
 
-/// Where Linux distributions keep the system's root certificates.
-const SYSTEM_ROOTS: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// Writes `env` and the root certificate bundle.
 pub(crate) fn write(layout: &Layout, remembered: &SavedOptions, credentials: &Credentials) -> anyhow::Result<()> {
-    let operator = layout.operator();
-    let client_ca = files::read_text(&operator.client_ca())?;
-    files::replace(&layout.roots_file(), Access::Public, roots(&client_ca).as_bytes())?;
-
-    let region = remembered.regions.first().map_or("us-east-1", String::as_str);
-    let endpoint = remembered.ports.first().map_or_else(String::new, |p| format!("https://{}", p.client_addr()));
-    let endpoints: Vec<String> = remembered.ports.iter().map(|p| p.client_addr().to_string()).collect();
-    let (roots, ca) = (layout.roots_file(), operator.client_ca());
-    let (certificate, key) = (operator.root_certificate(), operator.root_key());
-
+    let settings = client_settings(layout, remembered);
+    settings.write_roots()?;
     let mut text = key_lines(credentials);
-    let mut export = |name: &str, value: &str| push_line(&mut text, name, value);
-    export("AWS_REGION", region);
-    export("AWS_DEFAULT_REGION", region);
-    export("AWS_ENDPOINT_URL", &endpoint);
-    export("AWS_CA_BUNDLE", &path_text(&ca));
-    export("NODE_EXTRA_CA_CERTS", &path_text(&ca));
-    export("SSL_CERT_FILE", &path_text(&roots));
-    export("AWS_EC2_METADATA_DISABLED", "true");
-    export("CONCLAVE_ENDPOINTS", &endpoints.join(","));
-    export("CONCLAVE_CA", &path_text(&ca));
-    export("CONCLAVE_CERT", &path_text(&certificate));
-    export("CONCLAVE_KEY", &path_text(&key));
+    for (name, value) in settings.variables() {
+        push_line(&mut text, name, &value.to_string_lossy());
+    }
     files::replace(&layout.env_file(), Access::Private, text.as_bytes())
+}
+
+/// Returns the settings of a client that authenticates as root.
+pub(crate) fn client_settings(layout: &Layout, remembered: &SavedOptions) -> ClientSettings {
+    let operator = layout.operator();
+    ClientSettings {
+        endpoints: remembered.ports.iter().map(|ports| ports.client_addr()).collect(),
+        region: remembered.regions.first().map_or("us-east-1", String::as_str).to_owned(),
+        ca: operator.client_ca(),
+        certificate: operator.root_certificate(),
+        key: operator.root_key(),
+        roots: layout.roots_file(),
+    }
 }
 
 /// Saves the root access key.
@@ -56,11 +44,6 @@ pub(crate) fn load_credentials(layout: &Layout) -> anyhow::Result<Credentials> {
     let files = [layout.credentials_file(), layout.env_file()];
     let found = files.iter().find_map(|path| read_key(&Zeroizing::new(std::fs::read_to_string(path).ok()?)));
     found.with_context(|| format!("{} no longer contains the root access key", files[0].display()))
-}
-
-fn roots(client_ca: &str) -> String {
-    let system = SYSTEM_ROOTS.iter().find_map(|path| std::fs::read_to_string(path).ok());
-    format!("{}{client_ca}", system.unwrap_or_default())
 }
 
 #[cfg(test)]

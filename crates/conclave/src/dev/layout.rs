@@ -25,6 +25,17 @@ pub(crate) struct NodeEntry {
     pub(crate) console_addr: Option<SocketAddr>,
     pub(crate) data_dir: PathBuf,
     pub(crate) log: PathBuf,
+    /// Whether the most recent start made the node dial its peers through the proxies of `dev --faults`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) proxied: bool,
+}
+
+impl NodeEntry {
+    /// Returns the ports that the node listens on.
+    pub(crate) fn ports(&self) -> impl Iterator<Item = u16> + use<> {
+        let addresses = [self.client_addr.parse().ok(), self.peer_addr.parse().ok(), self.console_addr];
+        addresses.into_iter().flatten().map(|address| address.port())
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -2,15 +2,15 @@
 //!
 //! The command calls the same functions as `operator init` and `issue-node`, starts each server in its own process
 //! group, and adds the nodes through the API. It never restarts a node automatically; run `restart-node` from another
-//! terminal to do that.
+//! terminal to do that. With `--faults`, it also hosts proxies between the nodes, which the `fault` commands control.
 
 mod certificates;
 mod cluster;
 mod env;
+mod fault;
 mod layout;
 mod node;
 mod options;
-mod ports;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -18,6 +18,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use chaos::links::control::ControlClient;
 use cli::output::Output;
 use cli::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand};
 use tokio::signal::unix::{SignalKind, signal};
@@ -37,6 +38,10 @@ pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {
         Some(DevCommand::RestartNode { id }) => {
             let dir = args.data_dir.ok_or_else(|| Usage("restart-node requires --data-dir".to_owned()))?;
             runtime.block_on(Box::pin(restart_node(dir, NodeId(id), output)))
+        }
+        Some(DevCommand::Fault(command)) => {
+            let dir = args.data_dir.ok_or_else(|| Usage("fault requires --data-dir".to_owned()))?;
+            runtime.block_on(Box::pin(fault::run(&dir, command, output)))
         }
         None => runtime.block_on(Box::pin(run_cluster(args))),
     }
@@ -84,7 +89,7 @@ async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
     layout.ensure_no_conflicts()?;
     let _running = layout.lock_dev()?;
     let options = DevOptions::from_args(&args)?;
-    let mut cluster = DevCluster::open(layout, options).await?;
+    let mut cluster = DevCluster::open(layout, options, args.faults).await?;
 
     let ended = tokio::select! {
         started = cluster.start() => started,
@@ -113,8 +118,11 @@ fn print_ready(cluster: &DevCluster) {
     let address = cluster.layout().read_nodes().unwrap_or_default().into_iter().find_map(|node| node.console_addr);
     let console = address.map(|address| format!("console: http://{address} (`conclave console` signs you in)\n"));
     let console = console.unwrap_or_default();
+    let data_dir = quoted(&path_text(cluster.layout().dir()));
+    let faults = format!("to inject a fault:   conclave dev --data-dir {data_dir} fault kill leader\n");
+    let faults = if cluster.has_proxies() { faults.as_str() } else { "" };
     let text = format!(
-        "ready: {} nodes, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n",
+        "ready: {} nodes, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n{faults}",
         cluster.size(),
         quoted(&env)
     );
@@ -125,7 +133,8 @@ fn print_ready(cluster: &DevCluster) {
 
 async fn restart_node(dir: PathBuf, id: NodeId, output: Output) -> anyhow::Result<()> {
     let layout = Layout::existing(&dir)?;
-    let (node, started) = node::start_if_dead(&layout, id).await?;
+    let control = ControlClient::connect(layout.dir())?;
+    let (node, started) = node::start_if_dead(&layout, id, control.as_ref()).await?;
     let json = serde_json::json!({ "id": id.0, "pid": node.pid, "started": started });
     output.print(&json, |out| match started {
         true => writeln!(out, "node {id} started, pid {}", node.pid),

@@ -7,6 +7,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use chaos::cluster::ports::PortReservations;
+use chaos::links::control::ControlClient;
+use chaos::links::{Link, dial_variable};
 use cli::DEV_SECRET_ACCESS_KEY;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::net::TcpStream;
@@ -14,7 +17,6 @@ use types::NodeId;
 use types::report::Usage;
 
 use super::layout::{Layout, NodeEntry};
-use super::ports::PortReservations;
 
 /// How long a node may take to start listening. Loading a large state accounts for most of it.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(120);
@@ -26,8 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const LOG_TAIL_LINES: usize = 5;
 
 /// Spawns a node's server in its own process group, so that Ctrl-C reaches only `dev`, which then shuts the nodes down
-/// itself.
-pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child> {
+/// itself. The node dials its peers through `links`, if there are any. Updates `entry` to describe the new process.
+pub(crate) fn spawn(layout: &Layout, entry: &mut NodeEntry, links: &[Link]) -> anyhow::Result<Child> {
     let log = OpenOptions::new().create(true).append(true).open(&entry.log);
     let log = log.with_context(|| format!("cannot open {}", entry.log.display()))?;
     // The console is configured through the environment, so that an earlier release can still read the configuration
@@ -35,12 +37,15 @@ pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child>
     let console = entry.console_addr.into_iter().flat_map(|address| {
         [("CONCLAVE_CONSOLE_LISTEN", address.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())]
     });
-    Command::new(std::env::current_exe().context("cannot locate the current executable")?)
+    let proxies = links.iter().filter(|link| link.from == entry.id).map(|link| (link.to, link.proxy));
+    let dial = (!links.is_empty()).then(|| dial_variable(proxies));
+    let child = Command::new(std::env::current_exe().context("cannot locate the current executable")?)
         .args(["server", "--config"])
         .arg(layout.node_config(NodeId(entry.id)))
         // In development, the databases to rotate usually run on this machine.
         .env("CONCLAVE_ROTATION_ALLOW_LOOPBACK", "true")
         .envs(console)
+        .envs(dial)
         .env_remove(DEV_SECRET_ACCESS_KEY)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
@@ -48,7 +53,9 @@ pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child>
         .current_dir(layout.node(NodeId(entry.id)))
         .process_group(0)
         .spawn()
-        .with_context(|| format!("cannot start node {}", entry.id))
+        .with_context(|| format!("cannot start node {}", entry.id))?;
+    (entry.pid, entry.proxied) = (child.id(), !links.is_empty());
+    Ok(child)
 }
 
 /// Returns whether the PID in `nodes.json` is this node's running server. Checking the command line rules out reused
@@ -57,6 +64,24 @@ pub(crate) fn is_alive(layout: &Layout, entry: &NodeEntry) -> bool {
     let Ok(command_line) = fs::read(format!("/proc/{}/cmdline", entry.pid)) else { return false };
     let config = layout.node_config(NodeId(entry.id));
     command_line.split(|b| *b == 0).any(|argument| argument == config.as_os_str().as_encoded_bytes())
+}
+
+/// Returns whether the node is running but stopped by a signal.
+pub(crate) fn is_paused(layout: &Layout, entry: &NodeEntry) -> bool {
+    is_alive(layout, entry) && has_state(format!("/proc/{}/stat", entry.pid), &['T', 't'])
+}
+
+/// Kills a node if it is running, and waits until it has released its ports and locks.
+pub(crate) async fn kill(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<()> {
+    signal(layout, entry, Signal::KILL);
+    anyhow::ensure!(wait_for_exit(layout, entry, EXIT_TIMEOUT).await, "node {} did not exit", entry.id);
+    wait_for_thread_exit(entry.pid).await
+}
+
+/// Asks a node to exit, even if it is paused.
+pub(crate) fn terminate(layout: &Layout, entry: &NodeEntry) {
+    signal(layout, entry, Signal::TERM);
+    signal(layout, entry, Signal::CONT);
 }
 
 /// Sends a signal to a node's process, if it is still running.
@@ -68,16 +93,21 @@ pub(crate) fn signal(layout: &Layout, entry: &NodeEntry, signal: Signal) {
     }
 }
 
-/// Restarts a node unless it is running. Returns its entry and whether it was started.
+/// Restarts a node unless it is running, behind the proxies of `control` if there are any. Returns its entry and
+/// whether it was started.
 ///
 /// # Errors
 /// Fails if the node is unknown or exits before it listens.
-pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result<(NodeEntry, bool)> {
+pub(crate) async fn start_if_dead(
+    layout: &Layout,
+    id: NodeId,
+    control: Option<&ControlClient>,
+) -> anyhow::Result<(NodeEntry, bool)> {
     let lock = layout.lock_nodes()?;
     let mut nodes = layout.read_nodes()?;
     // The new process inherits the port reservations, in case it outlives `dev`.
     let mut reserved = PortReservations::default();
-    reserved.hold_nodes(&nodes);
+    nodes.iter().flat_map(NodeEntry::ports).for_each(|port| reserved.hold(port));
     let Some(entry) = nodes.iter_mut().find(|entry| entry.id == id.0) else {
         return Err(Usage(format!("the cluster has no node {id}")).into());
     };
@@ -85,8 +115,8 @@ pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result
         return Ok((entry.clone(), false));
     }
     wait_for_thread_exit(entry.pid).await?;
-    let mut child = spawn(layout, entry)?;
-    entry.pid = child.id();
+    let links = control.map(ControlClient::list).transpose()?.unwrap_or_default();
+    let mut child = spawn(layout, entry, &links)?;
     let entry = entry.clone();
     layout.write_nodes(&nodes)?;
     drop(lock);
@@ -110,10 +140,14 @@ fn has_live_threads(pid: u32) -> bool {
     threads.map(|thread| thread.path().join("stat")).any(|stat| stat.exists() && !is_zombie(stat))
 }
 
-/// Parses proc_pid_stat(5). The state follows the name, which is in parentheses and may contain any character.
 fn is_zombie(stat: impl AsRef<Path>) -> bool {
+    has_state(stat, &['Z', 'X'])
+}
+
+/// Parses proc_pid_stat(5). The state follows the name, which is in parentheses and may contain any character.
+fn has_state(stat: impl AsRef<Path>, states: &[char]) -> bool {
     let text = fs::read_to_string(stat).unwrap_or_default();
-    text.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with(['Z', 'X']))
+    text.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with(states))
 }
 
 /// Waits until the node accepts connections on both ports.

@@ -2,6 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use anyhow::Context;
+use chaos::cluster::ports::PortReservations;
 use cli::DevArgs;
 use cli::operator::{self, Credentials};
 use files::Access;
@@ -11,7 +13,6 @@ use types::{AccessKeyId, AccountId, NodeId, Region};
 use zeroize::Zeroizing;
 
 use super::layout::Layout;
-use super::ports::PortReservations;
 
 const DEFAULT_NODES: u64 = 3;
 const DEFAULT_ACCOUNT: &str = "123456789012";
@@ -169,7 +170,7 @@ fn ports(nodes: u64, base: Option<u16>, reserved: &mut PortReservations) -> anyh
                 ports.ok_or_else(|| Usage("--base-port: too high for this number of nodes".to_owned()).into())
             })
             .collect(),
-        None => free_ports(nodes, reserved),
+        None => free_ports(nodes, reserved).context("cannot allocate ports; choose them with --base-port"),
     }
 }
 
@@ -179,7 +180,8 @@ fn free_ports(nodes: u64, reserved: &mut PortReservations) -> anyhow::Result<Vec
 
 #[cfg(test)]
 mod tests {
-    use super::super::ports::listening_ports;
+    use chaos::cluster::ports::listening_ports;
+
     use super::*;
 
     #[test]

@@ -1,0 +1,270 @@
+//! `conclave dev fault`: injects faults by hand into a cluster that was started with `--faults`.
+//!
+//! Process faults are signals that this command sends itself. Network faults go to the proxies in the `dev` process.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use chaos::cluster::find_leader;
+use chaos::links::control::ControlClient;
+use chaos::links::{Change, Flow, LinkState};
+use cli::output::Output;
+use cli::{FaultCommand, FaultGroup, FaultTarget};
+use rustix::process::Signal;
+use serde::Serialize;
+use serde_json::{Value, json};
+use types::NodeId;
+use types::report::Usage;
+use types::shell::{path_text, quoted};
+
+use super::layout::{Layout, NodeEntry};
+use super::options::SavedOptions;
+use super::{env, node};
+
+/// How long `leader` waits for an election.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node may take to stop after SIGSTOP.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) async fn run(dir: &Path, command: FaultCommand, output: Output) -> Result<()> {
+    let cluster = Cluster::open(dir)?;
+    let (json, text) = match command {
+        FaultCommand::Kill { node } => cluster.kill(node).await?,
+        FaultCommand::Pause { node } => cluster.pause(node).await?,
+        FaultCommand::Resume { node } => cluster.resume(node).await?,
+        FaultCommand::Isolate { node } => cluster.isolate(node).await?,
+        FaultCommand::Partition { groups } => cluster.partition(&groups).await?,
+        FaultCommand::Delay { node, delay } => cluster.delay(node, delay).await?,
+        FaultCommand::Heal => cluster.heal().await?,
+        FaultCommand::Status => {
+            let status = cluster.status().await?;
+            return output.print(&status, |out| status.write(out));
+        }
+    };
+    output.print(&json, |out| writeln!(out, "{text}"))
+}
+
+/// The result of a command, as JSON and as text.
+type Done = (Value, String);
+
+/// A running cluster with proxies.
+struct Cluster {
+    layout: Layout,
+    control: ControlClient,
+    nodes: Vec<NodeEntry>,
+}
+
+impl Cluster {
+    fn open(dir: &Path) -> Result<Self> {
+        let layout = Layout::existing(dir)?;
+        let control = ControlClient::connect(layout.dir())?.with_context(|| {
+            let dir = quoted(&path_text(layout.dir()));
+            format!(
+                "the cluster is not running with --faults. Stop it if it is running, then start it with \
+                 `conclave dev --data-dir {dir} --faults`"
+            )
+        })?;
+        Ok(Self { nodes: layout.read_nodes()?, layout, control })
+    }
+
+    async fn kill(&self, target: FaultTarget) -> Result<Done> {
+        let entry = self.resolve(target).await?;
+        let changed = node::is_alive(&self.layout, entry);
+        node::kill(&self.layout, entry).await?;
+        Ok(signalled("kill", entry, changed, if changed { "killed" } else { "is already dead" }))
+    }
+
+    async fn pause(&self, target: FaultTarget) -> Result<Done> {
+        let entry = self.resolve(target).await?;
+        let (changed, began) = (!node::is_paused(&self.layout, entry), Instant::now());
+        node::signal(&self.layout, entry, Signal::STOP);
+        while !node::is_paused(&self.layout, entry) {
+            self.ensure_alive(entry)?;
+            ensure!(began.elapsed() < PAUSE_TIMEOUT, "node {} did not pause", entry.id);
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(signalled("pause", entry, changed, if changed { "paused" } else { "is already paused" }))
+    }
+
+    async fn resume(&self, target: FaultTarget) -> Result<Done> {
+        // A paused node cannot report that it was the leader, and the others soon elect a new one.
+        let entry = match (target, self.paused().as_slice()) {
+            (FaultTarget::Leader, [only]) => *only,
+            (FaultTarget::Leader, [_, _, ..]) => {
+                return Err(Usage("several nodes are paused; pass a node ID or run `fault heal`".to_owned()).into());
+            }
+            _ => self.resolve(target).await?,
+        };
+        self.ensure_alive(entry)?;
+        let changed = node::is_paused(&self.layout, entry);
+        node::signal(&self.layout, entry, Signal::CONT);
+        Ok(signalled("resume", entry, changed, if changed { "resumed" } else { "is not paused" }))
+    }
+
+    async fn isolate(&self, target: FaultTarget) -> Result<Done> {
+        let id = self.resolve(target).await?.id;
+        self.control.apply(Change::Isolate(id))?;
+        Ok((json!({ "fault": "isolate", "node": id }), format!("node {id} isolated")))
+    }
+
+    async fn partition(&self, groups: &[FaultGroup]) -> Result<Done> {
+        let (mut resolved, mut seen) = (Vec::new(), BTreeSet::new());
+        for FaultGroup(targets) in groups {
+            let mut group = Vec::new();
+            for target in targets {
+                let id = self.resolve(*target).await?.id;
+                ensure!(seen.insert(id), Usage(format!("node {id} is listed more than once")));
+                group.push(id);
+            }
+            resolved.push(group);
+        }
+        self.control.apply(Change::Partition(resolved.clone()))?;
+        let sides: Vec<String> = resolved.iter().map(|group| list(group)).collect();
+        Ok((json!({ "fault": "partition", "groups": resolved }), format!("partitioned {}", sides.join(" | "))))
+    }
+
+    async fn delay(&self, target: FaultTarget, delay: Duration) -> Result<Done> {
+        let (id, delay_ms) = (self.resolve(target).await?.id, milliseconds(delay));
+        self.control.apply(Change::DelayNode(id, delay))?;
+        let text = format!("node {id} delayed by {delay_ms} ms in each direction");
+        Ok((json!({ "fault": "delay", "node": id, "delay_ms": delay_ms }), text))
+    }
+
+    async fn heal(&self) -> Result<Done> {
+        self.control.apply(Change::HealAll)?;
+        let resumed: Vec<u64> = self.paused().iter().map(|entry| entry.id).collect();
+        self.nodes.iter().for_each(|entry| node::signal(&self.layout, entry, Signal::CONT));
+        let (mut restarted, mut failure) = (Vec::new(), None);
+        for entry in &self.nodes {
+            // One node that cannot start must not keep the others down.
+            match node::start_if_dead(&self.layout, NodeId(entry.id), Some(&self.control)).await {
+                Ok((_, started)) => restarted.extend(started.then_some(entry.id)),
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        failure.map_or(Ok(()), Err)?;
+        let mut text = "all links restored".to_owned();
+        for (action, ids) in [("resumed", &resumed), ("restarted", &restarted)] {
+            text.extend(ids.iter().map(|id| format!("\nnode {id} {action}")));
+        }
+        Ok((json!({ "resumed": resumed, "restarted": restarted }), text))
+    }
+
+    async fn status(&self) -> Result<Status> {
+        let leader = self.leader().await?;
+        let state = |entry| match (node::is_alive(&self.layout, entry), node::is_paused(&self.layout, entry)) {
+            (false, _) => "dead",
+            (true, true) => "paused",
+            (true, false) => "running",
+        };
+        let nodes = self.nodes.iter().map(|entry| NodeState { id: entry.id, state: state(entry) }).collect();
+        let faulty = self.control.list()?.into_iter().filter(|link| link.flow != Flow::default());
+        let links = faulty.map(|link| LinkFault {
+            from: link.from,
+            to: link.to,
+            blocked: link.flow.state != LinkState::Open,
+            delay_ms: milliseconds(link.flow.delay),
+        });
+        Ok(Status { leader, nodes, links: links.collect() })
+    }
+
+    async fn resolve(&self, target: FaultTarget) -> Result<&NodeEntry> {
+        let id = match target {
+            FaultTarget::Id(id) => id,
+            FaultTarget::Leader => self.wait_for_leader().await?,
+        };
+        self.nodes.iter().find(|entry| entry.id == id).ok_or_else(|| {
+            let ids: Vec<u64> = self.nodes.iter().map(|entry| entry.id).collect();
+            Usage(format!("the cluster has no node {id}; its nodes are {}", list(&ids))).into()
+        })
+    }
+
+    async fn wait_for_leader(&self) -> Result<u64> {
+        let began = Instant::now();
+        loop {
+            if let Some(leader) = self.leader().await? {
+                return Ok(leader);
+            }
+            ensure!(began.elapsed() < LEADER_TIMEOUT, "the cluster has no leader; pass a node ID or run `fault heal`");
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Asks the nodes that can respond for the leader.
+    async fn leader(&self) -> Result<Option<u64>> {
+        let options = SavedOptions::read(&self.layout)?.context("the cluster's dev.json is missing")?;
+        let settings = env::client_settings(&self.layout, &options);
+        let responds =
+            |entry: &&NodeEntry| node::is_alive(&self.layout, entry) && !node::is_paused(&self.layout, entry);
+        let channels = self.nodes.iter().filter(responds).map(|entry| settings.channel(entry.client_addr.parse()?));
+        Ok(find_leader(channels.collect::<Result<_>>()?).await)
+    }
+
+    fn paused(&self) -> Vec<&NodeEntry> {
+        self.nodes.iter().filter(|entry| node::is_paused(&self.layout, entry)).collect()
+    }
+
+    fn ensure_alive(&self, entry: &NodeEntry) -> Result<()> {
+        ensure!(node::is_alive(&self.layout, entry), "node {} is dead; `fault heal` restarts it", entry.id);
+        Ok(())
+    }
+}
+
+#[derive(Serialize)]
+struct Status {
+    leader: Option<u64>,
+    nodes: Vec<NodeState>,
+    /// Only the links that have a fault.
+    links: Vec<LinkFault>,
+}
+
+#[derive(Serialize)]
+struct NodeState {
+    id: u64,
+    state: &'static str,
+}
+
+#[derive(Serialize)]
+struct LinkFault {
+    from: u64,
+    to: u64,
+    blocked: bool,
+    delay_ms: u64,
+}
+
+impl Status {
+    fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        for NodeState { id, state } in &self.nodes {
+            writeln!(out, "node {id}: {state}{}", if self.leader == Some(*id) { ", leader" } else { "" })?;
+        }
+        if self.leader.is_none() {
+            writeln!(out, "no leader")?;
+        }
+        for LinkFault { from, to, blocked, delay_ms } in &self.links {
+            match blocked {
+                true => writeln!(out, "link {from} -> {to}: blocked")?,
+                false => writeln!(out, "link {from} -> {to}: delayed by {delay_ms} ms")?,
+            }
+        }
+        if self.links.is_empty() {
+            writeln!(out, "no network faults")?;
+        }
+        Ok(())
+    }
+}
+
+fn signalled(fault: &str, entry: &NodeEntry, changed: bool, result: &str) -> Done {
+    (json!({ "fault": fault, "node": entry.id, "changed": changed }), format!("node {} {result}", entry.id))
+}
+
+fn list(ids: &[u64]) -> String {
+    ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",")
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
