@@ -46,10 +46,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("grpc", &["api", "audit", "service", "proto", "net"]),
     ("aws", &["api", "audit", "service", "proto", "net"]),
     ("diff", &[]),
+    ("env-file", &[]),
+    ("inject", &["client", "env-file"]),
     ("version", &[]),
     ("files", &["net"]),
     ("tasks", &[]),
-    ("console", &["api", "service", "net", "diff"]),
+    ("console", &["api", "service", "net", "diff", "env-file"]),
     ("client", &["proto"]),
     ("chaos", &["client", "files", "net", "proto"]),
     (
@@ -86,6 +88,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "client",
             "backup-store",
             "diff",
+            "env-file",
+            "inject",
         ],
     ),
 ];

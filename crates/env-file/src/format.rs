@@ -1,0 +1,155 @@
+//! Writers for dotenv, shell and Docker files.
+
+use std::collections::HashSet;
+
+use zeroize::Zeroizing;
+
+use crate::name;
+use crate::parse::has_interpolation;
+
+/// The longest line that Docker reads from an env file, including the line feed.
+const DOCKER_LINE_BYTES: usize = 64 << 10;
+
+/// The syntax of an environment file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// `NAME='value'`, limited to what POSIX shells and the dotenv libraries for Node.js and Python all read alike.
+    Dotenv,
+    /// `export NAME='value'`, for POSIX shells.
+    Shell,
+    /// `NAME=value`, for `docker run --env-file`. Docker has no quoting, so a shell must never source this format.
+    Docker,
+}
+
+/// A variable that a format cannot represent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot write the variable {name:?}: {reason}")]
+pub struct FormatError {
+    /// The variable's name.
+    pub name: String,
+    /// Why it cannot be represented.
+    pub reason: &'static str,
+}
+
+impl Format {
+    /// Writes one assignment per variable.
+    ///
+    /// # Errors
+    /// Fails if a name is invalid or repeated, or if a reader would not get a value back unchanged.
+    pub fn write<'v>(
+        self,
+        variables: impl IntoIterator<Item = (&'v str, &'v str)>,
+    ) -> Result<Zeroizing<String>, FormatError> {
+        let mut text = Zeroizing::new(String::new());
+        let mut seen = HashSet::new();
+        for (name, value) in variables {
+            let line = if seen.insert(name) { self.line(name, value) } else { Err("it is defined twice") };
+            text.push_str(&line.map_err(|reason| FormatError { name: name.to_owned(), reason })?);
+        }
+        Ok(text)
+    }
+
+    fn line(self, name: &str, value: &str) -> Result<Zeroizing<String>, &'static str> {
+        if !name::is_valid(name) {
+            return Err("its name is not a valid variable name");
+        }
+        if value.contains('\0') {
+            return Err("its value contains a NUL character");
+        }
+        Ok(Zeroizing::new(match self {
+            Self::Shell => ["export ", name, "=", &shell_quote(value), "\n"].concat(),
+            Self::Dotenv => {
+                let quote = dotenv_quote(value)?;
+                [name, "=", quote, value, quote, "\n"].concat()
+            }
+            Self::Docker if value.contains(['\n', '\r']) => return Err("Docker env files cannot contain line breaks"),
+            Self::Docker if name.len() + value.len() + 2 > DOCKER_LINE_BYTES => {
+                return Err("it exceeds Docker's limit of 64 KiB per line");
+            }
+            Self::Docker => [name, "=", value, "\n"].concat(),
+        }))
+    }
+}
+
+/// Quotes a value as one word for a POSIX shell. The value must not contain NUL.
+pub fn shell_quote(value: &str) -> Zeroizing<String> {
+    let escaped = Zeroizing::new(value.replace('\'', "'\\''"));
+    Zeroizing::new(["'", &escaped, "'"].concat())
+}
+
+/// Selects the quotation mark within which all readers take `value` literally. They have no escape sequence in common.
+fn dotenv_quote(value: &str) -> Result<&'static str, &'static str> {
+    if value.contains('\r') {
+        Err("dotenv readers convert carriage returns to line feeds")
+    } else if has_interpolation(value) {
+        Err("some dotenv readers expand ${...} even in single quotes")
+    } else if value.contains("\\\\") || value.ends_with('\\') {
+        Err("dotenv readers disagree on double and trailing backslashes")
+    } else if !value.contains('\'') {
+        Ok("'")
+    } else if value.contains(['"', '$', '`', '\\']) {
+        Err("dotenv cannot quote a single quote together with a double quote, dollar sign, backtick or backslash")
+    } else {
+        Ok("\"")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::parse;
+
+    const AWKWARD: &str = "(\\$\\(touch ran\\)|`touch ran`|[ \t\r\n#='\"\\\\${}!;&*~anü\u{1}\u{7f}]|\\PC){0,8}";
+
+    #[test]
+    fn unrepresentable_variables_are_errors() {
+        for format in [Format::Dotenv, Format::Shell, Format::Docker] {
+            for variables in [&[("A", "a\0")][..], &[("A;id", "a")], &[("", "a")], &[("A", "a"), ("A", "b")]] {
+                assert!(format.write(variables.iter().copied()).is_err(), "{format:?} {variables:?}");
+            }
+        }
+        for value in ["a\nB=b", "a\r", &"a".repeat(DOCKER_LINE_BYTES)] {
+            assert_eq!(Format::Docker.write([("A", value)]).unwrap_err().name, "A");
+        }
+        assert_eq!(*Format::Docker.write([("A", " 'a' #")]).unwrap(), "A= 'a' #\n");
+    }
+
+    proptest! {
+        #[test]
+        fn written_files_parse_to_the_same_value(value in AWKWARD) {
+            // The parser reads CRLF as a line ending.
+            let formats = if value.contains("\r\n") { &[Format::Dotenv][..] } else { &[Format::Dotenv, Format::Shell] };
+            for text in formats.iter().filter_map(|format| format.write([("A", value.as_str()), ("B", "b")]).ok()) {
+                let entries = parse(&text).unwrap();
+                prop_assert_eq!(entries.iter().map(|entry| entry.value.as_str()).collect::<Vec<_>>(), [&value, "b"]);
+            }
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(16))]
+
+        #[test]
+        fn shells_read_values_literally(values in prop::collection::vec(AWKWARD, 100)) {
+            let dir = tempfile::tempdir().unwrap();
+            for format in [Format::Dotenv, Format::Shell] {
+                let (mut script, mut expected) = (String::new(), String::new());
+                for value in &values {
+                    let Ok(line) = format.write([("A", value.as_str())]) else { continue };
+                    script.extend([line.as_str(), "printf '%s\\0' \"$A\"\n"]);
+                    expected.extend([value, "\0"]);
+                }
+                std::fs::write(dir.path().join("script"), script).unwrap();
+                for shell in ["sh", "bash"] {
+                    let output = Command::new(shell).args(["-c", ". ./script"]).current_dir(&dir).output().unwrap();
+                    prop_assert_eq!(String::from_utf8_lossy(&output.stdout), expected.as_str());
+                    prop_assert!(!dir.path().join("ran").exists());
+                }
+            }
+        }
+    }
+}

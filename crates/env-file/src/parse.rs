@@ -1,0 +1,263 @@
+//! The dotenv parser.
+
+use std::collections::HashMap;
+use std::fmt;
+
+use zeroize::Zeroizing;
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+const BLANKS: [char; 3] = [' ', '\t', '\r'];
+/// Quotation marks that word processors substitute, or that only some dotenv readers recognize.
+const FOREIGN_QUOTES: [char; 9] = ['`', '“', '”', '„', '‘', '’', '‚', '«', '»'];
+
+/// A variable in a dotenv file.
+pub struct Entry {
+    /// The name, which consists of ASCII letters, digits, `_`, `.` and `-`.
+    pub name: String,
+    /// The value, without quotes and escapes.
+    pub value: Zeroizing<String>,
+    /// The line on which the assignment starts, counting from 1.
+    pub line: usize,
+}
+
+impl fmt::Debug for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Entry").field("line", &self.line).finish_non_exhaustive()
+    }
+}
+
+/// An invalid or ambiguous assignment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} {problem}")]
+pub struct ParseError {
+    /// The line on which the assignment starts, counting from 1.
+    pub line: usize,
+    /// The cause.
+    pub problem: Problem,
+}
+
+/// The cause of a [`ParseError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Problem {
+    #[error("is not NAME=VALUE: start comments with #, and quote values that span several lines")]
+    NotAnAssignment,
+    #[error("has an invalid name: use only ASCII letters, digits, `_`, `.` and `-`")]
+    InvalidName,
+    #[error("opens a quote that is never closed")]
+    UnclosedQuote,
+    #[error("has text after the closing quote: check for a missing or unescaped quote")]
+    TextAfterQuote,
+    #[error("has a value in typographic quotes or backticks: use ' or \"")]
+    ForeignQuote,
+    #[error("has an invisible character (U+{:04X}): remove it, or quote the value to keep it", u32::from(*.0))]
+    Invisible(char),
+    #[error("refers to a variable with ${{...}}, which is not expanded: use single quotes to keep it literally")]
+    Interpolation,
+    #[error("has a NUL character, which suggests UTF-16: save the file as UTF-8")]
+    Nul,
+}
+
+/// Parses a dotenv file and returns its variables in order. If a name is repeated, its last value wins.
+///
+/// * A byte-order mark, `export`, comments, and spaces around names and values are ignored. Lines end with LF, CRLF or
+///   CR.
+/// * In an unquoted value, `#` starts a comment only after a space.
+/// * Single quotes preserve everything. Double quotes recognize `\n`, `\r`, `\t`, `\"`, `\\`, `\$` and an escaped
+///   backtick. Both can span lines.
+/// * Nothing is expanded or executed.
+///
+/// # Errors
+/// Reports the first assignment that is invalid or ambiguous.
+pub fn parse(text: &str) -> Result<Vec<Entry>, ParseError> {
+    let text = Zeroizing::new(text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n"));
+    let (mut rest, mut line) = (text.as_str(), 1);
+    let mut entries: Vec<Entry> = Vec::new();
+    let mut positions = HashMap::new();
+    while !rest.is_empty() {
+        let start = rest;
+        let parsed = statement(&mut rest);
+        let consumed = &start[..start.len() - rest.len()];
+        let parsed = if consumed.contains('\0') { Err(Problem::Nul) } else { parsed };
+        if let Some((name, value)) = parsed.map_err(|problem| ParseError { line, problem })? {
+            let entry = Entry { name: name.to_owned(), value, line };
+            let position = *positions.entry(name).or_insert(entries.len());
+            match entries.get_mut(position) {
+                Some(earlier) => *earlier = entry,
+                None => entries.push(entry),
+            }
+        }
+        line += consumed.matches('\n').count();
+    }
+    Ok(entries)
+}
+
+/// Returns whether `text` contains `${...}`, which many dotenv readers replace with a variable.
+pub(crate) fn has_interpolation(text: &str) -> bool {
+    text.split_once("${").is_some_and(|(_, rest)| rest.contains('}'))
+}
+
+/// Consumes an assignment, a comment or a blank line.
+fn statement<'t>(rest: &mut &'t str) -> Result<Option<(&'t str, Zeroizing<String>)>, Problem> {
+    // Concatenated files can have a byte-order mark on any line.
+    let start = rest.trim_start_matches(BYTE_ORDER_MARK);
+    *rest = start;
+    let line = take_line(rest);
+    if is_blank_or_comment(line) {
+        return Ok(None);
+    }
+    let (left, unquoted) = line.split_once('=').ok_or(Problem::NotAnAssignment)?;
+    let name = name(left)?;
+    let right = start[left.len() + 1..].trim_start_matches(BLANKS);
+    let (value, after) = match right.split_at_checked(1) {
+        Some(("'", quoted)) => single_quoted(quoted)?,
+        Some(("\"", quoted)) => double_quoted(quoted)?,
+        _ => return Ok(Some((name, bare(unquoted)?))),
+    };
+    *rest = after;
+    if is_blank_or_comment(take_line(rest)) { Ok(Some((name, value))) } else { Err(Problem::TextAfterQuote) }
+}
+
+fn take_line<'t>(rest: &mut &'t str) -> &'t str {
+    let (line, after) = rest.split_once('\n').unwrap_or((rest, ""));
+    *rest = after;
+    line
+}
+
+fn is_blank_or_comment(text: &str) -> bool {
+    let text = text.trim();
+    // After a lone CR, an editor may display a new line, which the comment would swallow.
+    text.is_empty() || text.starts_with('#') && !text.contains('\r')
+}
+
+fn name(text: &str) -> Result<&str, Problem> {
+    let text = text.trim_matches(BLANKS);
+    let exported = text.strip_prefix("export").filter(|name| name.starts_with(BLANKS));
+    let name = exported.unwrap_or(text).trim_start_matches(BLANKS);
+    let is_valid = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
+    if is_valid { Ok(name) } else { Err(Problem::InvalidName) }
+}
+
+fn bare(text: &str) -> Result<Zeroizing<String>, Problem> {
+    let comment = text.match_indices('#').map(|(at, _)| at).find(|at| text[..*at].ends_with(char::is_whitespace));
+    let value = text[..comment.unwrap_or(text.len())].trim_matches(BLANKS);
+    let is_invisible = |c: &char| c.is_whitespace() || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+    let at_edge = value.chars().take(1).chain(value.chars().next_back()).find(is_invisible);
+    if let Some(c) = at_edge.or_else(|| text.trim_end().chars().find(|c| c.is_control() && *c != '\t')) {
+        return Err(Problem::Invisible(c));
+    }
+    if value.strip_prefix(FOREIGN_QUOTES).is_some() && text.matches(FOREIGN_QUOTES).count() > 1 {
+        return Err(Problem::ForeignQuote);
+    }
+    if has_interpolation(value) {
+        return Err(Problem::Interpolation);
+    }
+    Ok(Zeroizing::new(value.to_owned()))
+}
+
+/// Returns the value and the text after the closing quote. Accepts the shell's spelling of a single quote, `'\''`.
+fn single_quoted(text: &str) -> Result<(Zeroizing<String>, &str), Problem> {
+    let mut rest = text;
+    loop {
+        let (_, after) = rest.split_once('\'').ok_or(Problem::UnclosedQuote)?;
+        match after.strip_prefix("\\''") {
+            Some(more) => rest = more,
+            None => return Ok((Zeroizing::new(text[..text.len() - after.len() - 1].replace("'\\''", "'")), after)),
+        }
+    }
+}
+
+/// Returns the value and the text after the closing quote.
+fn double_quoted(text: &str) -> Result<(Zeroizing<String>, &str), Problem> {
+    let mut value = Zeroizing::new(String::new());
+    let mut chars = text.chars();
+    loop {
+        match chars.next().ok_or(Problem::UnclosedQuote)? {
+            '"' => return Ok((value, chars.as_str())),
+            '$' if chars.as_str().starts_with('{') => return Err(Problem::Interpolation),
+            '\\' => match chars.next().ok_or(Problem::UnclosedQuote)? {
+                'n' => value.push('\n'),
+                'r' => value.push('\r'),
+                't' => value.push('\t'),
+                escaped @ ('"' | '\\' | '$' | '`') => value.push(escaped),
+                other => value.extend(['\\', other]),
+            },
+            c => value.push(c),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn pairs(text: &str) -> Vec<String> {
+        parse(text).unwrap().iter().map(|entry| format!("{}={}", entry.name, *entry.value)).collect()
+    }
+
+    #[test]
+    fn comments_spaces_and_quotes_are_not_part_of_the_value() {
+        for line in ["A=s3cret # prod", "A=\"s3cret\" # prod", "A = s3cret", "A=\"s3cret\" ", "\texport  A= 's3cret'#"]
+        {
+            assert_eq!(pairs(line), ["A=s3cret"], "{line}");
+        }
+    }
+
+    #[test]
+    fn special_characters_are_preserved() {
+        for (written, value) in [
+            ("a#b=c", "a#b=c"),
+            ("#a", "#a"),
+            (" # comment", ""),
+            ("it's $HOME $(id)", "it's $HOME $(id)"),
+            (r"C:\new", r"C:\new"),
+            (r"' a # \n ${B} '", r" a # \n ${B} "),
+            (r"'it'\''s'", "it's"),
+            (r#""a\n\"\\\${B}\d""#, "a\n\"\\${B}\\d"),
+            ("ü", "ü"),
+        ] {
+            assert_eq!(pairs(&format!("A={written}\nexport=1")), [format!("A={value}"), "export=1".to_owned()]);
+        }
+    }
+
+    #[test]
+    fn line_endings_and_byte_order_marks_make_no_difference() {
+        let text = "# one\nA=0\n\nKEY=\"a\n# b\nC=c\"\nA=1\n";
+        for variant in
+            [text.to_owned(), text.replace('\n', "\r\n"), text.replace('\n', "\r"), format!("\u{feff}{text}")]
+        {
+            assert_eq!(pairs(&variant), ["A=1", "KEY=a\n# b\nC=c"]);
+        }
+    }
+
+    #[test]
+    fn errors_name_the_line_but_not_the_value() {
+        for (line, problem) in [
+            ("hunter2", Problem::NotAnAssignment),
+            ("A: hunter2", Problem::NotAnAssignment),
+            ("set A=hunter2", Problem::InvalidName),
+            ("=hunter2", Problem::InvalidName),
+            ("# a\rA=hunter2", Problem::InvalidName),
+            ("A='hunter2", Problem::UnclosedQuote),
+            ("A=\"hunter2\nB=\"b\"", Problem::TextAfterQuote),
+            ("A=“hunter2”", Problem::ForeignQuote),
+            ("A=\u{a0}hunter2", Problem::Invisible('\u{a0}')),
+            ("A=hunter2\rB=b", Problem::Invisible('\r')),
+            ("A=hunter2${B}", Problem::Interpolation),
+            ("A=\"hunter2${B}\"", Problem::Interpolation),
+            ("A='hunter2\0'", Problem::Nul),
+        ] {
+            let error = parse(&format!("X='two\nlines'\n{line}\n")).unwrap_err();
+            assert_eq!(error, ParseError { line: 3, problem }, "{line}");
+            assert!(!error.to_string().contains("hunter2"));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_input_panics(text in "(A=|export |[ \t\r\n#='\"\\\\${}aü\u{feff}]){0,30}") {
+            let _any = parse(&text);
+        }
+    }
+}

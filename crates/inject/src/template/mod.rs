@@ -1,0 +1,173 @@
+//! Jinja templates that read secrets with `secret("NAME")`.
+
+mod filters;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context, anyhow, ensure};
+use client::{Client, SecretValue};
+use minijinja::syntax::SyntaxConfig;
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
+use tokio::runtime::Handle;
+use zeroize::Zeroizing;
+
+use crate::{Reference, Source, fetch, json, variables};
+
+/// Maximum number of instructions that one rendering may execute.
+const MAX_INSTRUCTIONS: u64 = 10_000_000;
+/// Maximum number of secrets that one template may read.
+const MAX_SECRETS: usize = 10_000;
+
+/// A template with valid syntax.
+#[derive(Clone, Debug)]
+pub struct Template {
+    name: String,
+    text: Arc<str>,
+}
+
+/// The output of a template.
+pub struct Rendered {
+    /// The rendered text.
+    pub text: Zeroizing<String>,
+    /// The secrets that were read. They can differ between renderings if the template has conditions.
+    pub sources: Vec<Source>,
+}
+
+impl fmt::Debug for Rendered {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Rendered").field("sources", &self.sources).finish_non_exhaustive()
+    }
+}
+
+/// The state of one rendering.
+#[derive(Default)]
+struct Reads {
+    /// Each secret is read once, so that a user name and a password always come from the same version.
+    values: BTreeMap<Source, SecretValue>,
+    /// The cause of a failed `secret()` call, kept intact so that callers can inspect it.
+    failure: Option<anyhow::Error>,
+}
+
+/// The key that a template most recently failed to find, and the message for it.
+type MissingKey = Arc<Mutex<Option<(String, String)>>>;
+
+impl Template {
+    /// Checks a template's syntax. `name` identifies it in errors.
+    pub fn parse(name: &str, text: &str) -> anyhow::Result<Self> {
+        let template = Self { name: name.to_owned(), text: text.into() };
+        if let Err(error) = environment()?.template_from_named_str(name, text) {
+            return Err(anyhow!(describe(&error)).context(template.location(&error)));
+        }
+        Ok(template)
+    }
+
+    /// Renders the template with secrets from the cluster.
+    pub async fn render(&self, client: &Client) -> anyhow::Result<Rendered> {
+        let (template, client, runtime) = (self.clone(), client.clone(), Handle::current());
+        let read = move |source: &Source| Ok(runtime.block_on(fetch::read(&client, source))?.value);
+        tokio::task::spawn_blocking(move || template.render_with(read)).await?
+    }
+
+    /// Renders the template, calling `read` once for each secret that it uses.
+    ///
+    /// # Errors
+    /// Fails with the template's name and line if a secret, key or variable is missing.
+    pub fn render_with(
+        &self,
+        read: impl Fn(&Source) -> anyhow::Result<SecretValue> + Send + Sync + 'static,
+    ) -> anyhow::Result<Rendered> {
+        let (reads, missing) = (Arc::new(Mutex::new(Reads::default())), MissingKey::default());
+        let mut environment = environment()?;
+        environment.add_function("secret", {
+            let (reads, missing) = (reads.clone(), missing.clone());
+            move |reference: &str| -> Result<Value, Error> {
+                let mut reads = lock(&reads);
+                reads.resolve(reference, &read, &missing).map_err(|error| {
+                    reads.failure = Some(error);
+                    Error::from(ErrorKind::InvalidOperation)
+                })
+            }
+        });
+        let result = environment.render_named_str(&self.name, &self.text, ());
+        let Reads { values, failure } = std::mem::take(&mut *lock(&reads));
+        match result {
+            Ok(text) => Ok(Rendered { text: Zeroizing::new(text), sources: values.into_keys().collect() }),
+            Err(error) => {
+                let cause = failure.unwrap_or_else(|| anyhow!(self.explain(&error, &missing)));
+                Err(cause.context(self.location(&error)))
+            }
+        }
+    }
+
+    fn location(&self, error: &Error) -> String {
+        error.line().map_or_else(|| self.name.clone(), |line| format!("{}:{line}", self.name))
+    }
+
+    /// Attributes an undefined value to a missing key if the failing line mentions that key.
+    fn explain(&self, error: &Error, missing: &MissingKey) -> String {
+        let line = error.line().and_then(|line| self.text.lines().nth(line.saturating_sub(1))).unwrap_or_default();
+        match lock(missing).take() {
+            Some((key, message)) if error.kind() == ErrorKind::UndefinedError && line.contains(&key) => message,
+            _ => describe(error),
+        }
+    }
+}
+
+impl Reads {
+    fn resolve(
+        &mut self,
+        reference: &str,
+        read: &impl Fn(&Source) -> anyhow::Result<SecretValue>,
+        missing: &MissingKey,
+    ) -> anyhow::Result<Value> {
+        let Reference { source, key } = reference.parse().map_err(|error| anyhow!("invalid reference: {error}"))?;
+        let name = &source.secret_id;
+        if !self.values.contains_key(&source) {
+            ensure!(self.values.len() < MAX_SECRETS, "a template can read at most {MAX_SECRETS} secrets");
+            self.values.insert(source.clone(), read(&source).with_context(|| format!("cannot read {name}"))?);
+        }
+        let secret = &self.values[&source];
+        let converter = value::Converter { secret: name, missing };
+        match key {
+            Some(key) => Ok(converter.field(json::field(name, variables::text(name, secret)?, &key)?, 0)),
+            None => Ok(converter.secret(secret)),
+        }
+    }
+}
+
+fn environment<'s>() -> anyhow::Result<Environment<'s>> {
+    let mut environment = Environment::new();
+    environment.set_syntax(SyntaxConfig::builder().keep_trailing_newline(true).build()?);
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    // By default, the file extension would select HTML or JSON escaping.
+    environment.set_auto_escape_callback(|_| AutoEscape::None);
+    environment.set_fuel(Some(MAX_INSTRUCTIONS));
+    filters::register(&mut environment);
+    Ok(environment)
+}
+
+/// Describes an error. The details of a failed operation are omitted, because they could quote its operands.
+fn describe(error: &Error) -> String {
+    let is_safe = matches!(
+        error.kind(),
+        ErrorKind::SyntaxError
+            | ErrorKind::UnknownFilter
+            | ErrorKind::UnknownFunction
+            | ErrorKind::UnknownTest
+            | ErrorKind::UnknownMethod
+    );
+    match error.detail() {
+        Some(detail) if error.kind() == filters::UNREPRESENTABLE => detail.to_owned(),
+        Some(detail) if is_safe => format!("{}: {detail}", error.kind()),
+        _ => error.kind().to_string(),
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

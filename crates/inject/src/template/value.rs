@@ -1,0 +1,130 @@
+//! Converts secrets to template values that print exactly as they are stored.
+
+use std::fmt;
+use std::sync::Arc;
+
+use client::SecretValue;
+use minijinja::value::{Enumerator, Object, ObjectRepr};
+use minijinja::{Error, Value};
+use zeroize::Zeroizing;
+
+use super::filters::UNREPRESENTABLE;
+use super::{MissingKey, lock};
+use crate::json::{self, Field, JsonObject};
+
+/// Values that are nested deeper than this can be printed but not indexed.
+const MAX_DEPTH: usize = 16;
+
+pub(super) struct Converter<'a> {
+    pub(super) secret: &'a str,
+    pub(super) missing: &'a MissingKey,
+}
+
+impl Converter<'_> {
+    pub(super) fn secret(&self, secret: &SecretValue) -> Value {
+        let Some(text) = secret.expose_str() else { return Value::from_bytes(secret.expose_bytes().to_vec()) };
+        match JsonObject::parse(text) {
+            Ok(object) => self.object(text, &object, 0),
+            Err(_) => Value::from(text),
+        }
+    }
+
+    pub(super) fn field(&self, field: Field<'_>, depth: usize) -> Value {
+        let raw = field.raw();
+        if raw.starts_with('"') {
+            // An invalid value fails the template only if it is used.
+            let invalid = |error| Value::from(Error::new(UNREPRESENTABLE, format!("{}: {error}", self.secret)));
+            field.text().map_or_else(invalid, |text| Value::from(text.as_str()))
+        } else if let Ok(boolean) = raw.parse::<bool>() {
+            Value::from(boolean)
+        } else if let Some(integer) = raw.parse::<i64>().ok().filter(|integer| integer.to_string() == raw) {
+            Value::from(integer)
+        } else if depth >= MAX_DEPTH {
+            Json::value(raw, Content::Opaque)
+        } else if let Some(elements) = field.elements() {
+            Json::value(raw, Content::Array(elements.into_iter().map(|it| self.field(it, depth + 1)).collect()))
+        } else if let Ok(object) = JsonObject::parse(raw) {
+            self.object(raw, &object, depth)
+        } else {
+            Json::value(raw, Content::Opaque)
+        }
+    }
+
+    fn object(&self, raw: &str, object: &JsonObject<'_>, depth: usize) -> Value {
+        let fields = object.fields().map(|(key, field)| (key.to_owned(), self.field(field, depth + 1))).collect();
+        Json::value(raw, Content::Object { fields, secret: self.secret.to_owned(), missing: self.missing.clone() })
+    }
+}
+
+/// A JSON value that prints as its original text.
+pub(super) struct Json {
+    pub(super) raw: Zeroizing<String>,
+    content: Content,
+}
+
+enum Content {
+    Object {
+        fields: Vec<(String, Value)>,
+        secret: String,
+        missing: MissingKey,
+    },
+    Array(Vec<Value>),
+    /// `null`, or a number that the template engine would reformat.
+    Opaque,
+}
+
+impl Json {
+    fn value(raw: &str, content: Content) -> Value {
+        Value::from_object(Self { raw: Zeroizing::new(raw.to_owned()), content })
+    }
+}
+
+impl fmt::Debug for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Json")
+    }
+}
+
+impl Object for Json {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        match self.content {
+            Content::Object { .. } => ObjectRepr::Map,
+            Content::Array(_) => ObjectRepr::Seq,
+            Content::Opaque => ObjectRepr::Plain,
+        }
+    }
+
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        match &self.content {
+            Content::Object { fields, secret, missing } => {
+                let key = key.as_str()?;
+                let found = fields.iter().find(|(known, _)| known == key);
+                if found.is_none() {
+                    let message = json::missing_key(secret, key, fields.iter().map(|(key, _)| key.as_str()));
+                    *lock(missing) = Some((key.to_owned(), message));
+                }
+                found.map(|(_, value)| value.clone())
+            }
+            Content::Array(elements) => elements.get(key.as_usize()?).cloned(),
+            Content::Opaque => None,
+        }
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        match &self.content {
+            Content::Object { fields, .. } => {
+                Enumerator::Values(fields.iter().map(|(key, _)| Value::from(key.as_str())).collect())
+            }
+            Content::Array(elements) => Enumerator::Seq(elements.len()),
+            Content::Opaque => Enumerator::NonEnumerable,
+        }
+    }
+
+    fn is_true(self: &Arc<Self>) -> bool {
+        *self.raw != "null" && self.enumerator_len() != Some(0)
+    }
+
+    fn render(self: &Arc<Self>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.raw)
+    }
+}
