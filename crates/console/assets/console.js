@@ -182,20 +182,24 @@ function addRow(key = "", value = "") {
   return row;
 }
 
-/** Converts pasted KEY=value lines into rows. */
-function pasteRows(event) {
-  const lines = event.clipboardData.getData("text").split(/\r?\n/).filter((line) => !/^\s*(#|$)/.test(line));
-  const pairs = lines.map((line) => /^\s*(?:export\s+)?([^=\s]+)\s*=(.*)$/.exec(line));
-  if (event.target.name !== "key" || !pairs.length || pairs.includes(null)) return;
+/** Converts a pasted .env file into rows. The server parses it, so the result matches the command line's. */
+async function pasteRows(event) {
+  const text = event.clipboardData.getData("text");
+  // Anything else is an ordinary key. Other text must not end up in that field, which is not masked.
+  if (event.target.name !== "key" || !/[=\n]/.test(text.trim())) return;
   event.preventDefault();
-  for (const [, key, value] of pairs) addRow(key, value.replace(/^(["'])(.*)\1$/, "$2"));
   const row = event.target.closest(".entry");
+  const response = await ask("paste", { method: "POST", body: new URLSearchParams({ text }) });
+  if (response.status === 422) throw new Error(await response.text());
+  if (!response.ok) throw await refusal(response);
+  const pairs = await response.json();
+  for (const [key, value] of pairs) addRow(key, value);
   if (all("input, textarea", row).every((field) => !field.value)) row.remove();
   one("#add-row").focus();
   say(`Rows added: ${pairs.length}.`);
 }
 
-one("#rows")?.addEventListener("paste", pasteRows);
+one("#rows")?.addEventListener("paste", (event) => pasteRows(event).catch((error) => say(error.message)));
 
 function wizard(form) {
   const steps = all(".step", form);

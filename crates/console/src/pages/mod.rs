@@ -12,6 +12,7 @@ mod identities;
 mod identity;
 mod keys;
 mod managed_policy;
+mod paste;
 mod policy_lint;
 mod rotation;
 mod secret;
@@ -162,6 +163,7 @@ async fn submit(visit: &Visit<'_>, page: Route<'_>) -> Result<Response, ApiError
     match page {
         (true, "secrets") => Box::pin(secrets::submit(visit)).await,
         (true, "store") => Box::pin(create_secret::submit(visit)).await,
+        (true, "paste") => Ok(paste::submit(visit)),
         (true, "secret") => Box::pin(secret::submit(visit)).await,
         (true, "keys" | "key") => Box::pin(keys::submit(visit)).await,
         (true, "grant") => Box::pin(grant_access::submit(visit)).await,

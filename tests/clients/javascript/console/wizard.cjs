@@ -36,11 +36,15 @@ async function withMouse() {
   assert.equal(await versionsOf("MyTestSecret"), 1);
 
   await page.goto("/us-east-1/store");
-  await page.textbox("Key").evaluate((field) => {
+  const paste = (field, text) => {
     const clipboardData = new DataTransfer();
-    clipboardData.setData("text", "# two\nA=1\r\nexport B='x=y'\n");
+    clipboardData.setData("text", text);
     field.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
-  });
+  };
+  await page.textbox("Key").evaluate(paste, "A=1\nB='x\n");
+  await page.sees("Nothing was pasted: line 2 opens a quote that is never closed.");
+  await page.textbox("Key").evaluate(paste, "# three\nA = 1 # note\r\nexport B='x=y' \nC=\"a\nb\"\n");
+  await page.sees("Rows added: 3.");
   await page.getByRole("combobox", { name: "Encryption key" }).selectOption("Add new key");
   await page.textbox("Alias").fill("pasted");
   await page.button("Next").click();
@@ -53,7 +57,7 @@ async function withMouse() {
   await page.button("Next").click();
   await page.send("Store");
   await page.heading("prod/../pasted").waitFor();
-  assert.equal(await valueOf("prod/../pasted"), '{"A":"1","B":"x=y"}');
+  assert.equal(await valueOf("prod/../pasted"), '{"A":"1","B":"x=y","C":"a\\nb"}');
 }
 
 /** Presses Tab until an element has the focus. */
