@@ -5,11 +5,15 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use client::Consistency;
+use inject::Version;
 use types::Timestamp;
 use types::report::Usage;
 
+use super::copy::CopyArgs;
+use super::edit::EditArgs;
 use super::policy::PolicyCommand;
 use super::rotation::{ProgressArgs, RotationArgs};
+use super::set::SetArgs;
 use crate::connection::Connection;
 use crate::parser::values;
 
@@ -46,7 +50,10 @@ pub(crate) enum SecretCommand {
     Get {
         /// Secret name or ARN.
         secret_id: String,
-        /// Version ID [default: the version labeled AWSCURRENT].
+        /// Version number, ID or staging label [default: AWSCURRENT].
+        #[arg(long, value_name = "VERSION", conflicts_with_all = ["version_id", "version_stage"])]
+        version: Option<Version>,
+        /// Select the version with this ID.
         #[arg(long, value_name = "ID")]
         version_id: Option<String>,
         /// Select the version with this staging label.
@@ -75,6 +82,16 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Add or change one key of a JSON secret.
+    ///
+    /// Reads the value from stdin, a file or a prompt. The rest of the secret stays exactly as it is.
+    Set(SetArgs),
+    /// Edit a secret's value in your editor.
+    ///
+    /// Runs VISUAL, EDITOR or vi on a private file in memory. Nothing is saved if the secret changes in the meantime.
+    Edit(EditArgs),
+    /// Copy a secret's value to another secret, region or cluster.
+    Copy(CopyArgs),
     /// Show a secret's metadata.
     Describe {
         /// Secret name or ARN.
@@ -196,8 +213,8 @@ pub(crate) enum SecretCommand {
     Diff {
         /// Secret name or ARN.
         secret_id: String,
-        /// Two version numbers to compare, or a second secret to compare with [default: the previous and current
-        /// versions].
+        /// Two versions to compare (numbers, IDs or staging labels), or a second secret to compare with [default: the
+        /// previous and current versions].
         #[arg(value_name = "FROM TO | OTHER", num_args = 0..=2)]
         others: Vec<String>,
         /// Show the secret values, which are hidden by default.
@@ -213,9 +230,9 @@ pub(crate) enum SecretCommand {
     Rollback {
         /// Secret name or ARN.
         secret_id: String,
-        /// Version number, as shown by `secret history`.
-        #[arg(long, value_name = "N")]
-        to: u64,
+        /// Version number, ID or staging label, as shown by `secret history`.
+        #[arg(long, value_name = "VERSION")]
+        to: Version,
         /// Move the AWSCURRENT label even if rotation is enabled. This does not change the password in the database.
         #[arg(long)]
         label_only: bool,
@@ -230,12 +247,12 @@ pub(crate) enum SecretCommand {
         /// Staging label.
         #[arg(value_name = "LABEL")]
         version_stage: String,
-        /// Version to attach the label to; if omitted, the label is removed.
-        #[arg(long, value_name = "ID", group = "versions")]
-        move_to_version_id: Option<String>,
+        /// Version to attach the label to, by number, ID or staging label; if omitted, the label is removed.
+        #[arg(long, visible_alias = "to", value_name = "VERSION", group = "versions")]
+        move_to_version_id: Option<Version>,
         /// Version that currently has the label; required if the label is in use.
-        #[arg(long, value_name = "ID", group = "versions")]
-        remove_from_version_id: Option<String>,
+        #[arg(long, visible_alias = "from", value_name = "VERSION", group = "versions")]
+        remove_from_version_id: Option<Version>,
         #[command(flatten)]
         connection: Connection,
     },
@@ -378,6 +395,8 @@ impl SecretCommand {
         match self {
             Self::Get { secret_id, connection, .. }
             | Self::Put { secret_id, connection, .. }
+            | Self::Set(SetArgs { secret_id, connection, .. })
+            | Self::Edit(EditArgs { secret_id, connection, .. })
             | Self::Describe { secret_id, connection, .. }
             | Self::Delete { secret_id, connection, .. }
             | Self::Update { secret_id, connection, .. }
@@ -399,6 +418,7 @@ impl SecretCommand {
             // `recover` may target a secret that no longer exists.
             Self::Recover { .. }
             | Self::Create { .. }
+            | Self::Copy(_)
             | Self::List { .. }
             | Self::Unused { .. }
             | Self::Watch { .. }

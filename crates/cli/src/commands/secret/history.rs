@@ -1,12 +1,13 @@
-//! `conclave secret history`, `diff` and `rollback`, which refer to versions by number.
+//! `conclave secret history`, `diff` and `rollback`.
 
 use std::time::SystemTime;
 
-use anyhow::Context;
-use client::console::{DescribeSecretHistoryRequest, NumberedVersion};
+use client::console::NumberedVersion;
 use client::identity::Timestamp;
-use client::{Client, GetSecretValue, UpdateSecretVersionStage};
+use client::{Client, UpdateSecretVersionStage};
 use diff::{Change, Part};
+use inject::fetch::{self, find_version, history};
+use inject::{Source, Version};
 use serde_json::json;
 use types::report::Usage;
 use types::shell::quoted;
@@ -17,23 +18,12 @@ use crate::output::{Output, Table};
 
 const CURRENT: &str = "AWSCURRENT";
 
-async fn versions(client: &Client, secret_id: &str) -> anyhow::Result<Vec<NumberedVersion>> {
-    let request = DescribeSecretHistoryRequest { secret_id: secret_id.to_owned() };
-    Ok(client.console().describe_secret_history(request).await?.versions)
-}
-
-fn find_by_number<'v>(
-    versions: &'v [NumberedVersion],
-    secret_id: &str,
-    number: u64,
-) -> anyhow::Result<&'v NumberedVersion> {
-    let found = versions.iter().find(|version| version.number == number);
-    found.with_context(|| {
-        format!(
-            "{secret_id} has no version {number}: run `conclave secret history {}` to list its versions",
-            quoted(secret_id)
-        )
-    })
+/// Resolves a version to its ID. An ID is returned as it is, so it needs no permission to list versions.
+pub(crate) async fn version_id(client: &Client, secret_id: &str, version: Version) -> anyhow::Result<String> {
+    match version {
+        Version::IdOrLabel(id) => Ok(id),
+        version => Ok(find_version(&history(client, secret_id).await?, secret_id, &version)?.version_id.clone()),
+    }
 }
 
 fn date(at: Option<Timestamp>) -> Option<String> {
@@ -41,7 +31,7 @@ fn date(at: Option<Timestamp>) -> Option<String> {
 }
 
 pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
-    let versions = versions(client, &secret_id).await?;
+    let versions = history(client, &secret_id).await?;
     let json = versions.iter().map(|version| {
         json!({
             "Number": version.number,
@@ -65,27 +55,18 @@ pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> 
 
 /// Compares two versions of a secret, or the current values of two secrets.
 pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String]) -> anyhow::Result<Vec<Change>> {
-    let own = || GetSecretValue::new(secret_id);
+    let own = |version| Source { secret_id: secret_id.to_owned(), version: Some(version) };
     let (from, to) = match others {
-        [] => (own().version_stage("AWSPREVIOUS"), own()),
-        [other] => (own(), GetSecretValue::new(other)),
-        [from, to, ..] => {
-            let number = |text: &str| {
-                text.parse().map_err(|_| Usage("specify two version numbers or one other secret".to_owned()))
-            };
-            let (from, to, versions) = (number(from)?, number(to)?, versions(client, secret_id).await?);
-            let version = |number| {
-                find_by_number(&versions, secret_id, number).map(|version| own().version_id(&version.version_id))
-            };
-            (version(from)?, version(to)?)
-        }
+        [] => (own(Version::Label("AWSPREVIOUS".to_owned())), Source::current(secret_id)),
+        [other] => (Source::current(secret_id), Source::current(other)),
+        [from, to, ..] => (own(from.parse().map_err(Usage)?), own(to.parse().map_err(Usage)?)),
     };
     Ok(diff::between(&text(client, from).await?, &text(client, to).await?))
 }
 
 /// Fetches a value as text, hex-encoding binary values.
-async fn text(client: &Client, request: GetSecretValue) -> anyhow::Result<Part> {
-    let value = client.get_secret_value(request).await?.value;
+async fn text(client: &Client, source: Source) -> anyhow::Result<Part> {
+    let value = fetch::read(client, &source).await?.value;
     Ok(value.expose_str().map_or_else(|| hex::encode(value.expose_bytes()), str::to_owned).into())
 }
 
@@ -109,12 +90,13 @@ pub(crate) fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, o
 pub(crate) async fn roll_back(
     client: &Client,
     secret_id: &str,
-    to: u64,
+    to: &Version,
     label_only: bool,
     output: Output,
 ) -> anyhow::Result<()> {
-    let versions = versions(client, secret_id).await?;
-    let wanted = find_by_number(&versions, secret_id, to)?;
+    let versions = history(client, secret_id).await?;
+    let wanted = find_version(&versions, secret_id, to)?;
+    let to = wanted.number;
     let current = versions.iter().find(|version| version.version_stages.iter().any(|label| label == CURRENT));
     let mut request = UpdateSecretVersionStage::new(secret_id, CURRENT).move_to_version_id(&wanted.version_id);
     if let Some(current) = current.filter(|current| current.number != to) {

@@ -2,12 +2,16 @@
 
 mod access;
 pub(crate) mod args;
+mod copy;
+mod edit;
+mod editor;
 mod hints;
 mod history;
 mod json;
 pub(crate) mod policy;
 mod replication;
 mod rotation;
+mod set;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -17,8 +21,10 @@ use std::pin::Pin;
 use anyhow::Context;
 use client::{
     ChangedSecret, Client, CreateSecret, DeleteSecret, GetRandomPassword, GetSecretValue, ListSecretVersionIds,
-    ListSecrets, PutSecretValue, Secret, SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
+    ListSecrets, PutSecretValue, Secret, SecretDescription, SecretValue, SecretVersion, UpdateSecret,
+    UpdateSecretVersionStage,
 };
+use inject::{Source, fetch};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use types::Plaintext;
@@ -90,7 +96,19 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 };
                 create(&connect(&connection)?, request, output).await
             }
-            SecretCommand::Get { secret_id, version_id, version_stage, field, freshness, connection } => {
+            SecretCommand::Get { secret_id, version: version @ Some(_), field, freshness, connection, .. } => {
+                let secret = fetch::read(&connect_for(&connection, freshness)?, &Source { secret_id, version }).await?;
+                print_secret(&secret, field.as_deref(), output)
+            }
+            SecretCommand::Get {
+                secret_id,
+                version: None,
+                version_id,
+                version_stage,
+                field,
+                freshness,
+                connection,
+            } => {
                 let mut request = GetSecretValue::new(secret_id);
                 if let Some(version_id) = version_id {
                     request = request.version_id(version_id);
@@ -98,7 +116,8 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 if let Some(version_stage) = version_stage {
                     request = request.version_stage(version_stage);
                 }
-                get(&connect_for(&connection, freshness)?, request, field.as_deref(), output).await
+                let secret = connect_for(&connection, freshness)?.get_secret_value(request).await?;
+                print_secret(&secret, field.as_deref(), output)
             }
             SecretCommand::Put { secret_id, version_stages, client_request_token, value, connection } => {
                 let mut request = PutSecretValue::new(secret_id, read_value(&value)?);
@@ -110,6 +129,9 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 }
                 put(&connect(&connection)?, request, output).await
             }
+            SecretCommand::Set(args) => Box::pin(set::set(args, output)).await,
+            SecretCommand::Edit(args) => Box::pin(edit::edit(args, output)).await,
+            SecretCommand::Copy(args) => Box::pin(copy::copy(args, output)).await,
             SecretCommand::Describe { secret_id, freshness, connection } => {
                 let description = connect_for(&connection, freshness)?.describe_secret(secret_id).await?;
                 output.print(&description_json(&description), |out| describe(out, &description))
@@ -139,7 +161,7 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 history::print_changes(&changes, reveal, exit_code, output)
             }
             SecretCommand::Rollback { secret_id, to, label_only, connection } => {
-                history::roll_back(&connect(&connection)?, &secret_id, to, label_only, output).await
+                history::roll_back(&connect(&connection)?, &secret_id, &to, label_only, output).await
             }
             SecretCommand::Unused { days, connection } => access::unused(&connect(&connection)?, days, output).await,
             SecretCommand::Watch { secret_ids, prefixes, after, values, metadata, connection } => {
@@ -199,14 +221,15 @@ fn execute(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output 
                 remove_from_version_id,
                 connection,
             } => {
-                let mut request = UpdateSecretVersionStage::new(secret_id, version_stage);
-                if let Some(version_id) = move_to_version_id {
-                    request = request.move_to_version_id(version_id);
+                let client = connect(&connection)?;
+                let mut request = UpdateSecretVersionStage::new(&secret_id, version_stage);
+                if let Some(version) = move_to_version_id {
+                    request = request.move_to_version_id(history::version_id(&client, &secret_id, version).await?);
                 }
-                if let Some(version_id) = remove_from_version_id {
-                    request = request.remove_from_version_id(version_id);
+                if let Some(version) = remove_from_version_id {
+                    request = request.remove_from_version_id(history::version_id(&client, &secret_id, version).await?);
                 }
-                print_changed(&connect(&connection)?.update_secret_version_stage(request).await?, "label moved", output)
+                print_changed(&client.update_secret_version_stage(request).await?, "label moved", output)
             }
             SecretCommand::Restore { secret_id, connection } => {
                 print_changed(&connect(&connection)?.restore_secret(secret_id).await?, "restored", output)
@@ -281,15 +304,14 @@ async fn create(client: &Client, request: CreateSecret, output: Output) -> anyho
     })
 }
 
-async fn get(client: &Client, request: GetSecretValue, field: Option<&str>, output: Output) -> anyhow::Result<()> {
-    let secret = client.get_secret_value(request).await?;
+fn print_secret(secret: &Secret, field: Option<&str>, output: Output) -> anyhow::Result<()> {
     match (field, output) {
-        (Some(field), Output::Json) => output.print(&json_field(&secret, field)?, |_| Ok(())),
+        (Some(field), Output::Json) => output.print(&json_field(secret, field)?, |_| Ok(())),
         (Some(field), _) => {
-            let raw = json_field(&secret, field)?.get();
+            let raw = json_field(secret, field)?.get();
             print_value(&SecretValue::string(serde_json::from_str::<String>(raw).unwrap_or_else(|_| raw.to_owned())))
         }
-        (None, Output::Json) => print_secret_json(&secret),
+        (None, Output::Json) => print_secret_json(secret),
         (None, _) => print_value(&secret.value),
     }
 }
@@ -312,7 +334,10 @@ fn print_secret_json(secret: &Secret) -> anyhow::Result<()> {
 }
 
 async fn put(client: &Client, request: PutSecretValue, output: Output) -> anyhow::Result<()> {
-    let version = client.put_secret_value(request).await?;
+    print_version(&client.put_secret_value(request).await?, output)
+}
+
+fn print_version(version: &SecretVersion, output: Output) -> anyhow::Result<()> {
     let json = json!({
         "ARN": version.arn,
         "Name": version.name,

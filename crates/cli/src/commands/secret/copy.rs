@@ -1,0 +1,121 @@
+//! `conclave secret copy`: copies a value to another secret, region or cluster.
+
+use anyhow::Context;
+use clap::Args;
+use client::{Client, CreateSecret, ErrorCode, PutSecretValue, Secret, SecretDescription, SecretValue};
+use inject::{Source, Version, fetch};
+use types::report::Usage;
+
+use super::set::ensure_not_rotated;
+use super::{create, put};
+use crate::commands::connect;
+use crate::connection::{Connection, ConnectionOptions, Environment};
+use crate::error::with_hint;
+use crate::output::Output;
+
+#[derive(Debug, Args)]
+pub(crate) struct CopyArgs {
+    /// Name or ARN of the secret to copy.
+    #[arg(value_name = "SOURCE")]
+    secret_id: String,
+    /// Name of the copy [default: the same name, in another cluster or region].
+    destination: Option<String>,
+    /// Version to copy, by number, ID or staging label [default: AWSCURRENT].
+    #[arg(long, value_name = "VERSION")]
+    version: Option<Version>,
+    /// Destination cluster, saved by `conclave login --cluster NAME`.
+    #[arg(long, value_name = "NAME")]
+    to_cluster: Option<String>,
+    /// Destination region.
+    #[arg(long, value_name = "R")]
+    to_region: Option<String>,
+    /// If the destination exists, store the value as its new version.
+    #[arg(long)]
+    overwrite: bool,
+    /// Overwrite the destination even if it has rotation enabled.
+    #[arg(long, requires = "overwrite")]
+    force: bool,
+    /// Give a newly created copy the source's description and tags. Tags can affect who may read it.
+    #[arg(long)]
+    metadata: bool,
+    /// KMS key for a newly created copy [default: the account's default key].
+    #[arg(long, value_name = "ID")]
+    kms_key_id: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub(super) async fn copy(args: CopyArgs, output: Output) -> anyhow::Result<()> {
+    if args.destination.is_none() && args.to_cluster.is_none() && args.to_region.is_none() {
+        return Err(Usage("specify a destination name, --to-cluster or --to-region".to_owned()).into());
+    }
+    let from = connect(&args.connection)?;
+    let source = Source { secret_id: args.secret_id.clone(), version: args.version.clone() };
+    let secret = fetch::read(&from, &source).await.with_context(|| format!("cannot read {}", args.secret_id))?;
+    let name = args.destination.clone().unwrap_or_else(|| secret.name.clone());
+    let request = create_request(&args, &from, &secret, &name).await?;
+    // Connect last, so that the hint for an authentication error describes the right credential.
+    let to = connect(&destination(&args))?;
+    let existing = if args.overwrite { describe(&to, &name).await } else { Ok(None) };
+    let written = match existing {
+        Ok(Some(existing)) => overwrite(&to, &existing, secret.value, args.force, output).await,
+        Ok(None) => create(&to, request.value(secret.value), output).await,
+        Err(error) => Err(error),
+    };
+    written.with_context(|| format!("cannot copy to {name}")).map_err(|error| {
+        match error.downcast_ref::<client::Error>().and_then(client::Error::code) {
+            Some(ErrorCode::ResourceExists) => with_hint(error, "pass --overwrite to add a version to it".to_owned()),
+            _ => error,
+        }
+    })
+}
+
+fn destination(args: &CopyArgs) -> Connection {
+    let region = args.to_region.clone();
+    match args.to_cluster.clone() {
+        None => Connection { region: region.or_else(|| args.connection.region.clone()), ..args.connection.clone() },
+        cluster => {
+            let options = ConnectionOptions { cluster, region, ..ConnectionOptions::default() };
+            Connection::find(options, Environment::from_process())
+        }
+    }
+}
+
+async fn create_request(args: &CopyArgs, from: &Client, source: &Secret, name: &str) -> anyhow::Result<CreateSecret> {
+    let mut request = CreateSecret::new(name);
+    if let Some(kms_key_id) = &args.kms_key_id {
+        request = request.kms_key_id(kms_key_id);
+    }
+    if args.metadata {
+        let described = from.describe_secret(&source.arn).await?;
+        request = described.description.into_iter().fold(request, CreateSecret::description);
+        request = described.tags.into_iter().flatten().fold(request, |request, (key, value)| request.tag(key, value));
+    }
+    Ok(request)
+}
+
+async fn describe(client: &Client, name: &str) -> anyhow::Result<Option<SecretDescription>> {
+    match client.describe_secret(name).await {
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(None),
+        result => Ok(Some(result?)),
+    }
+}
+
+/// Adds a version, unless the secret has received another one since it was described.
+async fn overwrite(
+    client: &Client,
+    existing: &SecretDescription,
+    value: SecretValue,
+    force: bool,
+    output: Output,
+) -> anyhow::Result<()> {
+    if !force {
+        ensure_not_rotated(existing)?;
+    }
+    let mut request = PutSecretValue::new(&existing.arn, value);
+    let mut versions = existing.version_ids_to_stages.iter();
+    if let Some((current, _)) = versions.find(|(_, labels)| labels.iter().any(|label| label == "AWSCURRENT")) {
+        request = request.expected_current_version_id(current);
+    }
+    put(client, request, output).await
+}

@@ -1,0 +1,178 @@
+//! `conclave secret edit`: edits a value, and saves it only on top of the version that the user saw.
+
+use std::io::{self, Write};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use clap::Args;
+use client::{Client, Secret, SecretVersion};
+use inject::json::JsonObject;
+use inject::variables;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+use types::limits;
+use types::shell::{path_text, quoted};
+use zeroize::Zeroizing;
+
+use super::editor::Draft;
+use super::print_version;
+use super::set::{check_rotation, print_unchanged, replace};
+use crate::commands::connect;
+use crate::connection::Connection;
+use crate::output::{Output, note, stdio, warn};
+use crate::prompt;
+
+#[derive(Debug, Args)]
+pub(crate) struct EditArgs {
+    /// Secret name or ARN.
+    pub(super) secret_id: String,
+    /// Save without asking for confirmation.
+    #[arg(long)]
+    yes: bool,
+    /// Edit the secret even if rotation is enabled. This does not change the password in the database.
+    #[arg(long)]
+    force: bool,
+    /// Allow the temporary file to be on disk if no memory-backed directory is available.
+    #[arg(long)]
+    on_disk: bool,
+    #[command(flatten)]
+    pub(super) connection: Connection,
+}
+
+pub(super) async fn edit(args: EditArgs, output: Output) -> anyhow::Result<()> {
+    let client = connect(&args.connection)?;
+    check_rotation(&client, &args.secret_id, args.force).await?;
+    let base = client.get_secret_value(&args.secret_id).await?;
+    let text = variables::text(&base.name, &base.value)?;
+    // From here on, no signal may end the process before the draft is wiped.
+    let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+    let _quit = signal(SignalKind::quit())?;
+    let _interrupt = signal(SignalKind::interrupt())?;
+    let is_json = JsonObject::parse(text).is_ok();
+    let draft = Draft::create(text, is_json, args.on_disk)?;
+    let mut session = Session { client, base, draft, is_json, confirms: !args.yes && prompt::is_interactive() };
+    let saved = tokio::select! {
+        saved = Box::pin(session.run()) => saved?,
+        _ = terminate.recv() => bail!("interrupted"),
+        _ = hangup.recv() => bail!("interrupted"),
+    };
+    match saved {
+        Some(version) => print_version(&version, output),
+        None => {
+            note("No changes. If the editor returned immediately, make it wait, as in VISUAL='code --wait'.");
+            print_unchanged(&session.base, output)
+        }
+    }
+}
+
+struct Session {
+    client: Client,
+    /// The version that the edit replaces.
+    base: Secret,
+    draft: Draft,
+    /// Whether the result must be a JSON object, because the original was one.
+    is_json: bool,
+    confirms: bool,
+}
+
+impl Session {
+    /// Returns the new version, or `None` if the value is unchanged.
+    async fn run(&mut self) -> anyhow::Result<Option<SecretVersion>> {
+        loop {
+            self.draft.open_editor().await?;
+            let problem = match self.validated_text() {
+                Ok(text) if *text == self.base_text() => return Ok(None),
+                Ok(text) if self.confirms && !self.confirm(&text).await? => continue,
+                Ok(text) => match self.save(&text).await {
+                    Ok(version) => return Ok(Some(version)),
+                    Err(error) => error,
+                },
+                Err(error) => error,
+            };
+            if !prompt::is_interactive() {
+                return Err(self.keep_draft(problem));
+            }
+            warn(&stdio::escape(&format!("{problem:#}")));
+            match ask("[e]dit again, [k]eep the file and exit, or [d]iscard the edit? ", "ekd").await {
+                Ok('e') => self.confirms = true,
+                Ok('d') => bail!("the edit was discarded"),
+                _ => return Err(self.keep_draft(problem)),
+            }
+        }
+    }
+
+    fn base_text(&self) -> &str {
+        self.base.value.expose_str().unwrap_or_default()
+    }
+
+    fn validated_text(&self) -> anyhow::Result<Zeroizing<String>> {
+        let text = self.draft.read(self.base_text())?;
+        ensure!(!text.is_empty(), "the value is empty");
+        ensure!(text.len() <= limits::SECRET_VALUE_BYTES, "the value exceeds {} bytes", limits::SECRET_VALUE_BYTES);
+        if self.is_json {
+            JsonObject::parse(&text).context("the value cannot be saved")?;
+        }
+        Ok(text)
+    }
+
+    /// Returns true to save, and false to edit again.
+    async fn confirm(&self, text: &str) -> anyhow::Result<bool> {
+        show_changes(self.base_text(), text);
+        match ask("Save? [y]es, [e]dit again, [n]o: ", "yen").await? {
+            'n' => bail!("the edit was discarded"),
+            choice => Ok(choice == 'y'),
+        }
+    }
+
+    /// Saves the text. After a conflict, the other client's version becomes the base for the next attempt.
+    async fn save(&mut self, text: &str) -> anyhow::Result<SecretVersion> {
+        if let Some(version) = replace(&self.client, &self.base, text).await? {
+            return Ok(version);
+        }
+        let newer = self.client.get_secret_value(&self.base.arn).await?;
+        note("Changes by another client, which your edit does not include:");
+        show_changes(self.base_text(), newer.value.expose_str().unwrap_or_default());
+        self.base = newer;
+        bail!("{} has changed since you began, to version {}; nothing was saved", self.base.name, self.base.version_id)
+    }
+
+    /// Leaves a draft that could not be saved in place, so that the user's work is not lost.
+    fn keep_draft(&mut self, problem: anyhow::Error) -> anyhow::Error {
+        if !self.draft.path().metadata().is_ok_and(|metadata| metadata.len() > 0) {
+            return problem;
+        }
+        self.draft.keep();
+        let (name, path) = (quoted(&self.base.name), quoted(&path_text(self.draft.path())));
+        note(&format!(
+            "Your edit is in {path}. Save it with `conclave secret put {name} --from-file {path}`, then delete its \
+             directory."
+        ));
+        problem
+    }
+}
+
+/// Lists the keys or lines that differ, without their values.
+fn show_changes(before: &str, after: &str) {
+    for change in diff::between(before, after) {
+        let (sign, word) = change.kind();
+        note(&format!("{sign} {}  {word}", stdio::escape(&change.place)));
+    }
+}
+
+/// Asks until the reply starts with one of `choices`. Fails on Ctrl-C and at the end of input.
+async fn ask(question: &str, choices: &str) -> anyhow::Result<char> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    loop {
+        stdio::stderr().write_all(question.as_bytes())?;
+        let (sender, receiver) = oneshot::channel();
+        // Unlike a blocking task, a thread that is still waiting for input does not delay the exit.
+        std::thread::spawn(move || sender.send(io::stdin().lines().next()));
+        let reply = tokio::select! {
+            reply = receiver => reply?,
+            _ = interrupt.recv() => None,
+        };
+        let reply = reply.ok_or_else(|| anyhow!("interrupted; nothing was saved"))??.trim().to_lowercase();
+        if let Some(choice) = reply.chars().next().filter(|choice| choices.contains(*choice)) {
+            return Ok(choice);
+        }
+    }
+}
