@@ -24,6 +24,7 @@ pub use crate::commands::backup::{keyring, store};
 pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCommand, FaultGroup, FaultTarget};
 pub use crate::commands::operator;
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
+pub use crate::commands::run::is_run_command;
 pub use crate::commands::server::ServerArgs;
 
 /// Unseals a node's barrier key terms, given the path of its configuration file. Uses only providers that need no
@@ -47,6 +48,9 @@ pub struct Binary {
 
 /// Parses the process's arguments, runs the command and returns its exit code.
 pub fn run(binary: &Binary) -> ExitCode {
+    if let Some(failure) = commands::run::exec_if_supervised() {
+        return failure;
+    }
     commands::completions::handle_completion_request();
     let cli = aliases::parse();
     let output = match Output::resolve(cli.output, matches!(cli.command, Command::Usage(_))) {
@@ -63,6 +67,9 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Cluster(command) => commands::cluster::run(command, output),
         Command::Backup(command) => commands::backup::run(command, output),
         Command::Secret(command) => commands::secret::run(command, output),
+        Command::Run(args) => return commands::run::run(&args, output),
+        Command::Export(args) => commands::export::run(&args, output),
+        Command::Render(args) => commands::render::run(&args, output),
         Command::Key(command) => commands::key::run(command, output),
         Command::Account(command) => commands::account::run(command, output),
         Command::Audit(command) => commands::audit::run(command, output, binary.barrier),

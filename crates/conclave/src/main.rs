@@ -13,7 +13,10 @@ use server::{CheckReport, Options, Outcome};
 
 fn main() -> ExitCode {
     // Any command may handle secrets: an operator key, an unseal share or a secret value.
-    server::hardening::process(env!("CARGO_PKG_NAME"));
+    // `run` protects itself, because the program that it starts would inherit the changed resource limits.
+    if !cli::is_run_command() {
+        server::hardening::process(env!("CARGO_PKG_NAME"));
+    }
     cli::run(&Binary {
         server: run_server,
         dev: dev::run,

@@ -50,6 +50,7 @@ pub(super) const README: &[Page] = &[
         ..Page::new("deploy/docs/getting-started/clients.md")
     },
     Page::new("deploy/docs/guides/secrets.md"),
+    Page::new("deploy/docs/guides/programs.md"),
     Page {
         refused: &[("aws secretsmanager get-secret-value --secret-id app/token", "DecryptionFailure")],
         ..Page::new("deploy/docs/guides/keys.md")

@@ -41,7 +41,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "conclave secret get prod/db",
             "conclave secret get prod/db --field password        # one field of a JSON value",
-            "conclave secret get prod/db --version-stage AWSPREVIOUS",
+            "conclave secret get prod/db --version AWSPREVIOUS   # or a version number or ID",
             "conclave secret get prod/keystore > keystore.p12",
         ],
     ),
@@ -58,6 +58,34 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave secret list --name prod/",
             "conclave secret list --long --tag team=payments",
             "conclave secret list --search database --output json",
+        ],
+    ),
+    (
+        "secret set",
+        &[
+            "conclave secret set prod/db password                # prompts for the value",
+            "printf %s 5433 | conclave secret set prod/db port",
+        ],
+    ),
+    ("secret edit", &["conclave secret edit prod/db"]),
+    (
+        "secret copy",
+        &["conclave secret copy stage/db prod/db", "conclave secret copy prod/db --to-cluster dr --overwrite"],
+    ),
+    (
+        "run",
+        &[
+            "conclave run --secret prod/db --env 'API_KEY=prod/api#key' -- ./server --port 80",
+            "conclave run --env-file .env -- npm start",
+            "conclave run --path prod/app/ --on-change restart -- ./server",
+        ],
+    ),
+    ("export", &["conclave export prod/app/ --format dotenv --out .env", "conclave export prod/ > secrets.json"]),
+    (
+        "render",
+        &[
+            "conclave render app.conf.j2 --out /run/app/app.conf --mode 0640 --group app",
+            "conclave render app.conf.j2 --out app.conf --on-change 'systemctl reload app'",
         ],
     ),
     ("secret versions", &["conclave secret versions prod/db --include-deprecated"]),

@@ -21,14 +21,17 @@ use crate::commands::audit::args::AuditCommand;
 use crate::commands::backup::args::BackupCommand;
 use crate::commands::cluster::args::ClusterCommand;
 use crate::commands::dev::DevArgs;
+use crate::commands::export::ExportArgs;
 use crate::commands::iam::args::IamCommand;
 use crate::commands::iam::sessions::args::StsCommand;
 use crate::commands::key::args::KeyCommand;
 use crate::commands::login::args::LoginArgs;
 use crate::commands::operator::args::OperatorCommand;
 use crate::commands::policy::args::IamPolicyCommand;
+use crate::commands::render::RenderArgs;
 use crate::commands::restore::RestoreArgs;
 use crate::commands::rotator::args::RotatorCommand;
+use crate::commands::run::RunArgs;
 use crate::commands::secret::args::SecretCommand;
 use crate::commands::server::ServerArgs;
 use crate::commands::usage::args::UsageCommand;
@@ -68,6 +71,17 @@ pub(crate) enum Command {
     /// Read and write secrets.
     #[command(subcommand)]
     Secret(SecretCommand),
+    /// Run a command with secrets in its environment.
+    ///
+    /// The command replaces this process, so it receives signals directly and its exit code is its own. Exits 125 if
+    /// the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found.
+    Run(Box<RunArgs>),
+    /// Print the secrets in a path as JSON or as environment variables.
+    Export(Box<ExportArgs>),
+    /// Render a template that contains secrets.
+    ///
+    /// Templates use Jinja syntax, as in `password = {{ secret("prod/db").password | json }}`.
+    Render(Box<RenderArgs>),
     /// Manage and use KMS keys.
     #[command(subcommand)]
     Key(KeyCommand),

@@ -1,0 +1,103 @@
+//! `conclave export`: prints the secrets in a path.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use client::Secret;
+use env_file::Format;
+use inject::file::FileOptions;
+use inject::variables::{self, Naming};
+use inject::{Source, fetch};
+use serde_json::json;
+use types::report::Usage;
+use zeroize::Zeroizing;
+
+use super::run::NamingArgs;
+use super::{block_on, connect};
+use crate::connection::Connection;
+use crate::error::with_hint;
+use crate::output::{Output, stdio};
+
+#[derive(Debug, Args)]
+pub(crate) struct ExportArgs {
+    /// Path to export, such as prod/app/, or the name of one secret.
+    #[arg(value_name = "PREFIX")]
+    path: String,
+    /// File format.
+    #[arg(long, value_enum, default_value_t)]
+    format: ExportFormat,
+    /// Replace this file atomically, with mode 0600, instead of printing.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Print the values even if the output is a terminal.
+    #[arg(long, conflicts_with = "out")]
+    reveal: bool,
+    #[command(flatten)]
+    naming: NamingArgs,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum ExportFormat {
+    /// An object that maps secret names to their values.
+    #[default]
+    Json,
+    /// Quoted variables for dotenv libraries.
+    Dotenv,
+    /// `export` commands for a POSIX shell.
+    Shell,
+    /// Unquoted variables for `docker run --env-file`; never source this in a shell.
+    Docker,
+}
+
+pub(crate) fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
+    let is_terminal = args.out.is_none() && stdio::stdout_is_terminal();
+    if is_terminal && !args.reveal {
+        return Err(Usage("this would show secrets on the terminal: pass --out FILE or --reveal".to_owned()).into());
+    }
+    let secrets = block_on(async {
+        let client = connect(&args.connection)?;
+        let names = fetch::list_path(&client, &args.path).await?;
+        fetch::read_all(&client, names.into_iter().map(Source::current).collect()).await
+    })?;
+    let secrets: Vec<Secret> = secrets.into_values().collect();
+    let text = match args.format {
+        ExportFormat::Json => as_json(&secrets),
+        ExportFormat::Dotenv => as_variables(args, &secrets, Format::Dotenv),
+        ExportFormat::Shell => as_variables(args, &secrets, Format::Shell),
+        ExportFormat::Docker => as_variables(args, &secrets, Format::Docker),
+    }?;
+    let Some(path) = &args.out else { return print_document(&text) };
+    let is_changed = inject::file::replace(path, text.as_bytes(), FileOptions::default())?;
+    let json = json!({ "Path": path.to_string_lossy(), "Changed": is_changed, "Count": secrets.len() });
+    output.print_done(&json, &format!("{}: {}", path.display(), if is_changed { "written" } else { "unchanged" }), "")
+}
+
+/// Prints text that contains secrets, verbatim unless a terminal would interpret its control characters.
+pub(super) fn print_document(text: &str) -> anyhow::Result<()> {
+    let mut out: Box<dyn Write> =
+        if stdio::stdout_is_terminal() { Box::new(stdio::stdout()) } else { Box::new(stdio::raw_stdout()) };
+    out.write_all(text.as_bytes())?;
+    Ok(out.flush()?)
+}
+
+fn as_json(secrets: &[Secret]) -> anyhow::Result<Zeroizing<String>> {
+    let mut values = BTreeMap::new();
+    for secret in secrets {
+        values.insert(&secret.name, variables::text(&secret.name, &secret.value)?);
+    }
+    Ok(Zeroizing::new(serde_json::to_string_pretty(&values)? + "\n"))
+}
+
+fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow::Result<Zeroizing<String>> {
+    let write = || -> anyhow::Result<_> {
+        let values = secrets.iter().map(|secret| (secret.name.as_str(), &secret.value));
+        let variables = Naming::from(&args.naming).of_path(&args.path, values)?;
+        variables::check_derived(&variables)?;
+        Ok(format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())))?)
+    };
+    write().map_err(|error| with_hint(error, "`--format json` can represent any text value".to_owned()))
+}

@@ -1,0 +1,163 @@
+//! Builds the program's variables from the command-line options.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Context, anyhow, ensure};
+use client::Client;
+use env_file::name;
+use inject::variables::{self, Naming, Variable};
+use inject::{Changes, Reference, SCHEME, Source, fetch};
+use types::SecretName;
+use zeroize::Zeroizing;
+
+use super::RunArgs;
+
+/// The variables to set, before any secret is read. Later fields take precedence over earlier ones.
+pub(super) struct Plan {
+    paths: Vec<String>,
+    secrets: Vec<Source>,
+    /// Variables that the user named, from env files and then from `--env`.
+    assignments: Vec<Assignment>,
+    naming: Naming,
+}
+
+enum Assignment {
+    Literal(Variable),
+    Secret(String, Reference),
+}
+
+/// The resolved variables.
+#[derive(Default)]
+pub(super) struct Environment {
+    pub(super) variables: BTreeMap<String, Zeroizing<String>>,
+    /// A message for each variable that has several sources.
+    pub(super) overrides: Vec<String>,
+}
+
+impl Plan {
+    pub(super) fn new(args: &RunArgs) -> anyhow::Result<Self> {
+        ensure!(
+            args.secrets.iter().all(|reference| reference.key.is_none()),
+            "--secret reads a whole secret: use --env VAR=NAME#KEY for one key"
+        );
+        let mut assignments = Vec::new();
+        for path in &args.env_files {
+            assignments.extend(read_env_file(path)?);
+        }
+        for text in &args.assignments {
+            assignments.push(parse_assignment(text)?);
+        }
+        let secrets = args.secrets.iter().map(|reference| reference.source.clone()).collect();
+        Ok(Self { paths: args.paths.clone(), secrets, assignments, naming: Naming::from(&args.naming) })
+    }
+
+    /// Starts following the secrets that the variables depend on.
+    pub(super) fn changes(&self, client: &Client) -> Changes {
+        Changes::new(client, self.named_sources().map(|source| source.secret_id.clone()).collect(), self.paths.clone())
+    }
+
+    /// Reads all secrets and builds the variables. Fails if any of them is missing or unusable.
+    pub(super) async fn resolve(&self, client: &Client) -> anyhow::Result<Environment> {
+        let mut listed = Vec::new();
+        for path in &self.paths {
+            listed.push(fetch::list_path(client, path).await?);
+        }
+        let sources = listed.iter().flatten().map(Source::current).chain(self.named_sources().cloned());
+        let secrets = fetch::read_all(client, sources.collect()).await?;
+
+        let mut derived = Vec::new();
+        for (path, names) in self.paths.iter().zip(&listed) {
+            let values = names.iter().map(|name| (name.as_str(), &secrets[&Source::current(name)].value));
+            derived.push(self.naming.of_path(path, values)?);
+        }
+        for source in &self.secrets {
+            derived.push(self.naming.of_secret(&secrets[source].name, &secrets[source].value)?);
+        }
+        let named = self.assignments.iter().map(|assignment| match assignment {
+            Assignment::Literal(variable) => Ok(variable.clone()),
+            Assignment::Secret(name, Reference { source, key }) => {
+                Variable::named(name, &source.secret_id, &secrets[source].value, key.as_deref())
+            }
+        });
+        merge(derived, named.collect::<anyhow::Result<_>>()?)
+    }
+
+    fn named_sources(&self) -> impl Iterator<Item = &Source> {
+        let assigned = self.assignments.iter().filter_map(|assignment| match assignment {
+            Assignment::Literal(_) => None,
+            Assignment::Secret(_, reference) => Some(&reference.source),
+        });
+        self.secrets.iter().chain(assigned)
+    }
+}
+
+/// Combines groups of variables with derived names and the variables that the user named. Later ones win.
+fn merge(mut derived: Vec<Vec<Variable>>, named: Vec<Variable>) -> anyhow::Result<Environment> {
+    let explicit: BTreeSet<&String> = named.iter().map(|variable| &variable.name).collect();
+    for group in &mut derived {
+        // A dangerous key is harmless if the user's own assignment replaces it.
+        group.retain(|variable| !(name::is_dangerous(&variable.name) && explicit.contains(&variable.name)));
+        variables::check_derived(group)?;
+    }
+    let mut environment = Environment::default();
+    let mut origins = BTreeMap::new();
+    for Variable { name, value, origin } in derived.into_iter().flatten().chain(named) {
+        if let Some(earlier) = origins.insert(name.clone(), origin.clone()).filter(|earlier| *earlier != origin) {
+            environment.overrides.push(format!("{name} from {origin} overrides the value from {earlier}"));
+        }
+        environment.variables.insert(name, value);
+    }
+    Ok(environment)
+}
+
+fn read_env_file(path: &Path) -> anyhow::Result<Vec<Assignment>> {
+    let text = Zeroizing::new(files::read_text(path)?);
+    let entries = env_file::parse(&text).with_context(|| format!("cannot read {}", path.display()))?;
+    let assignment = |env_file::Entry { name, value, line }| {
+        let origin = format!("{}:{line}", path.display());
+        if !value.starts_with(SCHEME) {
+            return Ok(Assignment::Literal(Variable { name, value, origin }));
+        }
+        let reference = value.parse().map_err(|error| anyhow!("{origin}: invalid reference: {error}"))?;
+        Ok(Assignment::Secret(name, reference))
+    };
+    entries.into_iter().map(assignment).collect()
+}
+
+/// Parses `VAR=NAME#KEY`. Errors do not quote the argument, in case the user passed a value instead of a reference.
+fn parse_assignment(text: &str) -> anyhow::Result<Assignment> {
+    let (name, reference) =
+        text.split_once('=').filter(|(name, _)| name::is_valid(name)).context("--env expects VAR=NAME#KEY")?;
+    let reference: Reference = reference.parse().map_err(|error| anyhow!("--env {name}: {error}"))?;
+    let secret_id = &reference.source.secret_id;
+    ensure!(
+        secret_id.starts_with("arn:") || SecretName::parse(secret_id).is_ok(),
+        "--env {name} expects the name of a secret, not a value"
+    );
+    Ok(Assignment::Secret(name.to_owned(), reference))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn variable(name: &str, origin: &str) -> Variable {
+        Variable { name: name.to_owned(), value: Zeroizing::new(origin.to_owned()), origin: origin.to_owned() }
+    }
+
+    #[test]
+    fn later_sources_override_earlier_ones_with_a_warning() {
+        let derived = vec![vec![variable("A", "first")], vec![variable("A", "second")]];
+        let environment = merge(derived, vec![variable("A", "named")]).unwrap();
+        assert_eq!(*environment.variables["A"], "named");
+        assert_eq!(environment.overrides.len(), 2);
+    }
+
+    #[test]
+    fn only_the_user_can_set_a_dangerous_variable() {
+        let derived = || vec![vec![variable("PATH", "secret")]];
+        assert!(merge(derived(), vec![variable("A", "named")]).is_err());
+        assert_eq!(*merge(derived(), vec![variable("PATH", "named")]).unwrap().variables["PATH"], "named");
+    }
+}

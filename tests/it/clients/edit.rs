@@ -1,0 +1,130 @@
+//! Tests `conclave secret set`, `edit` and `copy`, and the ways to name a version.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use testkit::{Canary, Cluster, Program};
+
+use super::run::{conclave, write};
+use crate::support::terminal::Terminal;
+
+fn stdout(cluster: &Cluster, line: &str) -> String {
+    conclave(cluster, line).run().unwrap().success().unwrap()
+}
+
+/// Returns `secret edit db` with a shell script as the editor. The script records the path of its file in `draft`.
+fn edit(cluster: &Cluster, script: &str) -> Program {
+    fs::write(cluster.dir().join("editor"), format!("printf %s \"$1\" > draft\n{script}\n")).unwrap();
+    let binary = conclave(cluster, "").command().get_program().to_owned();
+    conclave(cluster, "secret edit db").envs([("EDITOR", "sh editor")]).envs([("BINARY", binary)])
+}
+
+fn draft(cluster: &Cluster) -> PathBuf {
+    fs::read_to_string(cluster.dir().join("draft")).unwrap().into()
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn edit_overwrites_nothing_and_loses_nothing() {
+    let cluster = Cluster::start(1).unwrap();
+    write(&cluster, "secret create db", r#"{"a":"one"}"#);
+    for (script, code) in [
+        (r#"echo '{"a":"two"}' > "$1"; cp "$1" "$1~""#, 0),
+        ("true", 0),
+        (r#"echo '{}' > "$1"; kill -9 $$"#, 1),
+        ("kill -TERM $PPID; exec sleep 600", 1),
+    ] {
+        let done = edit(&cluster, script).run().unwrap();
+        assert!(done.code == Some(code) && !draft(&cluster).parent().unwrap().exists(), "{done:?}");
+        assert_eq!(stdout(&cluster, "secret get db"), r#"{"a":"two"}"#);
+    }
+
+    let conflict = r#"echo '{"a":"mine"}' > "$1"; printf '{"a":"theirs"}' | "$BINARY" secret put db"#;
+    for (script, message) in [(conflict, "has changed"), (r#"echo '{"a":"mine",}' > "$1""#, "invalid JSON on line 1")] {
+        let refused = edit(&cluster, script).run().unwrap();
+        let kept = fs::read_to_string(draft(&cluster)).unwrap();
+        fs::remove_dir_all(draft(&cluster).parent().unwrap()).unwrap();
+        assert!(refused.code == Some(1) && refused.stderr.contains(message) && kept.contains("mine"), "{refused:?}");
+        assert_eq!(stdout(&cluster, "secret get db"), r#"{"a":"theirs"}"#);
+        assert_eq!(stdout(&cluster, "secret history db").lines().count(), 3);
+    }
+
+    // On a terminal, the editor opens again with the invalid text.
+    let script = r#"if grep -q , "$1"; then sed -i s/,// "$1"; else echo '{"a":"fixed",}' > "$1"; fi"#;
+    let mut terminal = Terminal::start(&edit(&cluster, script));
+    for (question, reply) in [("[e]dit again, [k]eep", "e\n"), ("Save?", "y\n")] {
+        terminal.wait_for_text(question);
+        terminal.type_text(reply);
+    }
+    assert_eq!(terminal.wait_for_exit().0, Some(0));
+    assert!(!terminal.screen().contains("fixed"));
+    assert_eq!(stdout(&cluster, "secret get db"), r#"{"a":"fixed"}"#);
+
+    write(&cluster, "rotator create pg --builtin postgres --allow-host db.invalid --allow-user app", "");
+    let rotator = "--rotation-lambda-arn arn:aws:lambda:us-east-1:123456789012:function:pg";
+    write(&cluster, &format!("secret rotate db {rotator} --automatically-after-days 30 --no-rotate-immediately"), "");
+    for line in ["secret edit db", "secret set db a", "secret copy db db --overwrite"] {
+        let refused = conclave(&cluster, line).stdin("x").run().unwrap();
+        assert!(refused.code == Some(1) && refused.stderr.contains("rotation enabled"), "{refused:?}");
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn vim_leaves_no_plaintext() {
+    let (cluster, home) = (Cluster::start(1).unwrap(), tempfile::tempdir().unwrap());
+    let value = uuid::Uuid::new_v4().to_string();
+    write(&cluster, "secret create db", &value);
+    let settings = "set nocompatible backup undofile backupdir=~ undodir=~ directory=~ viminfo='9,<9\n";
+    fs::write(home.path().join(".vimrc"), settings).unwrap();
+    for (keys, code) in [("yyAx\x1b:wq\n", 0), ("yyAy\x1b:w\n:preserve\n:call system('kill -9 ' . getpid())\n", 1)] {
+        fs::write(cluster.dir().join("keys"), keys).unwrap();
+        let vim = conclave(&cluster, "secret edit db --yes").envs([("EDITOR", "vim -s keys")]);
+        assert_eq!(Terminal::start(&vim.envs([("HOME", home.path())])).wait_for_exit().0, Some(code));
+        assert_eq!(stdout(&cluster, "secret get db"), format!("{value}x"));
+        let roots = [home.path(), cluster.dir(), Path::new("/dev/shm")];
+        let scan = Canary::new([("value", &value)]).unwrap().scan(roots).unwrap();
+        assert!(scan.findings.is_empty(), "{:?}", scan.findings);
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn set_and_copy_keep_values_exact() {
+    let (cluster, other) = (Cluster::start(1).unwrap(), Cluster::start(1).unwrap());
+    let first = r#"{"z": 1.10, "port": 1}"#;
+    write(&cluster, "secret create db --tag team=a", first);
+    write(&cluster, "secret set db port", "2");
+    assert_eq!(stdout(&cluster, "secret get db"), r#"{"z": 1.10, "port": 2}"#);
+
+    let history = conclave(&cluster, "secret history db --output json").run().unwrap().json().unwrap();
+    for version in ["1", "AWSPREVIOUS", history["Versions"][1]["VersionId"].as_str().unwrap()] {
+        assert_eq!(stdout(&cluster, &format!("secret get db --version {version}")), first);
+        assert!(stdout(&cluster, &format!("secret diff db {version} AWSCURRENT")).contains("port"));
+        write(&cluster, &format!("secret stage db blue --to {version}"), "");
+        write(&cluster, &format!("secret rollback db --to {version}"), "");
+        assert_eq!(stdout(&cluster, "secret get db"), first);
+        write(&cluster, "secret rollback db --to 2", "");
+    }
+
+    std::thread::scope(|scope| {
+        for key in 0..8 {
+            let set = conclave(&cluster, &format!("secret set db k{key}")).stdin("new");
+            scope.spawn(move || set.run().unwrap().success().unwrap());
+        }
+    });
+    assert_eq!(stdout(&cluster, "secret get db").matches("new").count(), 8);
+    assert_eq!(conclave(&cluster, "secret set db k=v").run().unwrap().code, Some(2));
+
+    conclave(&other, "login --cluster other").envs([("HOME", cluster.dir())]).run().unwrap().success().unwrap();
+    let copy = |options: &str| {
+        let line = format!("secret copy db --to-cluster other {options}");
+        conclave(&cluster, &line).envs([("HOME", cluster.dir())]).run().unwrap()
+    };
+    copy("--version blue --metadata").success().unwrap();
+    assert!(copy("--version 2").stderr.contains("--overwrite"));
+    assert_eq!(stdout(&other, "secret get db"), first);
+    assert!(stdout(&other, "secret describe db").contains("team=a"));
+    copy("--overwrite").success().unwrap();
+    assert_eq!(stdout(&other, "secret get db"), stdout(&cluster, "secret get db"));
+}

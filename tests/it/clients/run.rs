@@ -1,0 +1,224 @@
+//! Tests `conclave run`, `render` and `export`: programs get exactly the stored values, or nothing is started or written.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Child;
+
+use rustix::process::Signal;
+use serde_json::json;
+use testkit::process::{is_alive, signal};
+use testkit::{Cluster, Program, WAIT_TIMEOUT, until};
+
+use crate::support::terminal::Terminal;
+
+/// Logs its value, its process ID and that of a background job, and exits 7 on SIGTERM.
+const SERVICE: &str = r#"trap 'exit 7' TERM; trap 'echo hup >> "$0"' HUP
+    sleep 600 & echo "$password $$ $!" >> "$0"; while :; do wait; done"#;
+
+pub(super) fn conclave(cluster: &Cluster, line: &str) -> Program {
+    cluster.conclave(line.split(' ')).in_directory(cluster.dir())
+}
+
+pub(super) fn write(cluster: &Cluster, line: &str, value: &str) {
+    conclave(cluster, line).stdin(value).run().unwrap().success().unwrap();
+}
+
+fn shell(cluster: &Cluster, options: &str, script: &str) -> Program {
+    conclave(cluster, &format!("run {options} -- sh -c")).args([script])
+}
+
+/// Creates a user whose only permission is `GetSecretValue` on `app/*`, and returns the variables to act as that user.
+fn reader(cluster: &Cluster) -> Vec<(&'static str, String)> {
+    let policy = json!({"Version": "2012-10-17", "Statement": [
+        {"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "arn:aws:secretsmanager:*:*:secret:app/*"},
+    ]});
+    write(cluster, "iam create-user --user-name reader", "");
+    write(cluster, &format!("iam put-user-policy --user-name reader --policy-name p --policy-document {policy}"), "");
+    let key = conclave(cluster, "iam create-access-key --user-name reader").run().unwrap().json().unwrap();
+    let field = |name: &str| key["AccessKey"][name].as_str().unwrap().to_owned();
+    vec![
+        ("CONCLAVE_CERT", String::new()),
+        ("CONCLAVE_KEY", String::new()),
+        ("AWS_ACCESS_KEY_ID", field("AccessKeyId")),
+        ("AWS_SECRET_ACCESS_KEY", field("SecretAccessKey")),
+    ]
+}
+
+/// Waits for a line that starts with `first`, and returns the process IDs that follow.
+fn wait_for_line(path: &Path, first: &str) -> Vec<u32> {
+    let find = || {
+        let text = fs::read_to_string(path).unwrap_or_default();
+        let rest = text.lines().find_map(|line| line.strip_prefix(first));
+        Ok(rest.map(|rest| rest.split_whitespace().map(|pid| pid.parse().unwrap()).collect()))
+    };
+    until(&format!("{first:?} in {}", path.display()), WAIT_TIMEOUT, find).unwrap()
+}
+
+/// A background `conclave` process, whose service is stopped on drop.
+struct Background {
+    child: Child,
+    log: PathBuf,
+    stderr: PathBuf,
+}
+
+impl Background {
+    fn start(cluster: &Cluster, name: &str, program: &Program) -> Self {
+        let (log, stderr) = (cluster.dir().join(name), cluster.dir().join(format!("{name}.stderr")));
+        let child =
+            program.command().stdin(std::process::Stdio::null()).stderr(fs::File::create(&stderr).unwrap()).spawn();
+        Self { child: child.unwrap(), log, stderr }
+    }
+
+    fn service(cluster: &Cluster, name: &str, options: &str, variables: &[(&str, String)]) -> Self {
+        Self::start(cluster, name, &shell(cluster, options, SERVICE).args([name]).envs(variables.iter().cloned()))
+    }
+
+    fn terminate(&mut self) -> Option<i32> {
+        signal(self.child.id(), Signal::TERM);
+        self.child.wait().unwrap().code()
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            self.terminate();
+        }
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn run_becomes_the_program_or_starts_nothing() {
+    let cluster = Cluster::start(1).unwrap();
+    write(&cluster, "secret create app/db", r#"{"password":"old"}"#);
+    write(&cluster, "secret put app/db", r#"{"password":"hunter2","rate":1.10}"#);
+    write(&cluster, "secret create other", r#"{"LD_PRELOAD":"hunter2","PATH":"hunter2"}"#);
+    let reader = reader(&cluster);
+
+    // More secrets than one batch holds, read without any other permission.
+    let mut file =
+        "\u{feff}export PLAIN = 'a b' # note\r\nOLD=conclave://app/db#password?stage=AWSPREVIOUS\r\n".to_owned();
+    for number in 0..21 {
+        write(&cluster, &format!("secret create app/n/{number}"), &format!("v{number}"));
+        file.push_str(&format!("N{number}=conclave://app/n/{number}\r\n"));
+    }
+    fs::write(cluster.dir().join("dotenv"), file).unwrap();
+    let options = "--secret app/db --env-file dotenv --env P=app/db#password";
+    let printed = shell(&cluster, options, "echo $password $rate $PLAIN $OLD $N20 $P").envs(reader).run().unwrap();
+    assert_eq!(printed.success().unwrap(), "hunter2 1.10 a b old v20 hunter2\n");
+    let printed = shell(&cluster, "--path app --only", "echo $DB_PASSWORD $N_7 $CONCLAVE_CA").run().unwrap();
+    assert_eq!(printed.success().unwrap(), "hunter2 v7\n");
+
+    for options in ["--secret app/db", "--secret app/db --on-change restart"] {
+        // At a scale of 64, this covers every exit code.
+        for code in (0..testkit::scaled(4)).map(|round| round * 255 % 256) {
+            let done = shell(&cluster, options, &format!("exit {code}")).run().unwrap();
+            assert_eq!(done.code.unwrap().to_string(), code.to_string());
+        }
+        assert_eq!(Terminal::start(&shell(&cluster, options, "test -t 0 && test -t 1")).wait_for_exit().0, Some(0));
+        let limits = "ulimit -Sn; ulimit -Hc";
+        let direct = cluster.program("sh").args(["-c", limits]).run().unwrap();
+        assert_eq!(shell(&cluster, options, limits).run().unwrap().stdout, direct.stdout);
+        for (program, code) in [("./missing", 127), ("./dotenv", 126)] {
+            assert_eq!(conclave(&cluster, &format!("run {options} -- {program}")).run().unwrap().code, Some(code));
+        }
+    }
+    let mut service = Background::service(&cluster, "exec", "--secret app/db", &[]);
+    let pids = wait_for_line(&service.log, "hunter2");
+    assert_eq!((pids[0], service.terminate()), (service.child.id(), Some(7)));
+    signal(pids[1], Signal::KILL);
+
+    for (options, message) in [
+        ("--secret other", "LD_PRELOAD (from other#LD_PRELOAD), PATH"),
+        ("--secret app/db --secret app/nope", "app/nope"),
+        ("--env P=app/db#pasword", "no key \"pasword\""),
+        ("--path nope/", "no secrets"),
+    ] {
+        let refused = shell(&cluster, options, "echo started").run().unwrap();
+        assert!(refused.code == Some(125) && refused.stdout.is_empty(), "{refused:?}");
+        assert!(refused.stderr.contains(message) && !refused.stderr.contains("hunter2"), "{refused:?}");
+    }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn on_change_follows_secrets_through_an_outage() {
+    let cluster = Cluster::start(1).unwrap();
+    write(&cluster, "secret create app/db", r#"{"password":"one"}"#);
+    let start = |name, action, variables: &[_]| {
+        Background::service(&cluster, name, &format!("--secret app/db --on-change {action}"), variables)
+    };
+    let mut watching = start("watching", "restart", &[]);
+    let mut polling = start("polling", "restart", &reader(&cluster));
+    let (hup, mut exit) = (start("hup", "HUP", &[]), start("exit", "exit", &[]));
+    fs::write(cluster.dir().join("t.j2"), "{{ secret('app/db').password }}\n").unwrap();
+    let render = conclave(&cluster, "render t.j2 --out out --on-change").args(["cat out >> render"]);
+    let render = Background::start(&cluster, "render", &render);
+    let first = [&watching, &polling, &exit, &hup, &render].map(|service| wait_for_line(&service.log, "one"));
+
+    cluster.kill_9(&[1]).unwrap();
+    wait_for_warning(&watching);
+    assert!(first.concat().into_iter().all(is_alive));
+    cluster.restart(1).unwrap();
+    write(&cluster, "secret put app/db", r#"{"password":"two"}"#);
+    write(&cluster, "secret put app/db", r#"{"password":"three"}"#);
+    let [watched, polled, _] = [&watching, &polling, &render].map(|service| wait_for_line(&service.log, "three"));
+    wait_for_line(&hup.log, "hup");
+    assert_eq!(exit.child.wait().unwrap().code(), Some(7));
+    assert!(!first[..3].concat().into_iter().any(is_alive));
+
+    assert_eq!(watching.terminate(), Some(7));
+    assert!(!watched.into_iter().any(is_alive));
+    polling.child.kill().unwrap();
+    until("the program to die with its supervisor", WAIT_TIMEOUT, || Ok((!is_alive(polled[0])).then_some(()))).unwrap();
+    signal(polled[1], Signal::KILL);
+}
+
+fn wait_for_warning(service: &Background) {
+    let is_warned = || Ok(fs::read_to_string(&service.stderr)?.contains("keeps running").then_some(()));
+    until("a warning about the outage", WAIT_TIMEOUT, is_warned).unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn render_and_export_write_everything_or_nothing() {
+    const AWKWARD: &str = "it's \"$(touch ran)\"\n`touch ran`\\";
+    let cluster = Cluster::start(1).unwrap();
+    write(&cluster, "secret create app/db", &json!({ "password": AWKWARD }).to_string());
+    write(&cluster, "secret create other", "hunter2");
+    let (reader, out) = (reader(&cluster), cluster.dir().join("out"));
+    let render = |expression: &str| {
+        fs::write(cluster.dir().join("t.j2"), format!("# first\nDB_PASSWORD={{{{ {expression} | sh }}}}\n")).unwrap();
+        conclave(&cluster, "render t.j2 --out out").envs(reader.clone()).run().unwrap()
+    };
+    let identity = || fs::metadata(&out).map(|it| (it.mode() & 0o777, it.ino(), it.modified().unwrap())).unwrap();
+    let assert_sourced = || {
+        let source = cluster.program("sh").args(["-c", ". ./out; printf %s \"$DB_PASSWORD\""]);
+        assert_eq!(source.in_directory(cluster.dir()).run().unwrap().stdout, AWKWARD);
+        assert!(identity().0 == 0o600 && !cluster.dir().join("ran").exists());
+    };
+
+    render("secret('app/db').password").success().unwrap();
+    assert_sourced();
+    let before = identity();
+    for (expression, code, message) in [
+        ("secret('app/db').pasword", 1, "t.j2:2: app/db has no key \"pasword\""),
+        ("secret('app/nope')", 4, "t.j2:2: cannot read app/nope"),
+        ("secret('other')", 1, "t.j2:2: cannot read other: AccessDenied"),
+    ] {
+        let refused = render(expression);
+        assert!(refused.code == Some(code) && refused.stderr.contains(message), "{refused:?}");
+    }
+    for format in ["dotenv", "docker"] {
+        let refused = conclave(&cluster, &format!("export app/ --out out --format {format}")).run().unwrap();
+        assert!(refused.code == Some(1) && refused.stderr.contains("DB_PASSWORD"), "{refused:?}");
+    }
+    assert_eq!(identity(), before);
+
+    write(&cluster, "export app/ --format shell --out out", "");
+    assert_sourced();
+    assert_eq!(conclave(&cluster, "export other").run().unwrap().json().unwrap(), json!({ "other": "hunter2" }));
+    assert_eq!(Terminal::start(&conclave(&cluster, "export other")).wait_for_exit().0, Some(2));
+}
