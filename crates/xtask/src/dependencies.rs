@@ -41,6 +41,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "audit",
             "backup-store",
             "cloudwatch",
+            "health",
         ],
     ),
     ("grpc", &["api", "audit", "service", "proto", "net"]),
@@ -48,6 +49,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("diff", &[]),
     ("env-file", &[]),
     ("inject", &["client", "env-file"]),
+    ("health", &[]),
     ("version", &[]),
     ("files", &["net"]),
     ("tasks", &[]),
@@ -71,6 +73,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "grpc",
             "aws",
             "console",
+            "health",
         ],
     ),
     (
@@ -90,6 +93,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "diff",
             "env-file",
             "inject",
+            "health",
         ],
     ),
 ];

@@ -1,0 +1,73 @@
+//! Checks that audit records are stored and exported.
+
+use types::NodeId;
+
+use crate::facts::{AuditFacts, ClusterFacts, SinkFacts};
+use crate::finding::{Check, Finding};
+use crate::format::count;
+
+const EVICTIONS: &str = "conclave audit lookup --all-accounts --event AuditEviction";
+
+pub(super) fn trails(facts: &ClusterFacts) -> Vec<Finding> {
+    facts.reports().filter_map(|(id, report)| Some(trail(id, &report.audit)?.on(id))).collect()
+}
+
+fn trail(id: NodeId, AuditFacts { failure, evicted, is_evicting }: &AuditFacts) -> Option<Finding> {
+    if let Some(failure) = failure {
+        let message = format!("node {id} cannot write audit records, so it returns no secret values: {failure}");
+        let action = "Free space on its disk, or repair the `audit` directory in its data directory";
+        return Some(Finding::problem(Check::AuditTrail, message, action));
+    }
+    if *is_evicting {
+        let message = format!("the audit trail of node {id} is full and is evicting records before they expire");
+        let action = "Raise max_bytes in [audit] and restart the node, or stop the client that floods the trail";
+        return Some(Finding::problem(Check::AuditTrail, message, action).run(EVICTIONS));
+    }
+    let message = format!("node {id} has evicted {} within the retention period", count(*evicted, "audit record"));
+    (*evicted > 0).then(|| Finding::warning(Check::AuditTrail, message, "Review the evictions").run(EVICTIONS))
+}
+
+pub(super) fn sinks(facts: &ClusterFacts) -> Vec<Finding> {
+    let each = facts.reports().flat_map(|(id, report)| report.sinks.iter().map(move |it| (id, it)));
+    each.filter_map(|(id, it)| Some(sink(id, it)?.on(id))).collect()
+}
+
+fn sink(id: NodeId, SinkFacts { name, failure, overdue, skipped }: &SinkFacts) -> Option<Finding> {
+    let sink = format!("the {name} audit sink of node {id}");
+    if let Some(failure) = failure {
+        let action = "Repair the destination, or correct the sink's settings";
+        let finding = Finding::problem(Check::AuditSink, format!("{sink} is failing: {failure}"), action);
+        return Some(finding.run("conclave cluster config get"));
+    }
+    if *overdue > 0 {
+        let message = format!("{sink} has not delivered {} after more than a minute", count(*overdue, "record"));
+        return Some(Finding::problem(Check::AuditSink, message, "Check the load of the receiver, and the network"));
+    }
+    let message = format!("{sink} has skipped {} since the node started", count(*skipped, "record"));
+    let finding = Finding::warning(Check::AuditSink, message, "Find them in the node's log");
+    (*skipped > 0).then(|| finding.run("journalctl -u conclave --grep 'audit sink skipped'"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::testing::{cluster, found, report};
+
+    #[test]
+    fn past_evictions_are_only_a_warning() {
+        let mut facts = cluster(3);
+        report(&mut facts, 1).audit = AuditFacts { failure: None, evicted: 7, is_evicting: false };
+        report(&mut facts, 2).audit = AuditFacts { failure: None, evicted: 7, is_evicting: true };
+        report(&mut facts, 3).audit.failure = Some("no space".to_owned());
+        assert_eq!(found(&facts), ["problem audit-trail 2", "problem audit-trail 3", "warning audit-trail 1"]);
+    }
+
+    #[test]
+    fn failing_and_lagging_sinks_are_problems() {
+        let (mut facts, well) = (cluster(3), SinkFacts { name: "file".to_owned(), ..SinkFacts::default() });
+        report(&mut facts, 1).sinks = vec![well.clone(), SinkFacts { skipped: 1, ..well.clone() }];
+        report(&mut facts, 2).sinks = vec![SinkFacts { overdue: 1, ..well.clone() }];
+        report(&mut facts, 3).sinks = vec![SinkFacts { failure: Some("refused".to_owned()), overdue: 1, ..well }];
+        assert_eq!(found(&facts), ["problem audit-sink 2", "problem audit-sink 3", "warning audit-sink 1"]);
+    }
+}

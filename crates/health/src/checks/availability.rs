@@ -1,0 +1,237 @@
+//! Checks that the cluster has a quorum and can survive a failure.
+
+use std::collections::BTreeMap;
+
+use super::{JOIN_LEVEL, replace_command};
+use crate::facts::{ClusterFacts, Endpoint, EndpointFailure, Member, NodeState};
+use crate::finding::{Check, Finding, Severity};
+use crate::format::{host, list};
+
+const START: &str = "systemctl start conclave";
+const UNSEAL: &str = "conclave operator unseal";
+const UNSEAL_ACTION: &str = "Unseal it, adding --with-passphrase or --with-shares if its provider needs one";
+
+/// Returns whether a majority of the voters is running and has a leader.
+pub fn has_quorum(facts: &ClusterFacts) -> bool {
+    let has_leader = facts.running().any(|(_, node)| node.is_leader && node.has_quorum);
+    has_leader && facts.voters().filter_map(Member::running).count() >= majority(facts)
+}
+
+fn majority(facts: &ClusterFacts) -> usize {
+    facts.voters().count() / 2 + 1
+}
+
+pub(super) fn quorum(facts: &ClusterFacts) -> Vec<Finding> {
+    let (voters, needed) = (facts.voters().count(), majority(facts));
+    let running = facts.voters().filter_map(Member::running).count();
+    let serving = facts.voters().filter_map(Member::running).filter(|node| node.has_quorum).count();
+    let finding = if running < needed {
+        let message = format!("the cluster has no quorum: it needs {needed} of its {voters} voters, but has {running}");
+        let action = "Start, unseal or reconnect the other voters. Only if a majority is permanently lost, stop a \
+                      surviving node and recover from it";
+        Finding::problem(Check::Quorum, message, action)
+            .run("conclave cluster recover --config /etc/conclave/conclave.toml")
+    } else if !has_quorum(facts) {
+        let action = "An election takes a few seconds. If this persists, check the network between the peer ports";
+        Finding::problem(Check::Quorum, "the cluster has no leader, so it cannot serve requests", action)
+            .run("conclave cluster status")
+    } else if serving < voters && serving <= needed {
+        let message = format!("only {serving} of {voters} voters are available: one more failure stops the cluster");
+        Finding::problem(Check::FaultTolerance, message, "Repair the unavailable voters before stopping any other node")
+    } else {
+        return Vec::new();
+    };
+    vec![finding]
+}
+
+pub(super) fn members(facts: &ClusterFacts) -> Vec<Finding> {
+    facts.members.iter().filter_map(|it| Some(member(facts, it)?.on(it.id))).collect()
+}
+
+fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
+    let Member { id, address, is_voter, state } = member;
+    // The cluster does not depend on a learner, and a joining node is expected to be down or sealed for a while.
+    let severity = if *is_voter { Severity::Problem } else { Severity::Warning };
+    match state {
+        NodeState::Down(error) => {
+            let error = error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+            let message = format!("node {id} at {address} is not responding{error}");
+            Some(Finding::new(Check::NodeDown, severity, message, start_action(facts, member)).run(START))
+        }
+        NodeState::Sealed => {
+            Some(Finding::new(Check::Sealed, severity, format!("node {id} is sealed"), UNSEAL_ACTION).run(UNSEAL))
+        }
+        NodeState::Running(_) if !is_voter => {
+            let message = format!("node {id} is a learner and does not vote");
+            let action = "Wait for it to catch up. If it is not joining, remove it";
+            Some(Finding::warning(Check::Learner, message, action).run(format!("conclave cluster remove-node {id}")))
+        }
+        NodeState::Running(node) if !node.has_quorum && has_quorum(facts) => {
+            let message = format!("node {id} cannot reach the leader, so it cannot serve requests");
+            Some(Finding::problem(Check::Network, message, "Repair the network between their peer ports"))
+        }
+        NodeState::Running(_) => None,
+    }
+}
+
+fn start_action(facts: &ClusterFacts, member: &Member) -> String {
+    let host = host(&member.address);
+    // Membership changes need a quorum.
+    if !has_quorum(facts) {
+        return format!("Check the network, or start it on {host}");
+    }
+    let replace = match member.is_voter {
+        true => replace_command(facts, member),
+        false => format!("conclave cluster remove-node {}", member.id),
+    };
+    format!("If it is lost, run `{replace}`. Otherwise check the network, or start it on {host}")
+}
+
+/// Finds broken links between nodes that are otherwise well. They matter once one of the two nodes leads.
+pub(super) fn network(facts: &ClusterFacts) -> Vec<Finding> {
+    let is_serving = |id: u64| facts.running().any(|(member, node)| member.id.0 == id && node.has_quorum);
+    let broken = facts.reports().filter(|(id, _)| is_serving(id.0)).filter_map(|(id, report)| {
+        let peers: Vec<u64> = report.unreachable_peers.iter().copied().filter(|peer| is_serving(*peer)).collect();
+        let message = format!("node {id} gets no response from node {}", list(&peers));
+        let finding = Finding::warning(Check::Network, message, "Check the network between their peer ports");
+        (!peers.is_empty()).then(|| finding.on(id))
+    });
+    broken.collect()
+}
+
+pub(super) fn voters(facts: &ClusterFacts) -> Vec<Finding> {
+    let add = match facts.level >= Some(JOIN_LEVEL) {
+        true => "conclave cluster join-token create --host HOST",
+        false => "conclave cluster add-node ID --peer-addr HOST:7401 --client-addr HOST:7400",
+    };
+    let mut findings = Vec::new();
+    let voters = facts.voters().count();
+    if voters == 1 {
+        let message = "the cluster has a single voter and cannot survive its loss";
+        findings.push(Finding::warning(Check::Voters, message, "Add two nodes").run(add));
+    } else if voters.is_multiple_of(2) && voters > 0 {
+        let message = format!("{voters} voters tolerate no more failures than {}", voters - 1);
+        findings.push(Finding::warning(Check::Voters, message, "Add a node").run(add));
+    }
+    let mut hosts = BTreeMap::<_, Vec<_>>::new();
+    facts.voters().for_each(|member| hosts.entry(host(&member.address)).or_default().push(member.id));
+    findings.extend(hosts.into_iter().filter(|(_, ids)| ids.len() > 1).map(|(host, ids)| {
+        let message = format!("nodes {} share the host {host} and would fail together", list(ids));
+        Finding::warning(Check::Voters, message, "In production, run each voter on its own machine")
+    }));
+    findings
+}
+
+/// Returns the findings of a client that got none from the cluster.
+pub fn no_response(endpoints: &[Endpoint]) -> Vec<Finding> {
+    let action = "Repair the nodes listed below, and check that CONCLAVE_ENDPOINTS lists the current members";
+    let summary = Finding::problem(Check::Quorum, "no node can serve requests, so no other check could run", action);
+    let each = endpoints.iter().map(|Endpoint { address, node, failure }| {
+        let name = node.map_or_else(|| format!("the node at {address}"), |id| format!("node {id} at {address}"));
+        let finding = match failure {
+            EndpointFailure::Sealed => {
+                Finding::problem(Check::Sealed, format!("{name} is sealed"), UNSEAL_ACTION).run(UNSEAL)
+            }
+            EndpointFailure::Unreachable(error) => {
+                let action = format!("Check the network, or start it on {}", host(address));
+                Finding::problem(Check::NodeDown, format!("{name} is not responding: {error}"), action).run(START)
+            }
+            EndpointFailure::Certificate(error) => {
+                let action = "Check that CONCLAVE_CA and CONCLAVE_CERT belong to this cluster, and that no certificate \
+                              has expired";
+                Finding::problem(Check::Certificate, format!("the TLS handshake with {name} failed: {error}"), action)
+            }
+            EndpointFailure::Unavailable(error) => {
+                let action = format!("Read its log on {}", host(address));
+                Finding::problem(Check::NodeDown, format!("{name} is unavailable: {error}"), action)
+                    .run("journalctl -u conclave")
+            }
+        };
+        Finding { node: *node, ..finding }
+    });
+    std::iter::once(summary).chain(each).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use types::NodeId;
+
+    use super::*;
+    use crate::checks::evaluate;
+    use crate::checks::testing::{cluster, command, found, node, report, summarize};
+
+    #[test]
+    fn lost_voter_is_a_problem_even_with_tolerance_left() {
+        let mut facts = cluster(5);
+        facts.members[4].state = NodeState::Down(None);
+        assert_eq!(found(&facts), ["problem node-down 5"]);
+        assert!(evaluate(&facts)[0].action.contains("`conclave cluster replace-node 5 --host n5`"));
+        facts.members[3].state = NodeState::Sealed;
+        assert_eq!(found(&facts), ["problem fault-tolerance", "problem node-down 5", "problem sealed 4"]);
+    }
+
+    #[test]
+    fn lost_majority_overrides_a_stale_quorum_flag() {
+        let mut facts = cluster(3);
+        (facts.members[1].state, facts.members[2].state) = (NodeState::Down(None), NodeState::Down(None));
+        assert_eq!(found(&facts), ["problem quorum", "problem node-down 2", "problem node-down 3"]);
+        assert!(command(&facts).starts_with("conclave cluster recover --config "));
+        assert!(evaluate(&facts).iter().all(|finding| !finding.action.contains("replace-node")));
+    }
+
+    #[test]
+    fn election_does_not_suggest_recovery() {
+        let mut facts = cluster(3);
+        node(&mut facts, 1).is_leader = false;
+        assert_eq!(found(&facts), ["problem quorum"]);
+        assert_eq!(command(&facts), "conclave cluster status");
+    }
+
+    #[test]
+    fn learner_counts_toward_no_quorum_and_causes_no_problem() {
+        let mut facts = cluster(4);
+        facts.members[3].is_voter = false;
+        assert_eq!(found(&facts), ["warning learner 4"]);
+        let mut stopped = facts.clone();
+        stopped.members[3].state = NodeState::Down(None);
+        assert_eq!(found(&stopped), ["warning node-down 4"]);
+        (facts.members[1].state, facts.members[2].state) = (NodeState::Sealed, NodeState::Sealed);
+        assert!(!has_quorum(&facts));
+    }
+
+    #[test]
+    fn broken_link_is_a_problem_once_it_isolates_a_node() {
+        let mut facts = cluster(3);
+        report(&mut facts, 2).unreachable_peers = vec![3];
+        assert_eq!(found(&facts), ["warning network 2"]);
+        node(&mut facts, 3).has_quorum = false;
+        assert_eq!(found(&facts), ["problem fault-tolerance", "problem network 3"]);
+    }
+
+    #[test]
+    fn fragile_topologies_are_warnings() {
+        for voters in [1, 2, 4] {
+            assert_eq!(found(&cluster(voters)), ["warning voters"]);
+            assert_eq!(command(&cluster(voters)), "conclave cluster join-token create --host HOST");
+        }
+        let mut facts = cluster(3);
+        facts.members[2].address = "n1:7411".to_owned();
+        assert_eq!(found(&facts), ["warning voters"]);
+        assert!(evaluate(&facts)[0].message.starts_with("nodes 1, 3 share the host n1"));
+    }
+
+    #[test]
+    fn every_silent_endpoint_is_named() {
+        let endpoint = |node: Option<u64>, failure| Endpoint { address: "n:1".into(), node: node.map(NodeId), failure };
+        let findings = no_response(&[
+            endpoint(Some(1), EndpointFailure::Sealed),
+            endpoint(None, EndpointFailure::Unreachable("refused".into())),
+            endpoint(None, EndpointFailure::Certificate("expired".into())),
+            endpoint(Some(4), EndpointFailure::Unavailable("removed".into())),
+        ]);
+        assert_eq!(
+            summarize(&findings),
+            ["problem quorum", "problem sealed 1", "problem node-down", "problem certificate", "problem node-down 4"]
+        );
+    }
+}

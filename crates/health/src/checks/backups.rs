@@ -1,0 +1,83 @@
+//! Checks that backups are scheduled, written and still readable.
+
+use crate::facts::{BackupFacts, ClusterFacts, DestinationFault};
+use crate::finding::{Check, Finding, Severity};
+use crate::format::span;
+
+pub(super) fn schedule(facts: &ClusterFacts) -> Vec<Finding> {
+    let Some(BackupFacts { last, failure, is_overdue }) = &facts.backups else {
+        let finding = Finding::warning(Check::BackupSchedule, "no backups are scheduled", "Set a schedule");
+        return vec![finding.run("conclave backup schedule set --to DIR --full 'cron(0 2 * * ? *)' --every 5m")];
+    };
+    let age = match last {
+        Some(last) => format!("the latest backup is {} old", span(facts.now.since(*last))),
+        None => "there is no backup yet".to_owned(),
+    };
+    let (message, action) = match failure {
+        Some(failure) => (
+            format!("the last scheduled backup reported an error ({age}): {failure}"),
+            "Fix the cause. The next attempt clears this problem",
+        ),
+        None if *is_overdue => (
+            format!("two scheduled backups were missed, and {age}"),
+            "Check that the schedule has future runs, and that the destination responds",
+        ),
+        None => return Vec::new(),
+    };
+    vec![Finding::problem(Check::Backup, message, action).run("conclave backup schedule show")]
+}
+
+pub(super) fn destination(facts: &ClusterFacts) -> Vec<Finding> {
+    let faults = facts.running().filter(|_| facts.backups.is_some()).filter_map(|(member, node)| {
+        let id = member.id;
+        // Only the leader writes backups, so another node's missing mount does no harm yet.
+        let severity = if node.is_leader { Severity::Problem } else { Severity::Warning };
+        let (severity, message, action) = match node.report.as_ref()?.backup_destination.as_ref()? {
+            DestinationFault::Inaccessible(error) => (
+                severity,
+                format!("node {id} cannot list the backup destination: {error}"),
+                "Make the destination available on every node",
+            ),
+            DestinationFault::Missing(name) => (
+                severity,
+                format!("node {id} finds the latest backup, {name}, missing or truncated"),
+                "Check that all nodes share the destination. If the file is lost, the next backup clears this",
+            ),
+            DestinationFault::Unreadable(files) => (
+                Severity::Problem,
+                format!("node {id} cannot read files in the backup destination: {files}"),
+                "Correct the files' owner, or move damaged files away",
+            ),
+        };
+        Some(Finding::new(Check::BackupDestination, severity, message, action).on(id).run("conclave backup list"))
+    });
+    faults.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::testing::{cluster, found, report};
+
+    #[test]
+    fn only_failed_and_overdue_backups_are_problems() {
+        let with = |backups| found(&ClusterFacts { backups, ..cluster(3) });
+        let pending = BackupFacts::default();
+        assert_eq!(with(None), ["warning backup-schedule"]);
+        assert!(with(Some(pending.clone())).is_empty());
+        assert_eq!(with(Some(BackupFacts { is_overdue: true, ..pending.clone() })), ["problem backup"]);
+        assert_eq!(with(Some(BackupFacts { failure: Some("full".to_owned()), ..pending })), ["problem backup"]);
+    }
+
+    #[test]
+    fn unshared_destination_is_a_problem_only_on_the_leader() {
+        let mut facts = cluster(3);
+        report(&mut facts, 1).backup_destination = Some(DestinationFault::Missing("a".to_owned()));
+        report(&mut facts, 2).backup_destination = Some(DestinationFault::Inaccessible("b".to_owned()));
+        report(&mut facts, 3).backup_destination = Some(DestinationFault::Unreadable("c".to_owned()));
+        let expected = ["problem backup-destination 1", "problem backup-destination 3", "warning backup-destination 2"];
+        assert_eq!(found(&facts), expected);
+        facts.backups = None;
+        assert_eq!(found(&facts), ["warning backup-schedule"]);
+    }
+}

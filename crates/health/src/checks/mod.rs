@@ -1,0 +1,90 @@
+//! The checks, grouped by subject. Each function returns its findings, and none if all is well.
+
+mod alarms;
+mod audit;
+mod availability;
+mod backups;
+mod certificates;
+mod replication;
+mod resources;
+#[cfg(test)]
+mod testing;
+
+use types::shell::quoted;
+
+use crate::facts::{ClusterFacts, Member};
+use crate::finding::{Finding, sort};
+use crate::format::host;
+
+pub use self::availability::{has_quorum, no_response};
+pub use self::certificates::client_certificate;
+pub use self::resources::client_clock;
+
+const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
+    availability::quorum,
+    availability::members,
+    availability::network,
+    availability::voters,
+    replication::lag,
+    replication::digests,
+    replication::versions,
+    replication::resume,
+    resources::missing_reports,
+    resources::disks,
+    resources::clocks,
+    resources::keys,
+    certificates::nodes,
+    certificates::clients,
+    audit::trails,
+    audit::sinks,
+    backups::schedule,
+    backups::destination,
+    alarms::undelivered,
+];
+
+/// The first cluster version with join tokens.
+const JOIN_LEVEL: u32 = 3;
+
+/// Runs every check, and returns the findings with the most urgent first.
+pub fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(facts)).collect();
+    sort(&mut findings);
+    findings
+}
+
+/// Returns the command that replaces a member or, before the cluster supports that, starts by removing it.
+fn replace_command(facts: &ClusterFacts, member: &Member) -> String {
+    let Member { id, address, .. } = member;
+    if facts.level >= Some(JOIN_LEVEL) {
+        format!("conclave cluster replace-node {id} --host {}", quoted(host(address)))
+    } else {
+        format!("conclave cluster remove-node {id}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::testing::{cluster, found};
+    use super::*;
+
+    #[test]
+    fn healthy_cluster_has_no_findings() {
+        assert_eq!(evaluate(&cluster(3)), []);
+        assert_eq!(evaluate(&cluster(5)), []);
+    }
+
+    #[test]
+    fn problems_come_first() {
+        let facts = ClusterFacts { awaits_resume: true, alarms: None, ..cluster(1) };
+        assert_eq!(found(&facts), ["problem resume", "warning voters", "unknown alarms"]);
+    }
+
+    #[test]
+    fn replacement_command_is_quoted_and_supported() {
+        let mut facts = cluster(1);
+        facts.members[0].address = "a b;c:7401".to_owned();
+        assert_eq!(replace_command(&facts, &facts.members[0]), "conclave cluster replace-node 1 --host 'a b;c'");
+        facts.level = Some(2);
+        assert_eq!(replace_command(&facts, &facts.members[0]), "conclave cluster remove-node 1");
+    }
+}

@@ -1,0 +1,175 @@
+//! Checks each node's disk, clock and keys.
+
+use std::time::Duration;
+
+use types::{NodeId, Timestamp, limits};
+
+use crate::facts::{ClockOffset, ClusterFacts, Disk};
+use crate::finding::{Check, Finding, Severity};
+use crate::format::{size, span};
+
+/// Free space below which a disk is a problem, whatever its size.
+const MIN_FREE_BYTES: u64 = 256 << 20;
+/// The share of free space below which a disk is a problem or a warning. The bounds spare large, shared disks.
+const PROBLEM_PERCENT: u64 = 5;
+const PROBLEM_BELOW_BYTES: u64 = 2 << 30;
+const WARNING_PERCENT: u64 = 20;
+const WARNING_BELOW_BYTES: u64 = 20 << 30;
+const MIN_FREE_INODES: u64 = 1_000;
+
+const CLOCK_WARNING: Duration = Duration::from_secs(1);
+/// The difference between a client's clock and the cluster's that causes a warning. It exceeds a request's duration.
+const CLIENT_CLOCK_WARNING: Duration = Duration::from_mins(1);
+const SYNCHRONIZE: &str = "timedatectl set-ntp true";
+
+pub(super) fn missing_reports(facts: &ClusterFacts) -> Vec<Finding> {
+    let silent = facts.running().filter(|(_, node)| node.report.is_none()).map(|(member, node)| {
+        let message = format!(
+            "node {} (release {}) does not report its disk, certificates, audit trail or sinks",
+            member.id, node.version
+        );
+        Finding::unknown(Check::NodeReport, message, "Upgrade it, and watch its metrics until then").on(member.id)
+    });
+    silent.collect()
+}
+
+pub(super) fn disks(facts: &ClusterFacts) -> Vec<Finding> {
+    facts.reports().filter_map(|(id, report)| Some(disk(id, report.disk)?.on(id))).collect()
+}
+
+fn disk(id: NodeId, disk: Option<Disk>) -> Option<Finding> {
+    let Some(Disk { free_bytes, total_bytes, free_inodes }) = disk else {
+        let message = format!("node {id} cannot measure the free space of its data directory");
+        return Some(Finding::unknown(Check::Disk, message, "Check that its disk is mounted and responding"));
+    };
+    if let Some(inodes) = free_inodes.filter(|inodes| *inodes < MIN_FREE_INODES) {
+        let message = format!("the disk of node {id} has only {inodes} free inodes");
+        return Some(Finding::problem(Check::Disk, message, "Delete unrelated files, or enlarge the file system"));
+    }
+    let is_below = |percent: u64, bound: u64| free_bytes < (total_bytes / 100 * percent).min(bound);
+    let severity = if free_bytes < MIN_FREE_BYTES || is_below(PROBLEM_PERCENT, PROBLEM_BELOW_BYTES) {
+        Severity::Problem
+    } else if is_below(WARNING_PERCENT, WARNING_BELOW_BYTES) {
+        Severity::Warning
+    } else {
+        return None;
+    };
+    let message = format!("the disk of node {id} has {} free of {}", size(free_bytes), size(total_bytes));
+    Some(Finding::new(
+        Check::Disk,
+        severity,
+        message,
+        "Free some space or enlarge the disk: a full disk stops the node",
+    ))
+}
+
+/// Compares each clock with the median, so that the result does not depend on which node collected the facts.
+pub(super) fn clocks(facts: &ClusterFacts) -> Vec<Finding> {
+    let mut offsets: Vec<ClockOffset> = facts.running().filter_map(|(_, node)| node.clock).collect();
+    offsets.sort_by_key(|offset| offset.ahead_ms);
+    let Some(median) = offsets.get(offsets.len() / 2) else { return Vec::new() };
+    facts.running().filter_map(|(member, node)| Some(clock(member.id, node.clock, *median)?.on(member.id))).collect()
+}
+
+fn clock(id: NodeId, offset: Option<ClockOffset>, median: ClockOffset) -> Option<Finding> {
+    let Some(offset) = offset else {
+        let message = format!("the clock of node {id} could not be read in time");
+        return Some(Finding::unknown(Check::Clock, message, "If this persists, check its load and network"));
+    };
+    let measured = Duration::from_millis(offset.ahead_ms.abs_diff(median.ahead_ms));
+    let certain = measured.saturating_sub(Duration::from_millis(offset.error_ms.saturating_add(median.error_ms)));
+    let severity = if certain > limits::PURGE_CLOCK_SKEW { Severity::Problem } else { Severity::Warning };
+    let direction = if offset.ahead_ms > median.ahead_ms { "ahead of" } else { "behind" };
+    let message = format!("the clock of node {id} is {} {direction} the other nodes", span(measured));
+    (certain > CLOCK_WARNING)
+        .then(|| Finding::new(Check::Clock, severity, message, "Synchronize the nodes' clocks").run(SYNCHRONIZE))
+}
+
+/// Compares a client's clock with a node's, which detects an error that all nodes share.
+pub fn client_clock(client: Timestamp, node: Timestamp) -> Option<Finding> {
+    let difference = client.since(node).max(node.since(client));
+    let message = format!("this machine's clock differs from the cluster's by {}", span(difference));
+    (difference > CLIENT_CLOCK_WARNING)
+        .then(|| Finding::warning(Check::Clock, message, "Synchronize the clock that is wrong").run(SYNCHRONIZE))
+}
+
+pub(super) fn keys(facts: &ClusterFacts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, report) in facts.reports() {
+        if report.has_unlocked_keys {
+            let message = format!("node {id} cannot lock its keys in memory, so they may be swapped to disk");
+            let action = "Raise LimitMEMLOCK in its unit, and restart it";
+            findings.push(Finding::warning(Check::KeyMemory, message, action).on(id).run("systemctl edit conclave"));
+        }
+        if report.barrier_key_overdue {
+            let finding = Finding::warning(Check::BarrierKey, "automatic barrier key rotation has failed", "Rotate it");
+            findings.push(finding.on(id).run("conclave operator rotate-barrier"));
+        }
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::testing::{NOW, cluster, found, node, report};
+
+    #[test]
+    fn disk_thresholds_scale_with_size() {
+        for (free_mib, total_gib, expected) in [
+            (255, 1, Some(Severity::Problem)),
+            (300, 1, None),
+            (500, 10, Some(Severity::Problem)),
+            (1_000, 10, Some(Severity::Warning)),
+            (3_000, 10, None),
+            (3_000, 1_000, Some(Severity::Warning)),
+            (30_000, 1_000, None),
+        ] {
+            let space = Disk { free_bytes: free_mib << 20, total_bytes: total_gib << 30, free_inodes: None };
+            assert_eq!(disk(NodeId(1), Some(space)).map(|it| it.severity), expected, "{free_mib} of {total_gib}");
+        }
+    }
+
+    #[test]
+    fn exhausted_inodes_and_unmeasured_disks_are_reported() {
+        let mut facts = cluster(3);
+        report(&mut facts, 1).disk = None;
+        report(&mut facts, 2).disk.as_mut().unwrap().free_inodes = Some(3);
+        assert_eq!(found(&facts), ["problem disk 2", "unknown disk 1"]);
+    }
+
+    #[test]
+    fn wrong_clock_is_blamed_even_if_it_collected_the_facts() {
+        let with = |offsets: [i64; 3], error_ms| {
+            let mut facts = cluster(3);
+            for (id, ahead_ms) in (1..).zip(offsets) {
+                node(&mut facts, id).clock = Some(ClockOffset { ahead_ms, error_ms });
+            }
+            found(&facts)
+        };
+        assert_eq!(with([0, -60_000, -60_010], 5), ["problem clock 1"]);
+        assert_eq!(with([0, 2_000, 0], 5), ["warning clock 2"]);
+        assert_eq!(with([0, i64::MIN, i64::MAX], 5), ["problem clock 2", "problem clock 3"]);
+        assert!(with([0, 2_000, 0], 600).is_empty());
+    }
+
+    #[test]
+    fn unread_clock_is_unknown() {
+        let mut facts = cluster(3);
+        node(&mut facts, 2).clock = None;
+        assert_eq!(found(&facts), ["unknown clock 2"]);
+    }
+
+    #[test]
+    fn client_clock_is_compared_in_both_directions() {
+        assert_eq!(client_clock(NOW, NOW.plus(Duration::from_secs(20))), None);
+        assert!(client_clock(NOW, NOW.plus_days(1)).is_some() && client_clock(NOW.plus_days(1), NOW).is_some());
+    }
+
+    #[test]
+    fn key_findings_are_warnings() {
+        let mut facts = cluster(3);
+        (report(&mut facts, 1).barrier_key_overdue, report(&mut facts, 2).has_unlocked_keys) = (true, true);
+        assert_eq!(found(&facts), ["warning key-memory 2", "warning barrier-key 1"]);
+    }
+}

@@ -1,0 +1,282 @@
+//! The inputs of the checks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use types::{NodeId, Timestamp};
+
+/// The cluster as one node sees it.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterFacts {
+    /// The time on the node that collected the facts.
+    pub now: Timestamp,
+    /// All voters and learners, sorted by ID.
+    pub members: Vec<Member>,
+    /// The cluster version, or `None` if it is unknown.
+    pub level: Option<u32>,
+    /// True from a restore or recovery until `cluster resume`.
+    pub awaits_resume: bool,
+    /// The client address of a node from before a restore that still serves requests.
+    pub rival: Option<String>,
+    /// `None` if there is no backup schedule.
+    pub backups: Option<BackupFacts>,
+    /// `None` if the cluster does not record the outcome of alarm notifications.
+    pub alarms: Option<AlarmFacts>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Member {
+    pub id: NodeId,
+    /// The `host:port` of the peer port.
+    pub address: String,
+    pub is_voter: bool,
+    pub state: NodeState,
+}
+
+#[derive(Clone, Debug)]
+pub enum NodeState {
+    /// The node did not respond. Holds its error, if it returned one.
+    Down(Option<String>),
+    Sealed,
+    Running(Box<Running>),
+}
+
+/// The status of a node that responded and is unsealed.
+#[derive(Clone, Debug, Default)]
+pub struct Running {
+    /// The release that the node runs.
+    pub version: String,
+    /// The newest cluster version that the node supports, if known.
+    pub newest_level: Option<u32>,
+    pub is_leader: bool,
+    /// True if the node can reach a leader that has a quorum.
+    pub has_quorum: bool,
+    /// The index of the last log entry that the node knows to be committed.
+    pub committed: u64,
+    pub applied: u64,
+    /// The log index and value of the latest hourly state digest.
+    pub digest: Option<(u64, [u8; 32])>,
+    pub clock: Option<ClockOffset>,
+    /// `None` if the node's release predates reports.
+    pub report: Option<NodeReport>,
+}
+
+/// How far a node's clock is ahead of the collecting node's.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ClockOffset {
+    pub ahead_ms: i64,
+    /// The largest possible measurement error: half the round-trip time.
+    pub error_ms: u64,
+}
+
+/// What a node has measured about itself.
+///
+/// Peers exchange this as JSON and ignore unknown fields. Never rename a field, and make new ones optional.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeReport {
+    /// The file system of the data directory, or `None` if it could not be measured.
+    pub disk: Option<Disk>,
+    /// The node's commit index ten seconds ago. Every member should have applied that entry by now.
+    pub committed_earlier: u64,
+    /// Why reads time out on the node although it has a quorum, if they do.
+    pub stall: Option<String>,
+    /// The voters that did not respond to the node's last probe.
+    pub unreachable_peers: Vec<u64>,
+    /// The members whose state differed from the node's at the last comparison.
+    pub differing_peers: Vec<u64>,
+    /// The certificates and CAs that the node uses.
+    pub certificates: Vec<Certificate>,
+    /// True if a changed certificate or key file could not be loaded.
+    pub tls_reload_failed: bool,
+    /// Root's client certificate, if the node has seen it recently and it expires soon: its account and expiry time.
+    pub expiring_root: Option<(String, u64)>,
+    /// The number of other recently seen client certificates that expire soon.
+    pub expiring_clients: u64,
+    pub audit: AuditFacts,
+    pub sinks: Vec<SinkFacts>,
+    /// What the node's last inspection of the backup destination found wrong, if anything.
+    pub backup_destination: Option<DestinationFault>,
+    /// True if some key memory is not locked against swapping.
+    pub has_unlocked_keys: bool,
+    /// True if the node is the leader and has failed to rotate the barrier key when due.
+    pub barrier_key_overdue: bool,
+}
+
+impl NodeReport {
+    pub fn encode(&self) -> Vec<u8> {
+        // Serialization cannot fail for these types. A peer would report an empty encoding as unknown.
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    /// Returns `None` if `bytes` is empty or not a report.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+    /// `None` if the file system has no fixed number of inodes.
+    pub free_inodes: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Certificate {
+    pub kind: CertificateKind,
+    pub path: String,
+    /// The validity period, in milliseconds since the Unix epoch.
+    pub starts_ms: u64,
+    pub expires_ms: u64,
+    /// True if the node renews the certificate itself.
+    pub is_automatic: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CertificateKind {
+    Node,
+    Server,
+    NodeCa,
+    ServerCa,
+    ClientCa,
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditFacts {
+    /// Why the trail rejects records, if it does.
+    pub failure: Option<String>,
+    /// The number of records that were evicted before the end of their retention period.
+    pub evicted: u64,
+    /// True if records were evicted in the last ten minutes.
+    pub is_evicting: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SinkFacts {
+    /// `file`, `syslog` or `https`.
+    pub name: String,
+    /// The last delivery error, unless a delivery has succeeded since.
+    pub failure: Option<String>,
+    /// The number of undelivered records that are more than a minute old.
+    pub overdue: u64,
+    /// The number of records that the sink has skipped since the node started.
+    pub skipped: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DestinationFault {
+    /// The destination cannot be listed. Holds the error.
+    Inaccessible(String),
+    /// Some files cannot be read. Holds their names and errors.
+    Unreadable(String),
+    /// The latest backup is missing or truncated. Holds its name.
+    Missing(String),
+}
+
+/// The status of scheduled backups.
+#[derive(Clone, Debug, Default)]
+pub struct BackupFacts {
+    /// When the latest verified backup started.
+    pub last: Option<Timestamp>,
+    /// Why the latest attempt failed, if it did.
+    pub failure: Option<String>,
+    /// True if two consecutive backups were missed.
+    pub is_overdue: bool,
+}
+
+/// The numbers of alarms whose latest notification was not delivered.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AlarmFacts {
+    /// In the account that administers the cluster, by region.
+    pub own: BTreeMap<String, u64>,
+    /// In all other accounts together.
+    pub tenants: u64,
+}
+
+/// An endpoint from which a client got no findings.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    /// The `host:port` of the client port.
+    pub address: String,
+    pub node: Option<NodeId>,
+    pub failure: EndpointFailure,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EndpointFailure {
+    Sealed,
+    /// The connection failed or timed out. Holds the error.
+    Unreachable(String),
+    /// The TLS handshake failed. Holds the error.
+    Certificate(String),
+    /// The node responded that it cannot serve the request. Holds its message.
+    Unavailable(String),
+}
+
+/// The certificate that a client authenticates with.
+#[derive(Clone, Debug)]
+pub struct ClientCertificate {
+    pub path: String,
+    pub expires: Timestamp,
+    pub lifetime: Duration,
+    /// The account ID if this is the certificate of the cluster's root user.
+    pub root_of: Option<String>,
+}
+
+impl ClusterFacts {
+    /// Returns the members that responded and are unsealed.
+    pub(crate) fn running(&self) -> impl Iterator<Item = (&Member, &Running)> {
+        self.members.iter().filter_map(|member| Some((member, member.running()?)))
+    }
+
+    pub(crate) fn reports(&self) -> impl Iterator<Item = (NodeId, &NodeReport)> {
+        self.running().filter_map(|(member, node)| Some((member.id, node.report.as_ref()?)))
+    }
+
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.is_voter)
+    }
+}
+
+impl Member {
+    pub(crate) fn running(&self) -> Option<&Running> {
+        match &self.state {
+            NodeState::Running(node) => Some(node),
+            NodeState::Down(_) | NodeState::Sealed => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A report of release 0.3, with a field and a certificate kind that a later release might add.
+    const RELEASED: &str = r#"{
+        "disk": {"free_bytes": 1, "total_bytes": 2, "free_inodes": null}, "committed_earlier": 3, "stall": null,
+        "unreachable_peers": [2], "differing_peers": [], "tls_reload_failed": false,
+        "certificates": [{"kind": "later", "path": "a", "starts_ms": 1, "expires_ms": 2, "is_automatic": true}],
+        "expiring_root": ["123456789012", 4], "expiring_clients": 0,
+        "audit": {"failure": null, "evicted": 0, "is_evicting": false},
+        "sinks": [{"name": "file", "failure": "no", "overdue": 1, "skipped": 0}],
+        "backup_destination": {"missing": "a"}, "has_unlocked_keys": false, "barrier_key_overdue": false, "later": 1
+    }"#;
+
+    #[test]
+    fn reports_of_other_releases_are_decoded() {
+        let report = NodeReport::decode(RELEASED.as_bytes()).unwrap();
+        assert_eq!(report.certificates[0].kind, CertificateKind::Other);
+        assert_eq!(NodeReport::decode(&report.encode()), Some(report));
+    }
+
+    #[test]
+    fn missing_report_is_not_a_clean_one() {
+        assert_eq!([&b""[..], b"{}", b"\xff"].map(NodeReport::decode), [None, None, None]);
+    }
+}

@@ -1,0 +1,23 @@
+//! The cluster's health checks: pure functions from collected facts to findings.
+//!
+//! `conclave cluster health`, the metrics and the console all show the result of [`evaluate`]. This crate does no I/O
+//! and reads no clock. Each node measures itself in `server` and publishes a [`NodeReport`]; `service` collects the
+//! reports and adds facts from the replicated state.
+//!
+//! # Adding a check
+//! 1. Add the fact to [`NodeReport`] if it is local to a node, or to [`ClusterFacts`] otherwise. Nodes of different
+//!    releases exchange reports, so a new field must be an `Option`, where `None` means unknown.
+//! 2. Name the check in `finding.rs`, and list its function in `checks/mod.rs`.
+//! 3. Add a row to `deploy/docs/operations/health.md`. A test compares that table with [`Check::ALL`].
+
+mod checks;
+mod facts;
+mod finding;
+mod format;
+
+pub use crate::checks::{client_certificate, client_clock, evaluate, has_quorum, no_response};
+pub use crate::facts::{
+    AlarmFacts, AuditFacts, BackupFacts, Certificate, CertificateKind, ClientCertificate, ClockOffset, ClusterFacts,
+    DestinationFault, Disk, Endpoint, EndpointFailure, Member, NodeReport, NodeState, Running, SinkFacts,
+};
+pub use crate::finding::{Check, Finding, Severity, sort};
