@@ -17,6 +17,7 @@ const FILES: &[&str] = &[
     "conclave/cluster/v1/cluster.proto",
     "conclave/cluster/v1/accounts.proto",
     "conclave/cluster/v1/backups.proto",
+    "conclave/cluster/v1/health.proto",
     "conclave/rotator/v1/rotator.proto",
     "conclave/rotations/v1/rotations.proto",
     "conclave/audit/v1/audit.proto",

@@ -23,6 +23,26 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{alertname="ConclaveSealed",instance="bad"}', value: 1}]
+  - name: ConclaveUnhealthy
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_problems{instance="one",check="bad"}', values: 1x30}
+      - {series: 'conclave_health_problems{instance="two",check="bad"}', values: 1x30}
+      - {series: 'conclave_health_problems{instance="one",check="good"}', values: 0x28 1 1}
+    promql_expr_test:
+      - expr: count by (alertname, check) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveUnhealthy",check="bad"}', value: 1}]
+  - name: ConclaveRootCertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'conclave_health_warnings{job="bad",check="root-certificate"}', values: 1x30}
+      - {series: 'conclave_health_warnings{job="good",check="root-certificate"}', values: 0x30}
+      - {series: 'conclave_health_warnings{job="good",check="voters"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="ConclaveRootCertificateExpires",job="bad"}', value: 1}]
   - name: ConclaveNoQuorum
     interval: 1m
     input_series:

@@ -20,6 +20,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The node has no quorum and cannot serve requests. Run conclave cluster status.
+      - alert: ConclaveUnhealthy
+        # Every node checks the whole cluster, so report each problem once.
+        expr: max without (instance) (conclave_health_problems) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The {{ $labels.check }} health check has found a problem. Run conclave cluster health for the fix.
       - alert: ConclavePeerUnreachable
         expr: conclave_peer_up == 0
         for: 5m
@@ -85,6 +92,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The {{ $labels.certificate }} certificate expires within 14 days. Run conclave cluster certificates.
+      - alert: ConclaveRootCertificateExpires
+        expr: max without (instance) (conclave_health_warnings{check="root-certificate"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Root's client certificate expires soon. Run conclave cluster health for the fix.
       - alert: ConclaveCertificateFileUnusable
         expr: conclave_tls_reload_failed == 1
         for: 5m

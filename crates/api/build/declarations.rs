@@ -11,6 +11,7 @@ pub(crate) const MODULES: &[(&str, &str)] = &[
     ("cluster", "conclave/cluster/v1/cluster.proto"),
     ("accounts", "conclave/cluster/v1/accounts.proto"),
     ("backups", "conclave/cluster/v1/backups.proto"),
+    ("health", "conclave/cluster/v1/health.proto"),
     ("rotations", "conclave/rotations/v1/rotations.proto"),
     ("audit", "conclave/audit/v1/audit.proto"),
     ("monitoring", "conclave/monitoring/v1/monitoring.proto"),

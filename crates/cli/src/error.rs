@@ -25,7 +25,7 @@ const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
 
 /// Error message returned by a sealed node. Released CLIs derive exit code 5 from it, so it must never change.
-const NODE_IS_SEALED: &str = "The node is sealed.";
+pub(crate) const NODE_IS_SEALED: &str = "The node is sealed.";
 
 /// Error message for unrecognized credentials. It is the same for every credential type.
 const UNKNOWN_CREDENTIAL: &str = "The security token included in the request is invalid";
@@ -150,6 +150,11 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
 #[error("the values differ")]
 pub(crate) struct Different;
 
+/// Makes the command exit 1 without printing an error, because its output already lists the problems.
+#[derive(Debug, thiserror::Error)]
+#[error("the cluster is unhealthy")]
+pub(crate) struct Unhealthy;
+
 /// An error prepared for display.
 struct ErrorReport {
     text: String,
@@ -217,6 +222,9 @@ pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
     }
     if error.is::<Different>() {
         return ExitCode::from(3);
+    }
+    if error.is::<Unhealthy>() {
+        return ExitCode::from(REFUSED);
     }
     let details = ErrorReport::of(error);
     // Server messages can quote text from other users, so escape them. Local messages may span several lines.

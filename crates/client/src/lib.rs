@@ -67,6 +67,7 @@ mod connect;
 pub mod console;
 mod error;
 mod failover;
+pub mod health;
 pub mod identity;
 pub mod keys;
 mod link;

@@ -15,6 +15,7 @@
 
 mod config;
 mod data_dir;
+mod health;
 mod maintenance;
 mod membership;
 mod peer;
@@ -32,6 +33,7 @@ pub use config::{Clock, Custody, ReplicaConfig, Timeouts, Timing};
 pub use data_dir::level::LevelReport;
 pub use data_dir::node_file::{DataDirError, check_data_dir, level_of_data, set_aside};
 pub use data_dir::tombstone::NextEpoch;
+pub use health::{ClockReading, MemberProbe};
 pub use maintenance::backup::{Backup, BackupBase, BackupError, Series};
 pub use maintenance::compaction::Holdings;
 pub use maintenance::purge::Purged;

@@ -18,6 +18,7 @@ use crate::config::{Clock, Custody, ReplicaConfig, Timeouts, raft_config};
 use crate::data_dir::level::DataLevel;
 use crate::data_dir::node_file::{Claim, DataDir, DataDirError, DataId, ensure_complete, ensure_level_supported};
 use crate::data_dir::rollback_detection::{self, BootRecords};
+use crate::health::ReportSource;
 use crate::maintenance::backup::RetainedBase;
 use crate::maintenance::{gc, purge, state_digests, upgrade};
 use crate::membership::change::MembershipError;
@@ -135,6 +136,7 @@ pub(crate) struct ReplicaCore {
     pub(crate) remembered: RetainedBase,
     /// The audit trail, once it is open.
     pub(crate) trail: OnceLock<Arc<dyn TrailSource>>,
+    pub(crate) health_report: ReportSource,
     /// The purge callback, set once the service has started.
     pub(crate) purge_witness: OnceLock<purge::PurgeObserver>,
     /// Client address of a member from the previous epoch that was still serving requests at the last check.
@@ -237,6 +239,7 @@ impl Replica {
             backups: Arc::new(Semaphore::new(limits::CONCURRENT_BACKUPS)),
             remembered: RetainedBase::default(),
             trail: OnceLock::new(),
+            health_report: ReportSource::default(),
             purge_witness: OnceLock::new(),
             rival: Mutex::default(),
             lived_until,

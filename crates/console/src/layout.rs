@@ -44,7 +44,7 @@ impl Visit<'_> {
         ];
         // Only the first account administers the cluster.
         if self.visitor.account_name.is_none() {
-            places.extend([("Cluster", "cluster", &[][..]), ("Accounts", "accounts", &[])]);
+            places.extend([("Cluster", "cluster", &[][..]), ("Health", "health", &[]), ("Accounts", "accounts", &[])]);
         }
         let place = |(label, own, below): (_, &str, &[&str])| NavItem {
             label,

@@ -24,10 +24,11 @@ const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a si
 /// The method for callers that have no credentials yet. The token is sent in the request message, which is small.
 const UNAUTHENTICATED_METHOD: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
 /// Methods that accept any client certificate, even an unknown one, because a sealed node cannot map a certificate to a
-/// principal. Cluster status is needed during outages, so its handler authenticates the caller itself, even without a
-/// quorum. These methods have small request messages.
-const ANY_CERTIFICATE_METHODS: [&str; 4] = [
+/// principal. Cluster status and health are needed during outages, so their handlers authenticate the caller, even
+/// without a quorum. These methods have small request messages.
+const ANY_CERTIFICATE_METHODS: [&str; 5] = [
     "/conclave.cluster.v1.Cluster/Status",
+    "/conclave.cluster.v1.HealthChecks/CheckHealth",
     "/conclave.cluster.v1.Seal/SealStatus",
     "/conclave.cluster.v1.Seal/Seal",
     "/conclave.cluster.v1.Seal/Unseal",

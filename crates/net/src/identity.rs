@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use types::{AccountId, ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
@@ -107,8 +108,18 @@ impl ClientIdentity {
         Self::parse(&only_uri(leaf)?)
     }
 
+    /// Extracts the client identity from the first certificate in `pem`, without verifying it.
+    pub fn from_pem(pem: &str) -> Option<Self> {
+        Self::from_certificate(&CertificateDer::from_pem_slice(pem.as_bytes()).ok()?).ok()
+    }
+
     pub fn uri(&self) -> &str {
         &self.uri
+    }
+
+    /// Returns the account if this is a root client of any cluster. Not for authorization.
+    pub fn claimed_root(&self) -> Option<AccountId> {
+        self.root_account(self.uri.strip_prefix(SCHEME)?.split_once('/')?.0.parse().ok()?)
     }
 
     /// Returns the account if this is a root client of `cluster`.

@@ -28,7 +28,7 @@ use crate::audit::trail::{self, PeerTrailSource};
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::hardening;
-use crate::health::Readiness;
+use crate::health::{Readiness, report};
 use crate::listeners::console::ConsolePort;
 use crate::listeners::non_member::Unjoined;
 use crate::listeners::{
@@ -274,6 +274,9 @@ async fn serve(
     let unjoined = Arc::new(Unjoined::new(&config, &replica));
 
     let [stopping, stop_clients, stop_peers] = std::array::from_fn(|_| CancellationToken::new());
+    let readiness = Readiness::start(&service, &trail, &stopping);
+    report::publish(&metrics, &readiness).await;
+    tokio::spawn(metrics::health::check_periodically(metrics.clone()));
     let peer_service = replica.peer_service();
     let peer_app = peer_service.clone().into_routes().into_axum_router();
     let peer_listener = peer_port.into_listener().context(PEER_PORT)?;
@@ -283,7 +286,7 @@ async fn serve(
     let clients = net::serve_until_retired(
         client_port.into_listener().context(CLIENT_PORT)?,
         &tls.client,
-        client::app(&service, Readiness::start(&service, &trail, &stopping), &stopping, &metrics, &unjoined),
+        client::app(&service, readiness, &stopping, &metrics, &unjoined),
         client_limits(),
         stop_clients.clone(),
         retired,

@@ -56,6 +56,7 @@ pub use admin::cluster::{
     CheckpointOutput, ClusterStatus, DigestOutput, NodeCheckpoint, NodeDigest, NodeFacts, NodeStatus, StateDigest,
     TransferLeaderOutput, VotersOutput,
 };
+pub use admin::health::HealthOutput;
 pub use admin::quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use admin::restore::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
 pub use admin::seal::{

@@ -378,7 +378,8 @@ impl Raft for PeerService {
         }
         let status = wire::status_to(&self.inner.status(), self.inner.version, self.inner.data);
         let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.is_trail_ready());
-        Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, ..status }))
+        let health_report = self.inner.health_report.encode();
+        Ok(self.respond(pb::LocalStatusResponse { stopping, without_trail, health_report, ..status }))
     }
 
     async fn local_clock(

@@ -8,6 +8,7 @@ mod audit;
 mod cluster;
 mod create_secret;
 mod grant_access;
+mod health;
 mod identities;
 mod identity;
 mod keys;
@@ -152,6 +153,7 @@ async fn show(visit: &Visit<'_>, page: Route<'_>) -> Result<Response, ApiError> 
         (false, "person") => Box::pin(identity::show(visit)).await,
         (false, "me") => Box::pin(session::show(visit)).await,
         (false, "cluster") => Box::pin(cluster::show(visit)).await,
+        (false, "health") => Box::pin(health::show(visit)).await,
         (false, "audit") => Box::pin(audit::show(visit)).await,
         (false, "usage") => Box::pin(usage::show(visit)).await,
         (false, "accounts") => Box::pin(accounts::show(visit)).await,

@@ -5,6 +5,7 @@
 
 pub(crate) mod grpc_service;
 pub(crate) mod rate_limit;
+pub(crate) mod report;
 
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -60,7 +61,12 @@ impl Readiness {
 
     /// Returns why reads would fail, or `None` if the node is ready.
     pub(crate) fn failure(&self) -> Option<Cow<'static, str>> {
-        self.known_failure().or_else(|| self.stalled.lock().unwrap_or_else(PoisonError::into_inner).map(Cow::from))
+        self.known_failure().or_else(|| self.stall().map(Cow::from))
+    }
+
+    /// Returns why the last probe of the read path timed out, if it did.
+    fn stall(&self) -> Option<&'static str> {
+        *self.stalled.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Checks the conditions that the node already tracks.

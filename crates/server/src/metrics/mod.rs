@@ -6,6 +6,7 @@
 
 mod collectors;
 mod exposition;
+pub(crate) mod health;
 pub(crate) mod load;
 
 use std::net::SocketAddr;
@@ -25,6 +26,7 @@ use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use self::collectors::basic_metrics;
+use self::health::LatestHealth;
 
 pub(crate) use self::collectors::MetricSources;
 pub(crate) use self::exposition::MetricSet;
@@ -99,6 +101,7 @@ async fn serve_on_dedicated_port(State(metrics): State<Arc<OnceLock<Arc<Metrics>
 /// The metrics of an unsealed node.
 pub(crate) struct Metrics {
     pub(crate) sources: MetricSources,
+    health: LatestHealth,
     /// The cached text and when it was rendered.
     cached: Mutex<Option<(Instant, String)>>,
 }
@@ -111,7 +114,7 @@ impl std::fmt::Debug for Metrics {
 
 impl Metrics {
     pub(crate) fn new(sources: MetricSources) -> Arc<Self> {
-        Arc::new(Self { sources, cached: Mutex::default() })
+        Arc::new(Self { sources, health: LatestHealth::default(), cached: Mutex::default() })
     }
 
     async fn text(self: &Arc<Self>) -> String {
@@ -122,8 +125,12 @@ impl Metrics {
         }
         let metrics = self.clone();
         // Collecting metrics does blocking file I/O.
-        let text =
-            tokio::task::spawn_blocking(move || metrics.sources.collect_metrics().text()).await.unwrap_or_default();
+        let render = move || {
+            let sheet = metrics.sources.collect_metrics();
+            metrics.health.export(&sheet);
+            sheet.text()
+        };
+        let text = tokio::task::spawn_blocking(render).await.unwrap_or_default();
         *cached = Some((Instant::now(), text.clone()));
         text
     }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use ::health::CertificateKind;
 use files::validity::{date, invalidity_message, seconds};
 use net::ListenerStats;
 
@@ -137,13 +138,36 @@ impl Certificates {
         }
     }
 
+    /// Returns the certificates for the node's health report.
+    pub(crate) fn health_facts(&self) -> Vec<::health::Certificate> {
+        let facts = |Certificate { name, path, valid, care }: &Certificate| ::health::Certificate {
+            kind: match *name {
+                "node" => CertificateKind::Node,
+                "server" => CertificateKind::Server,
+                "node-ca" => CertificateKind::NodeCa,
+                "server-ca" => CertificateKind::ServerCa,
+                "client-ca" => CertificateKind::ClientCa,
+                _ => CertificateKind::Other,
+            },
+            path: path.display().to_string(),
+            starts_ms: seconds(*valid.start()).saturating_mul(1_000),
+            expires_ms: seconds(*valid.end()).saturating_mul(1_000),
+            is_automatic: *care == RenewalMethod::Automatic,
+        };
+        self.all().iter().map(facts).collect()
+    }
+
+    pub(crate) fn has_reload_failed(&self) -> bool {
+        self.reload_failed.load(Ordering::Relaxed)
+    }
+
     /// Adds the certificate expiry and reload metrics to `sheet`.
     pub(crate) fn export_metrics(&self, sheet: &MetricSet) {
         let (all, help) = (self.all(), "Expiry time of a certificate on this node.");
         let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
         sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", ends);
         let help = "Whether a changed certificate file failed to load.";
-        sheet.flag("tls_reload_failed", help, self.reload_failed.load(Ordering::Relaxed));
+        sheet.flag("tls_reload_failed", help, self.has_reload_failed());
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod backups;
 pub(crate) mod barrier_terms;
 pub(crate) mod certificates;
 pub(crate) mod cluster;
+pub(crate) mod health;
 pub(crate) mod quotas;
 pub(crate) mod restore;
 pub(crate) mod seal;

@@ -13,6 +13,7 @@ use crate::admin::accounts::{CloseAccount, CreateAccount, ListAccounts, ReopenAc
 use crate::admin::backups::{DescribeBackups, ListBackups, PutBackupSchedule, RemoveBackupSchedule, RewrapBackup};
 use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, SetClientAuthority};
 use crate::admin::cluster::{AddNode, CheckpointCluster, DescribeCluster, DigestCluster, RemoveNode, TransferLeader};
+use crate::admin::health::CheckHealth;
 use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
 use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
@@ -459,6 +460,7 @@ operations! {
 
     // Administration
     administer DescribeCluster;
+    administer CheckHealth;
     administer CheckpointCluster;
     administer DigestCluster;
     administer AddNode;

@@ -13,6 +13,14 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Check the cluster's health, and show how to fix each problem.
+    ///
+    /// Exits 1 if there is a problem. Warnings, and facts that could not be collected, do not change the exit code.
+    /// Works without a quorum.
+    Health {
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Force a checkpoint on every node.
     Snapshot {
         #[command(flatten)]

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 mod certificates;
+mod health;
 pub(crate) mod resume;
 mod upgrade;
 
@@ -34,6 +35,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
     block_on(Box::pin(async move {
         match command {
             ClusterCommand::Status { connection } => status(&connect(&connection)?, output).await,
+            ClusterCommand::Health { connection } => health::run(&connection, output).await,
             ClusterCommand::Snapshot { connection } => snapshot(&connect(&connection)?, output).await,
             ClusterCommand::Digest { connection } => digest(&connect(&connection)?, output).await,
             ClusterCommand::AddNode { id, peer_addr, client_addr, connection } => {
@@ -230,6 +232,9 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
                 out,
                 "node {id} has no quorum: it cannot find a leader with a majority and is not serving requests"
             )?;
+        }
+        if !serving.clone().any(|node| node.facts.as_ref().is_some_and(|facts| facts.role == Role::Leader)) {
+            writeln!(out, "no reachable node is the leader: run `conclave cluster health` to find out why")?;
         }
         if has_quorum && 2 * available <= members {
             writeln!(out, "warning: only {available} of {members} nodes are available, which may not be a quorum")?;

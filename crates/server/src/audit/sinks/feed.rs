@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -28,12 +28,22 @@ pub(crate) struct Progress {
     delivered: AtomicU64,
     skipped: AtomicU64,
     shortened: AtomicU64,
+    /// The last delivery error, until the receiver confirms another record.
+    failure: Mutex<Option<String>>,
 }
 
 impl Progress {
     /// Counts the records in the trail that the sink has not delivered.
     pub(crate) fn lag(&self, trail: &NodeTrail) -> u64 {
         trail.own_count_after(self.delivered.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn set_failure(&self, failure: Option<String>) {
+        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
     }
 
     /// Returns the number of records that the sink has skipped since the process started.
@@ -156,6 +166,9 @@ impl Feed {
 
     /// Moves the cursor: the records up to `sequence` will not be sent again.
     pub(super) fn confirm(&mut self, sequence: u64) {
+        if sequence > self.cursor {
+            self.progress.set_failure(None);
+        }
         self.consume(sequence);
         self.cursor = sequence;
         self.assume_delivered(sequence);
@@ -189,6 +202,11 @@ impl Feed {
         self.queue.clear();
         self.read = self.cursor;
         self.assume_delivered(self.cursor);
+    }
+
+    /// Records a delivery error for the health checks.
+    pub(super) fn record_failure(&self, error: &str) {
+        self.progress.set_failure(Some(error.to_owned()));
     }
 
     pub(super) fn save_if_due(&mut self) {

@@ -192,6 +192,7 @@ impl Sink {
                     if last_error.as_ref() != Some(&error) {
                         tracing::warn!(sink, error, "audit sink failed; unconfirmed records will be sent again");
                     }
+                    feed.record_failure(&error);
                     last_error = Some(error);
                     if is_stopping {
                         break;

@@ -9,6 +9,7 @@
 mod audit_export;
 mod destination;
 mod incremental;
+mod probe;
 pub(crate) mod recover_secret;
 mod schedule;
 mod scheduler;
@@ -80,11 +81,12 @@ pub(crate) struct BackupState {
     reach: OnceLock<Arc<EgressPolicy>>,
     /// Keyed by principal, because only one account may read backups.
     pub(crate) searches: FairPool<Option<String>>,
+    fault: probe::LastFault,
 }
 
 impl Default for BackupState {
     fn default() -> Self {
-        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES) }
+        Self { reach: OnceLock::new(), searches: FairPool::new(BACKUP_SEARCHES), fault: probe::LastFault::default() }
     }
 }
 
@@ -122,6 +124,7 @@ impl Service {
             .reach
             .get_or_init(|| Arc::new(self.reach(Destinations::default(), ports)));
         tasks::spawn(scheduler::run(Arc::downgrade(&self.pipeline)));
+        tasks::spawn(probe::run(Arc::downgrade(&self.pipeline)));
     }
 
     /// Returns the status of scheduled backups from this node's local state.

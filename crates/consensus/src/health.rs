@@ -1,0 +1,83 @@
+//! Collects the members' facts for the health checks.
+//!
+//! Each node attaches a report about itself to its status response. This crate only transports the reports.
+
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use bytes::Bytes;
+use proto::raft::v1 as pb;
+use types::NodeId;
+
+use crate::peer::client::PeerClient;
+use crate::raft::wire;
+use crate::replica::Replica;
+use crate::status::{PeerError, PeerStatus, STATUS_TIMEOUT};
+
+/// Timeout for a member's status. It is generous, because a member that misses it is reported as down.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The function that encodes this node's report, once it is registered.
+#[derive(Default)]
+pub(crate) struct ReportSource(OnceLock<Box<dyn Fn() -> Vec<u8> + Send + Sync>>);
+
+impl ReportSource {
+    pub(crate) fn encode(&self) -> Bytes {
+        self.0.get().map(|encode| encode()).unwrap_or_default().into()
+    }
+}
+
+/// A member's response to a health probe.
+#[derive(Clone, Debug)]
+pub struct MemberProbe {
+    pub status: PeerStatus,
+    /// The member's encoded report. Empty if its release has none.
+    pub report: Bytes,
+    /// `None` if the member's clock could not be read in time.
+    pub clock: Option<ClockReading>,
+}
+
+/// A member's clock, relative to this node's.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ClockReading {
+    pub ahead_ms: i64,
+    /// The largest possible measurement error.
+    pub error_ms: u64,
+}
+
+impl Replica {
+    /// Registers the function that encodes this node's report. It runs on every status request and must not block.
+    pub fn register_health_report(&self, encode: impl Fn() -> Vec<u8> + Send + Sync + 'static) {
+        let _first = self.inner.health_report.0.set(Box::new(encode));
+    }
+
+    /// Returns the voters. During a membership change, these include both the old and the new ones.
+    pub fn voter_ids(&self) -> BTreeSet<NodeId> {
+        self.inner.voters()
+    }
+
+    /// Fetches the status, report and clock of a member, which may be this node.
+    pub async fn probe_member(&self, id: NodeId) -> Result<MemberProbe, PeerError> {
+        if id == self.id() {
+            let status = PeerStatus { status: self.status(), version: self.version().to_owned(), sealed: false };
+            let (report, clock) = (self.inner.health_report.encode(), Some(ClockReading::default()));
+            return Ok(MemberProbe { status, report, clock });
+        }
+        let request = async move |mut peer: PeerClient| peer.local_status(pb::LocalStatusRequest {}).await;
+        let response = self.inner.call_peer(id, PROBE_TIMEOUT, request).await?;
+        let report = response.health_report.clone();
+        let status = wire::status_from(response).map_err(|error| PeerError::Failed { id, why: error.to_string() })?;
+        let clock = if status.sealed { None } else { self.probe_clock(id).await };
+        Ok(MemberProbe { status, report, clock })
+    }
+
+    async fn probe_clock(&self, id: NodeId) -> Option<ClockReading> {
+        let request = async move |mut peer: PeerClient| peer.local_clock(pb::LocalClockRequest {}).await;
+        let before = self.inner.clock.now().as_millis();
+        let theirs = self.inner.call_peer(id, STATUS_TIMEOUT, request).await.ok()?.now_ms;
+        let after = self.inner.clock.now().as_millis();
+        let ahead_ms = theirs.checked_signed_diff(before.midpoint(after))?;
+        Some(ClockReading { ahead_ms, error_ms: after.abs_diff(before).div_ceil(2) })
+    }
+}

@@ -1,0 +1,196 @@
+//! This node's report for the cluster's health checks.
+//!
+//! The report is built for every status request from a peer, so building it must not block. Whatever needs I/O or a
+//! history is sampled in the background.
+
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use ::health::{AuditFacts, Disk, NodeReport, SinkFacts};
+use audit::Trail;
+use files::validity::seconds;
+use net::ClientIdentity;
+
+use super::Readiness;
+use crate::metrics::{MetricSources, Metrics};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// A disk measurement older than this counts as unknown.
+const MAX_SAMPLE_AGE: Duration = Duration::from_secs(30);
+/// How soon every member should apply a committed entry.
+const APPLY_PERIOD: Duration = Duration::from_secs(10);
+/// How soon a sink should deliver a record.
+const DELIVERY_PERIOD: Duration = Duration::from_mins(1);
+/// How long after an eviction the audit trail counts as full.
+const EVICTION_PERIOD: Duration = Duration::from_mins(10);
+
+/// Registers this node's report with the replica, and keeps it up to date until the process exits.
+pub(crate) async fn publish(metrics: &Arc<Metrics>, readiness: &Arc<Readiness>) {
+    let reporter =
+        Arc::new(Reporter { metrics: metrics.clone(), readiness: readiness.clone(), sampled: Mutex::default() });
+    let history = reporter.clone().sample(History::default()).await;
+    // The reporter owns the replica.
+    let weak = Arc::downgrade(&reporter);
+    let encode = move || weak.upgrade().map(|reporter| reporter.report().encode()).unwrap_or_default();
+    metrics.sources.service.replica().register_health_report(encode);
+    tokio::spawn(async move {
+        let mut history = history;
+        loop {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            history = reporter.clone().sample(history).await;
+        }
+    });
+}
+
+struct Reporter {
+    metrics: Arc<Metrics>,
+    readiness: Arc<Readiness>,
+    /// The sampled fields of the report, and when they were sampled.
+    sampled: Mutex<Option<(Instant, NodeReport)>>,
+}
+
+impl Reporter {
+    async fn sample(self: Arc<Self>, mut history: History) -> History {
+        let work = move || {
+            let report = sample(&self.metrics.sources, &mut history);
+            *self.sampled.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), report));
+            history
+        };
+        tokio::task::spawn_blocking(work).await.unwrap_or_default()
+    }
+
+    fn report(&self) -> NodeReport {
+        let sampled = self.sampled.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let is_fresh = sampled.as_ref().is_some_and(|(at, _)| at.elapsed() < MAX_SAMPLE_AGE);
+        let sampled = sampled.map(|(_, report)| report).unwrap_or_default();
+        let sources = &self.metrics.sources;
+        let replica = sources.service.replica();
+        let (expiring_root, expiring_clients) = expiring_clients(sources);
+        let unreachable = replica.links().into_iter().filter(|(_, link)| link.is_none());
+        NodeReport {
+            disk: sampled.disk.filter(|_| is_fresh),
+            stall: self.readiness.stall().map(str::to_owned),
+            unreachable_peers: unreachable.map(|(id, _)| id.0).collect(),
+            differing_peers: replica.differing_members().into_iter().map(|id| id.0).collect(),
+            certificates: sources.certificates.health_facts(),
+            tls_reload_failed: sources.certificates.has_reload_failed(),
+            expiring_root,
+            expiring_clients,
+            audit: AuditFacts { failure: sources.trail.ready().err().map(|it| it.to_string()), ..sampled.audit },
+            backup_destination: sources.service.backup_destination_fault(),
+            has_unlocked_keys: key_service::memory::status().unlocked_bytes > 0,
+            barrier_key_overdue: sources.terms_health.is_overdue(),
+            ..sampled
+        }
+    }
+}
+
+/// Returns root's account and expiry time if its certificate expires soon, and the number of other such clients.
+fn expiring_clients(sources: &MetricSources) -> (Option<(String, u64)>, u64) {
+    let (cluster, clients) =
+        (sources.service.replica().cluster(), sources.certificates.expiring_clients(SystemTime::now()));
+    let root = clients.iter().find_map(|(uri, expires)| {
+        let account = ClientIdentity::parse(uri).ok()?.root_account(cluster)?;
+        Some((account.to_string(), seconds(*expires).saturating_mul(1_000)))
+    });
+    let others = clients.len() - usize::from(root.is_some());
+    (root, others as u64)
+}
+
+/// Returns a report in which only the sampled fields are set. Blocks.
+fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
+    // Read the lags first, so that a record written in between does not count as overdue.
+    let lags: Vec<_> = sources.sinks.iter().map(|sink| (sink.clone(), sink.lag(&sources.trail))).collect();
+    let (trail, committed) = (sources.trail.metrics(), sources.service.replica().status().committed);
+    let now = Instant::now();
+    let written = trail.written + trail.waiting;
+    history.record(Counters { at: now, committed, written, evicted: trail.evicted });
+    let recent = history.before(now, DELIVERY_PERIOD).map(|then| written.saturating_sub(then.written));
+    let sinks = lags.into_iter().map(|(sink, lag)| SinkFacts {
+        name: sink.sink.to_owned(),
+        failure: sink.failure(),
+        overdue: recent.map_or(0, |recent| lag.saturating_sub(recent)),
+        skipped: sink.skipped(),
+    });
+    NodeReport {
+        disk: disk(&sources.data_dir),
+        committed_earlier: history.before(now, APPLY_PERIOD).map_or(0, |then| then.committed),
+        audit: AuditFacts { failure: None, evicted: trail.evicted, is_evicting: history.is_evicting(now) },
+        sinks: sinks.collect(),
+        ..NodeReport::default()
+    }
+}
+
+fn disk(data_dir: &Path) -> Option<Disk> {
+    let space = rustix::fs::statvfs(data_dir).ok()?;
+    Some(Disk {
+        free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
+        total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
+        free_inodes: (space.f_files > 0).then_some(space.f_favail),
+    })
+}
+
+#[derive(Clone, Copy)]
+struct Counters {
+    at: Instant,
+    committed: u64,
+    /// Audit records added since the node started.
+    written: u64,
+    evicted: u64,
+}
+
+/// The counters of the last [`DELIVERY_PERIOD`], oldest first.
+#[derive(Default)]
+struct History {
+    samples: VecDeque<Counters>,
+    last_eviction: Option<Instant>,
+}
+
+impl History {
+    fn record(&mut self, new: Counters) {
+        if self.samples.back().is_some_and(|last| new.evicted > last.evicted) {
+            self.last_eviction = Some(new.at);
+        }
+        self.samples.push_back(new);
+        while self.samples.get(1).is_some_and(|second| new.at - second.at >= DELIVERY_PERIOD) {
+            self.samples.pop_front();
+        }
+    }
+
+    /// Returns the latest sample that is at least `age` old.
+    fn before(&self, now: Instant, age: Duration) -> Option<&Counters> {
+        self.samples.iter().rfind(|sample| now - sample.at >= age)
+    }
+
+    fn is_evicting(&self, now: Instant) -> bool {
+        self.last_eviction.is_some_and(|at| now - at < EVICTION_PERIOD)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn history_is_bounded_and_reaches_back_a_minute() {
+        let (start, mut history) = (Instant::now(), History::default());
+        for second in 0..500 {
+            let at = start + Duration::from_secs(second);
+            history.record(Counters { at, committed: second, written: 0, evicted: 0 });
+            assert_eq!(history.before(at, APPLY_PERIOD).map(|then| then.committed), second.checked_sub(10));
+            assert_eq!(history.before(at, DELIVERY_PERIOD).map(|then| then.committed), second.checked_sub(60));
+            assert!(history.samples.len() <= 61);
+        }
+    }
+
+    #[test]
+    fn only_new_evictions_count() {
+        let (at, mut history) = (Instant::now(), History::default());
+        history.record(Counters { at, committed: 0, written: 0, evicted: 5 });
+        assert!(!history.is_evicting(at));
+        history.record(Counters { at, committed: 0, written: 0, evicted: 6 });
+        assert!(history.is_evicting(at) && !history.is_evicting(at + EVICTION_PERIOD));
+    }
+}

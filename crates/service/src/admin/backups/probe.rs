@@ -1,0 +1,102 @@
+//! Inspects the backup destination from this node, for the health checks.
+//!
+//! The leader verifies each backup once, when it writes it. This probe notices a backup that is deleted or damaged
+//! later, and a node that could not use the destination if it became the leader.
+
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use ::backup_store::BackupDestination;
+use ::health::DestinationFault;
+use consensus::Replica;
+use state::{BackupSchedule, MadeBackup, State};
+
+use super::{BackupState, destination};
+use crate::pipeline::Pipeline;
+use crate::service::Service;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const DIRECTORY_INTERVAL: Duration = Duration::from_secs(15);
+/// Object stores charge for requests, so buckets are listed less often.
+const BUCKET_INTERVAL: Duration = Duration::from_mins(10);
+const FAULTY_BUCKET_INTERVAL: Duration = Duration::from_mins(1);
+/// A listing that takes longer is reported as a fault until it completes.
+const SLOW_LISTING: Duration = Duration::from_mins(2);
+
+/// The fault that the last probe found, with the [`BackupSchedule::since`] of the schedule that it applies to.
+#[derive(Default)]
+pub(super) struct LastFault(Mutex<Option<(u64, DestinationFault)>>);
+
+impl LastFault {
+    fn set(&self, schedule: &BackupSchedule, fault: Option<DestinationFault>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = fault.map(|fault| (schedule.since, fault));
+    }
+
+    /// Returns the fault, unless a new schedule or a newer backup has made it obsolete.
+    fn current(&self, state: &State) -> Option<DestinationFault> {
+        let (since, fault) = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let (schedule, last) = latest_backup(state)?;
+        let is_replaced = matches!(&fault, DestinationFault::Missing(name) if **name != *last.name);
+        (schedule.since == since && !is_replaced).then_some(fault)
+    }
+}
+
+impl Service {
+    /// Returns what this node last found wrong with the backup destination.
+    pub fn backup_destination_fault(&self) -> Option<DestinationFault> {
+        self.pipeline.extension::<BackupState>().fault.current(&self.replica().local_state().state)
+    }
+}
+
+/// Probes the destination periodically once it holds a backup. Returns when the service is dropped.
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
+    let mut probed = Instant::now();
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let Some(pipeline) = pipeline.upgrade() else { return };
+        let (published, last_fault) = (pipeline.replicated.local_state(), &pipeline.extension::<BackupState>().fault);
+        let Some((schedule, last)) = latest_backup(&published.state) else {
+            probed = Instant::now();
+            continue;
+        };
+        let interval = match (BackupDestination::is_bucket(&schedule.terms.to), last_fault.current(&published.state)) {
+            (false, _) => DIRECTORY_INTERVAL,
+            (true, None) => BUCKET_INTERVAL,
+            (true, Some(_)) => FAULTY_BUCKET_INTERVAL,
+        };
+        drop(published);
+        // Reading a bucket's credentials needs a quorum, and stale state may name a backup that has expired.
+        if probed.elapsed() < interval || !pipeline.replicated.has_quorum() || !pipeline.replicated.has_caught_up() {
+            continue;
+        }
+        let mut probe = Box::pin(probe(&pipeline, &schedule, &last));
+        let fault = match tokio::time::timeout(SLOW_LISTING, &mut probe).await {
+            Ok(fault) => fault,
+            // Keep waiting, because each abandoned listing of a hung mount would occupy another thread.
+            Err(_) => {
+                last_fault.set(&schedule, Some(DestinationFault::Inaccessible("it is not responding".to_owned())));
+                probe.await
+            }
+        };
+        last_fault.set(&schedule, fault);
+        probed = Instant::now();
+    }
+}
+
+fn latest_backup(state: &State) -> Option<(Arc<BackupSchedule>, MadeBackup)> {
+    Some((state.backup_schedule()?.clone(), state.backup_progress()?.last.clone()?))
+}
+
+async fn probe(pipeline: &Pipeline<Replica>, schedule: &BackupSchedule, last: &MadeBackup) -> Option<DestinationFault> {
+    let listing = match destination::open_destination(pipeline, &schedule.terms).await {
+        Ok(place) => place.list_of(pipeline.replicated.cluster()).await.map_err(|error| error.with_causes()),
+        Err(reason) => Err(reason),
+    };
+    let listing = match listing {
+        Ok(listing) => listing,
+        Err(reason) => return Some(DestinationFault::Inaccessible(reason)),
+    };
+    let is_present = listing.backups.iter().any(|found| found.is_whole && found.name.index >= last.index);
+    let missing = (!is_present).then(|| DestinationFault::Missing(last.name.to_string()));
+    listing.problem_summary().map(DestinationFault::Unreadable).or(missing)
+}

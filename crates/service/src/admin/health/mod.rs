@@ -1,0 +1,134 @@
+//! Collects the facts for the health checks, which the `health` crate evaluates.
+
+mod alarms;
+
+use ::health::{BackupFacts, ClockOffset, ClusterFacts, Finding, Member, NodeReport, NodeState, Running};
+use api::health::CheckHealthInput;
+use api::{Entries, Value, responses};
+use consensus::{EvictionReason, MemberProbe, PeerError, PeerStatus, Replica, Role};
+use futures_util::future::join_all;
+use types::{ApiError, ErrorCode, NodeId, Principal, Timestamp};
+
+use super::backups;
+use super::cluster::ClusterWide;
+use super::use_case::{Administration, not_in_cluster};
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::service::Service;
+
+/// The result of the health checks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HealthOutput {
+    /// The node that ran the checks.
+    pub node: NodeId,
+    pub checked: Timestamp,
+    /// True if that node can reach a leader and a majority of the voters.
+    pub quorum: bool,
+    pub findings: Vec<Finding>,
+}
+
+struct FindingFields<'a>(&'a Finding);
+
+responses! {
+    HealthOutput: |output| {
+        "Node": output.node,
+        "CheckedMs": output.checked.as_millis(),
+        "Quorum": output.quorum,
+        "Findings": Entries(&output.findings, |finding, to| to(Value::Object(&FindingFields(finding)))),
+    }
+    FindingFields<'_>: |finding| {
+        "Check": finding.0.check,
+        "Severity": finding.0.severity.name(),
+        "Node": finding.0.node,
+        "Message": finding.0.message,
+        "Action": finding.0.action,
+        "Command": finding.0.command,
+    }
+}
+
+use_case! {
+    /// Runs the health checks. Like the cluster status, it works without a quorum.
+    CheckHealth(CheckHealthInput => ClusterWide) -> HealthOutput = |_, _| Ok(ClusterWide), action = DescribeCluster;
+}
+
+impl Administration for CheckHealth {
+    const WITHOUT_QUORUM: bool = true;
+
+    async fn perform(
+        _: Authorized<'_, ClusterWide>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<HealthOutput, ApiError> {
+        service.check_health().await
+    }
+}
+
+impl Service {
+    /// Runs the health checks without authorizing a caller. The messages must not reach unauthenticated clients.
+    ///
+    /// # Errors
+    /// ServiceUnavailable if this node is not a member of the cluster.
+    pub async fn check_health(&self) -> Result<HealthOutput, ApiError> {
+        let replica = self.replica();
+        let members = probe_members(replica).await?;
+        let (published, now) = (replica.local_state(), self.pipeline.clock.now());
+        let state = published.state.clone();
+        let alarms = tasks::blocking(move || alarms::undelivered(&state, now)).await;
+        let facts = ClusterFacts {
+            now,
+            members,
+            level: Some(published.state.level().0),
+            awaits_resume: published.state.is_paused_after_restore(),
+            rival: replica.split_brain_peer(),
+            backups: backups::status(&published.state, now).map(|status| BackupFacts {
+                last: status.last.map(|last| last.at),
+                failure: status.failure.map(|failure| failure.to_string()),
+                is_overdue: status.overdue,
+            }),
+            alarms: alarms.map_err(|_| ErrorCode::InternalService)?,
+        };
+        let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
+        Ok(HealthOutput { node: replica.id(), checked: now, quorum, findings })
+    }
+}
+
+async fn probe_members(replica: &Replica) -> Result<Vec<Member>, ApiError> {
+    let (members, voters) = (replica.members(), replica.voter_ids());
+    if members.is_empty() {
+        return Err(not_in_cluster(replica.id()));
+    }
+    let probes = join_all(members.keys().map(|id| replica.probe_member(*id))).await;
+    // A removed node's view of the membership is stale.
+    let was_removed = probes.iter().any(|probe| matches!(probe, Err(PeerError::CallerRemoved(_))));
+    if let Some(reason) = replica.eviction_reason().or(was_removed.then_some(EvictionReason::Removed)) {
+        return Err(ApiError::new(ErrorCode::ServiceUnavailable, reason.to_string()));
+    }
+    let members = members.into_iter().zip(probes).map(|((id, member), probe)| Member {
+        id,
+        address: member.peer_address,
+        is_voter: voters.contains(&id),
+        state: node_state(probe),
+    });
+    Ok(members.collect())
+}
+
+fn node_state(probe: Result<MemberProbe, PeerError>) -> NodeState {
+    match probe {
+        Err(PeerError::Failed { why, .. }) => NodeState::Down(Some(why)),
+        Err(_) => NodeState::Down(None),
+        Ok(probe) if probe.status.sealed => NodeState::Sealed,
+        Ok(MemberProbe { status: PeerStatus { status, version, .. }, report, clock }) => {
+            NodeState::Running(Box::new(Running {
+                version,
+                newest_level: Some(status.levels.known.newest.0),
+                is_leader: status.role == Role::Leader,
+                has_quorum: status.quorum,
+                committed: status.committed,
+                applied: status.applied,
+                digest: status.digest.map(|hourly| (hourly.index, hourly.digest)),
+                clock: clock.map(|clock| ClockOffset { ahead_ms: clock.ahead_ms, error_ms: clock.error_ms }),
+                report: NodeReport::decode(&report),
+            }))
+        }
+    }
+}
