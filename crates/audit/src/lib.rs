@@ -50,5 +50,5 @@ pub use trail::memory::MemoryTrail;
 pub use trail::node::{NodeTrail, TrailMetrics, TrailOptions};
 pub use trail::{MIN_INTENT_LIFETIME, Ticket, Trail, TrailFuture, Unavailable};
 pub use verify::chain::Anchor;
-pub use verify::gaps::{KNOWN_GAP, MissingRange};
+pub use verify::gaps::{KNOWN_GAP, MissingRange, RECOVERY_REASON};
 pub use write::witness::Receipt;

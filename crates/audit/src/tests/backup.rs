@@ -88,6 +88,22 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
 }
 
 #[tokio::test]
+async fn recovery_records_gaps_of_higher_node_ids() {
+    let home = TrailFixture::new();
+    let lost = TrailFixture { node: NodeId(home.node.0 + 5), ..home.of_peer() };
+    let (survivor, lost_trail) = (home.open(), lost.open());
+    add(&lost_trail, [read(0)]).await;
+    let anchors = [Anchor { node: lost.node, ..anchor(&lost_trail) }];
+    let ranges = [MissingRange { node: lost.node, first: 1, last: None }];
+    for (reason, is_known) in [("restore", false), (crate::RECOVERY_REASON, true)] {
+        let details = vec![("reason".to_owned(), crate::Value::Text(reason.to_owned()))];
+        let template = Record { details, ..Record::new((home.now)(), Kind::Service, String::new()) };
+        add(&survivor, MissingRange::records(&ranges, &template)).await;
+        assert_eq!(faults(&survivor, &anchors), [(lost.node, 1, is_known)]);
+    }
+}
+
+#[tokio::test]
 async fn restore_without_audit_data_records_total_loss() {
     let home = TrailFixture::new();
     let trail = home.open();

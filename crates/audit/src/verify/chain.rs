@@ -61,9 +61,10 @@ pub(crate) fn verify(
     let anchored = expected.anchors.iter().map(|anchor| anchor.node);
     let mut nodes: BTreeSet<NodeId> =
         catalog.heads().into_keys().chain(store.evictions.nodes()).chain(anchored).collect();
-    let (mut chains, mut gaps) = (Vec::new(), KnownGaps::default());
+    let (mut chains, mut gaps, mut verified) = (Vec::new(), KnownGaps::default(), BTreeMap::new());
     // Start with the highest node ID, because a restored node records the gaps in the chains of earlier nodes.
     while let Some(node) = nodes.pop_last() {
+        verified.insert(node, gaps.of(node).len());
         let mut chain = Chain::new(node, expected, gaps.of(node), store.evictions.of(node));
         let result = chain.verify_chain(store, catalog, &mut |run| {
             gaps.read(run);
@@ -71,6 +72,13 @@ pub(crate) fn verify(
         })?;
         chains.extend(chain.finish(result.err()));
         nodes.extend(gaps.nodes().filter(|earlier| *earlier < node));
+    }
+    // A recovered node can have a lower ID than the nodes whose gaps it records, so verify those chains again.
+    for node in gaps.nodes().filter(|node| verified.get(node) != Some(&gaps.of(*node).len())) {
+        let mut chain = Chain::new(node, expected, gaps.of(node), store.evictions.of(node));
+        let result = chain.verify_chain(store, catalog, &mut |_| Ok(()))?;
+        chains.retain(|earlier| earlier.node != node);
+        chains.extend(chain.finish(result.err()));
     }
     let of_files = |what| {
         let fault = Some(TrailFault { sequence: 0, after: Timestamp::ZERO, what });
@@ -239,7 +247,7 @@ impl<'a> Chain<'a> {
     fn known_gap_fault(&self, gap: KnownGap, lost: &str) -> Option<TrailFault> {
         let restored =
             jiff::Timestamp::from_second((gap.recorded.as_millis() / 1_000).cast_signed()).unwrap_or_default();
-        let what = format!("{KNOWN_GAP}{lost}, as recorded by the restore of {restored}");
+        let what = format!("{KNOWN_GAP}{lost}, as recorded by the restore or recovery of {restored}");
         (gap.recorded >= self.expected.cutoff).then(|| self.fault(self.last() + 1, what))
     }
 

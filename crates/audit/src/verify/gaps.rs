@@ -1,6 +1,6 @@
-//! Known gaps: ranges of records that a restore could not recover.
+//! Known gaps: ranges of records that were lost before a restore or a recovery.
 //!
-//! A restore lists them in `AuditGap` records at the start of the first node's chain. They are therefore anchored and
+//! They are listed in `AuditGap` records in the chain of the new epoch's first node. They are therefore anchored and
 //! replicated like any other record, and verification on every node can distinguish them from tampering.
 
 use std::collections::BTreeMap;
@@ -16,6 +16,8 @@ use crate::store::run::{Run, message};
 /// Prefix of verification faults that describe a gap recorded by a restore.
 pub const KNOWN_GAP: &str = "known gap: ";
 pub(crate) const GAP_ACTION: &str = "conclave:AuditGap";
+/// The `reason` field of the gap records that a recovery from quorum loss writes.
+pub const RECOVERY_REASON: &str = "recovery";
 const RANGES: &str = "missingRecords";
 /// Maximum ranges per record, to stay within the record size limit.
 const RANGES_PER_RECORD: usize = 256;
@@ -80,8 +82,14 @@ impl KnownGaps {
             let Some((_, Value::List(ranges))) = record.details.iter().find(|(name, _)| name == RANGES) else {
                 continue;
             };
-            // A restored node has a higher ID than all earlier nodes, and may declare gaps only in their chains.
-            for range in ranges.iter().filter_map(MissingRange::of_value).filter(|range| range.node < run.facts.node) {
+            // A restored node has a higher ID than all earlier nodes, and may declare gaps only in their chains. A recovered
+            // node keeps its ID, and may declare gaps in any chain but its own.
+            let is_recovery = record.details.iter().any(|(name, value)| {
+                name == "reason" && matches!(value, Value::Text(reason) if reason == RECOVERY_REASON)
+            });
+            let is_allowed =
+                |range: &MissingRange| range.node < run.facts.node || is_recovery && range.node != run.facts.node;
+            for range in ranges.iter().filter_map(MissingRange::of_value).filter(is_allowed) {
                 self.0.entry(range.node).or_default().push(KnownGap { range, recorded: record.time });
             }
         }
