@@ -53,16 +53,27 @@ impl BackupDestination {
     /// [`DestinationError::Unverified`].
     pub async fn put(
         &self,
+        pieces: BackupChunks,
+        barrier: Option<Arc<Barrier>>,
+    ) -> Result<StoredBackup, DestinationError> {
+        self.put_as(None, pieces, barrier).await
+    }
+
+    /// Like [`Self::put`], but writes the backup under the name `file` if one is given.
+    pub async fn put_as(
+        &self,
+        file: Option<String>,
         mut pieces: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<StoredBackup, DestinationError> {
         let head = pieces.next().await.ok_or(BackupError::Truncated(0))?.map_err(DestinationError::SourceFailed)?;
         let header = BackupReader::begin(&head[..])?.header().clone();
         let name = BackupName::of(&header);
+        let file = file.unwrap_or_else(|| name.to_string());
         let pieces = stream::iter([Ok(head)]).chain(pieces).boxed();
         let sum = match self {
-            Self::Directory(directory) => directory::put(directory, &name.to_string(), pieces, barrier).await?,
-            Self::Bucket(bucket) => bucket.put(&name, pieces, barrier).await?,
+            Self::Directory(directory) => directory::put(directory, &file, pieces, barrier).await?,
+            Self::Bucket(bucket) => bucket.put(&name, &file, pieces, barrier).await?,
         };
         Ok(StoredBackup { name, header, sum })
     }

@@ -163,7 +163,7 @@ fn remove_leftovers(directory: &Path) {
         tracing::warn!(directory = %directory.display(), %error, "cannot look for partial backups");
         Vec::new()
     });
-    for file in files.iter().filter(|file| final_name(file).and_then(BackupName::parse).is_some()) {
+    for file in files.iter().filter(|file| final_name(file).is_some_and(BackupName::is_written_name)) {
         let path = directory.join(file);
         match remove_if_abandoned(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => {

@@ -4,10 +4,11 @@ use std::fmt;
 use std::path::Path;
 
 use storage::backup::BackupHeader;
-use types::ClusterId;
+use types::{ClusterId, NodeId};
 
 const NAME_PREFIX: &str = "conclave-";
 const SINCE: &str = "-since-i";
+const RESCUED: &str = "-rescued-n";
 const NAME_SUFFIX: &str = ".backup";
 
 /// The name of a backup, such as `conclave-7f0c1c9e-e1-i48211907.backup`. An incremental backup based on that backup
@@ -35,6 +36,18 @@ impl BackupName {
     /// Returns the name of the underlying full backup, if this backup is incremental.
     pub fn full(&self) -> Option<Self> {
         Some(Self { index: self.since?, since: None, ..self.clone() })
+    }
+
+    /// Returns the file name for a backup that was read from the data directory of `node`. It is not a generated name, so
+    /// the file never replaces another backup of the same log index, and retention ignores it.
+    pub fn rescued_from(&self, node: NodeId) -> String {
+        format!("{}{RESCUED}{node}{NAME_SUFFIX}", self.to_string().trim_end_matches(NAME_SUFFIX))
+    }
+
+    /// Returns whether `text` is a generated name or one from [`Self::rescued_from`].
+    pub(crate) fn is_written_name(text: &str) -> bool {
+        let generated = text.split_once(RESCUED).map(|(start, _)| format!("{start}{NAME_SUFFIX}"));
+        Self::parse(generated.as_deref().unwrap_or(text)).is_some()
     }
 
     /// Returns the prefix of a cluster ID that is used in names.
@@ -77,6 +90,9 @@ mod tests {
         let name = BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 48_211_907, since: None };
         assert_eq!(name.to_string(), "conclave-7f0c1c9e-e1-i48211907.backup");
         assert_eq!(BackupName::parse(&name.to_string()).as_ref(), Some(&name));
+        let rescued = name.rescued_from(NodeId(2));
+        assert_eq!(rescued, "conclave-7f0c1c9e-e1-i48211907-rescued-n2.backup");
+        assert!(BackupName::parse(&rescued).is_none() && BackupName::is_written_name(&rescued));
         let text = "conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup";
         let increment = BackupName::parse(text).unwrap();
         assert!(increment > name && name.full().is_none());

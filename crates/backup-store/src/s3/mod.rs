@@ -123,11 +123,12 @@ impl Bucket {
     pub(crate) async fn put(
         &self,
         name: &BackupName,
+        file: &str,
         pieces: BackupChunks,
         barrier: Option<Arc<Barrier>>,
     ) -> Result<BackupChecksum, DestinationError> {
         let of_cluster = format!("{}conclave-{}-", self.prefix, name.cluster);
-        Box::pin(self.upload(&self.object(name), &of_cluster, pieces, barrier)).await
+        Box::pin(self.upload(&format!("{}{file}", self.prefix), &of_cluster, pieces, barrier)).await
     }
 
     /// Lists all objects directly under the prefix, regardless of their names.
