@@ -20,7 +20,9 @@ use key_service::Barrier;
 use crate::output::Output;
 use crate::parser::{Command, aliases};
 
+pub use crate::commands::backup::rescue::ReadDataDir;
 pub use crate::commands::backup::{keyring, store};
+pub use crate::commands::cluster::recover::{Recover, RecoverArgs};
 pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCommand, FaultGroup, FaultTarget};
 pub use crate::commands::operator;
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
@@ -40,6 +42,10 @@ pub struct Binary {
     pub dev: fn(DevArgs, Output) -> anyhow::Result<()>,
     /// `conclave restore`.
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
+    /// `conclave cluster recover`.
+    pub recover: Recover,
+    /// Reads a stopped node's data, for `conclave backup create --from-data-dir`.
+    pub read_data_dir: ReadDataDir,
     /// Unseals the encryption barrier, to decrypt copies of a node's audit trail.
     pub barrier: OpenBarrier,
     /// Entry point of the helper process that runs a built-in rotator's steps.
@@ -64,8 +70,8 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Dev(args) => (binary.dev)(args, output),
         Command::Operator(command) => operator::run(command, output),
         Command::Restore(args) => (binary.restore)(&args, output),
-        Command::Cluster(command) => commands::cluster::run(command, output),
-        Command::Backup(command) => commands::backup::run(command, output),
+        Command::Cluster(command) => commands::cluster::run(command, output, binary.recover),
+        Command::Backup(command) => commands::backup::run(command, output, binary.read_data_dir),
         Command::Secret(command) => commands::secret::run(command, output),
         Command::Run(args) => return commands::run::run(&args, output),
         Command::Export(args) => commands::export::run(&args, output),

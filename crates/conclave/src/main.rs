@@ -3,6 +3,7 @@
 //! `conclave dev` and `conclave restore` live here because they need both crates.
 
 mod dev;
+mod recover;
 mod restore;
 
 use std::process::ExitCode;
@@ -21,6 +22,8 @@ fn main() -> ExitCode {
         server: run_server,
         dev: dev::run,
         restore: restore::run,
+        recover: |args, output| Box::pin(recover::run(args, output)),
+        read_data_dir: recover::read_data_dir,
         barrier: server::barrier,
         rotator_helper: rotators::helper_main,
     })

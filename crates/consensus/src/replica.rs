@@ -35,7 +35,7 @@ use crate::raft::state_machine::{AccessChanges, Published, Publisher, StateMachi
 use crate::raft::type_config::{Member, Raft, ServerMetrics};
 use crate::read::quorum::{self, Quorum};
 use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
-use crate::restore::fencing;
+use crate::restore::{epoch_check, fencing, recovery_dir};
 use crate::status;
 use crate::write::forward::{self, Forward};
 use crate::write::propose::{InFlight, ProposeError, Receipt};
@@ -244,6 +244,7 @@ impl Replica {
             rival: Mutex::default(),
             lived_until,
         });
+        inner.check_epoch_if_sole_voter().await;
         tasks::spawn(forward::run(Arc::downgrade(&inner), queue));
         tasks::spawn(read_index::run_rounds(Arc::downgrade(&inner), waiting));
         tasks::spawn(detect_catch_up(Arc::downgrade(&inner)));
@@ -258,6 +259,7 @@ impl Replica {
         tasks::spawn(upgrade::run(Arc::downgrade(&inner)));
         tasks::spawn(state_digests::run(Arc::downgrade(&inner), inner.publisher.digests.clone()));
         tasks::spawn(audit_replication::transfer_on_trail_failure(Arc::downgrade(&inner)));
+        tasks::spawn(epoch_check::run(Arc::downgrade(&inner)));
         tasks::spawn(fencing::run(Arc::downgrade(&inner)));
         tasks::spawn(trust::run(Arc::downgrade(&inner)));
         Ok(Self { inner })
@@ -478,6 +480,7 @@ impl Stores {
         ensure_level_supported(data_dir, levels)?;
         let claim = Claim::check(data_dir, cluster, node)?;
         let log = SegmentLog::open_with(&data_dir.join("log"), cluster, node, log).map_err(StartError::Log)?;
+        recovery_dir::remove_leftovers(data_dir);
         let (state, loaded) = SledStateStore::open(&data_dir.join("state"), barrier).map_err(StartError::State)?;
         let loaded = loaded.map(|loaded| (loaded.head, loaded.state));
         let known = log.state();

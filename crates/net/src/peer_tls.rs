@@ -234,9 +234,19 @@ impl PeerDialer {
     /// # Errors
     /// [`TlsError::Config`] if the provider does not support TLS 1.3.
     pub fn config_for(&self, node: NodeId) -> Result<Arc<ClientConfig>, TlsError> {
+        self.config_accepting(Some(node))
+    }
+
+    /// Like [`Self::config_for`], but accepts any node of the cluster as the server.
+    pub fn config_for_any_node(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        self.config_accepting(None)
+    }
+
+    fn config_accepting(&self, node: Option<NodeId>) -> Result<Arc<ClientConfig>, TlsError> {
         let verifier = NodeVerifier {
             current: self.current.clone(),
-            expected: PeerIdentity { cluster: self.cluster, node },
+            cluster: self.cluster,
+            node,
             algorithms: PROVIDER.signature_verification_algorithms,
         };
         let mut config = ClientConfig::builder_with_provider(PROVIDER.clone())
@@ -291,7 +301,9 @@ impl ResolvesClientCert for OwnCertificate {
 #[derive(Debug)]
 struct NodeVerifier {
     current: Current<Peering>,
-    expected: PeerIdentity,
+    cluster: ClusterId,
+    /// `None` accepts any node of the cluster.
+    node: Option<NodeId>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -306,7 +318,9 @@ impl ServerCertVerifier for NodeVerifier {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let peering = self.current.get();
-        let verified = peering.verify(end_entity, Some(self.expected.node), now, |at| {
+        let found = node_of(end_entity, self.cluster);
+        let pinned = self.node.or_else(|| found.as_ref().ok().map(|found| found.node));
+        let verified = peering.verify(end_entity, pinned, now, |at| {
             client::verify_server_cert_signed_by_trust_anchor(
                 &certificate,
                 &peering.authorities().roots,
@@ -315,9 +329,9 @@ impl ServerCertVerifier for NodeVerifier {
                 self.algorithms.all,
             )
         });
-        verified.map_err(|error| peering.explain(error, end_entity, self.expected.cluster))?;
-        let found = node_of(end_entity, self.expected.cluster).map_err(refused)?;
-        if found != self.expected {
+        verified.map_err(|error| peering.explain(error, end_entity, self.cluster))?;
+        let found = found.map_err(refused)?;
+        if self.node.is_some_and(|node| node != found.node) {
             return Err(refused(IdentityError::OtherNode));
         }
         Ok(ServerCertVerified::assertion())

@@ -17,6 +17,7 @@ mod runtime;
 mod seal;
 mod signals;
 mod startup;
+mod stopped_node;
 mod tls;
 
 pub use crate::audit::trail::{AUDIT_DIR, anchors};
@@ -24,5 +25,7 @@ pub use crate::clock::SystemClock;
 pub use crate::config::Config;
 pub use crate::node::{Outcome, run};
 pub use crate::options::Options;
+pub use crate::seal::known_peers::record_epoch;
 pub use crate::seal::providers::{AvailableProviders, barrier};
 pub use crate::startup::check::CheckReport;
+pub use crate::stopped_node::StoppedNode;

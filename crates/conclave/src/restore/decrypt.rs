@@ -259,7 +259,7 @@ async fn read_older(reader: OpenBackup, keys: &UnsealKeys, newer: &Unsealed) -> 
 }
 
 /// Returns a copy of the encryption barrier that can be shared between threads.
-fn shared_barrier(unsealed: &Unsealed) -> anyhow::Result<Arc<Barrier>> {
+pub(super) fn shared_barrier(unsealed: &Unsealed) -> anyhow::Result<Arc<Barrier>> {
     let barrier = &unsealed.barrier;
     Ok(Arc::new(barrier.up_to(barrier.active_term())?))
 }

@@ -73,7 +73,7 @@ impl RestoredCluster {
         let (cluster, mut keyring) = (newest.header.cluster, newest.header.keyring.clone());
         let barrier = keyring.add_term(&states.unsealed.root, now)?;
         let chain = key_chain(&keyring, &barrier)?;
-        let remains = states.remains()?;
+        let remains = states.remains()?.with_history(&state, last_epoch);
         let has_new_authority = add_missing_authorities(&mut state, &barrier, &clients)?;
         let found = RestoreParams {
             lineage: Lineage(key_service::random()),
@@ -188,6 +188,7 @@ impl RestoredCluster {
         };
         self.keyring.store(&data_dir.join("keyring"))?;
         let node = create_first_node(data_dir, &self.barrier, &self.state, member, &self.remains)?;
+        server::record_epoch(data_dir, node, &self.state)?;
         let (issued, server) = self.certificates(id, &args.hosts)?;
         // As on every node, clients on this machine also use this file.
         let mut client_ca = self.clients.trusted.clone();
@@ -243,7 +244,7 @@ fn is_example(path: &Path) -> bool {
 /// Builds the key chain used by nodes that have an older keyring. In the chain, each barrier key term is encrypted
 /// under the previous one. The chain in the saved state is not enough, because it lacks the terms of a keyring that was
 /// added to the backup later.
-fn key_chain(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn key_chain(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
     let terms = keyring.terms().map(|term| barrier.up_to(term)).collect::<Result<Vec<_>, _>>()?;
     let links = terms.iter().zip(terms.iter().skip(1));
     Ok(links.fold(Vec::new(), |chain, (older, newer)| older.extend_chain(&chain, newer)))

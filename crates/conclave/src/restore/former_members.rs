@@ -1,15 +1,20 @@
-//! Probes the members recorded in the backup. A member that is still serving would diverge from the restored cluster.
+//! Probes the members recorded in the backup. A member that is still serving would diverge from the restored cluster,
+//! and a stopped cluster's survivor may have changes that the backup lacks.
 
 use std::time::Duration;
 
 use axum::body::Bytes;
 use backup_store::BackupName;
-use consensus::{PriorMembership, trusted_authorities};
+use cli::output::warn;
+use consensus::{Finding, PriorMembership, Surveyor, trusted_authorities};
 use futures_util::future::join_all;
 use http::Request;
 use net::{Trust, send_request};
 use state::{AuthorityRole, State};
 use types::ClusterId;
+
+use super::decrypt::{RestoreInputs, shared_barrier};
+use super::selection::Position;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -40,6 +45,44 @@ pub(super) async fn ensure_stopped(
         }
     }
     Ok(silent)
+}
+
+/// Warns about old members that have newer data than the newest backup. Returns `last`, raised to the highest epoch that
+/// any of them reports.
+pub(super) async fn survey(states: &RestoreInputs, remains: &PriorMembership, mut last: Position) -> Position {
+    let newest = states.newest();
+    let surveyor = shared_barrier(&states.unsealed).ok();
+    let surveyor =
+        surveyor.and_then(|barrier| Surveyor::with_temporary_certificate(barrier, remains.next_id(), &newest.state));
+    // A backup from a release without a node CA cannot authenticate to peers.
+    let Some(surveyor) = surveyor else { return last };
+    let mut surveys = Vec::new();
+    for (id, member) in remains.members() {
+        surveys.push(surveyor.survey(id, &member.peer_address));
+    }
+    for ((_, member), finding) in remains.members().zip(join_all(surveys).await) {
+        let (at, index) = (&member.peer_address, newest.header.index);
+        let found = match finding {
+            Finding::Survivor(survivor) if !survivor.has_quorum && survivor.last.index > index => {
+                format!(
+                    "node {} at {at} has a newer log than the backup: it ends at index {}",
+                    survivor.node, survivor.last.index
+                )
+            }
+            Finding::LaterEpoch { epoch, is_proven } => {
+                last.0 = if is_proven { last.0.max(epoch.epoch) } else { last.0 };
+                format!("the node at {at} belongs to a later cluster epoch than the backup ({epoch})")
+            }
+            Finding::Sealed => format!("the node at {at} is sealed and may have a newer log than the backup"),
+            Finding::Unknown(reason) => format!("the node at {at} may have a newer log than the backup ({reason})"),
+            Finding::Survivor(_) | Finding::Unreachable(_) | Finding::NoData => continue,
+        };
+        warn(&format!(
+            "{found}. The backup ends at index {index}, and a restore loses all later changes. To keep them, stop that \
+             node and run `conclave cluster recover` on it instead"
+        ));
+    }
+    last
 }
 
 /// Returns whether a node is ready to serve requests, or `None` if it does not respond.

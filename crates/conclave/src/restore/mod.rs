@@ -12,12 +12,12 @@
 mod audit_trail;
 mod client_cas;
 mod decrypt;
-mod first_node;
+pub(crate) mod first_node;
 mod former_members;
 mod rehearsal;
-mod revocation;
+pub(crate) mod revocation;
 mod selection;
-mod summary;
+pub(crate) mod summary;
 
 #[cfg(test)]
 mod tests;
@@ -42,7 +42,7 @@ use self::selection::Sources;
 use self::summary::Summary;
 
 /// The configuration file of the packaged systemd service.
-const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
+pub(crate) const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
 
 /// Restores a cluster, or checks or rehearses a restore.
 pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
@@ -116,7 +116,8 @@ async fn prepare(
     } else {
         let (cluster, remains) = (states.newest().header.cluster, states.remains()?);
         let silent = former_members::ensure_stopped(cluster, &remains, &state, &clients.trusted).await;
-        (RestoredCluster::next_epoch(states, state, sources.last(), clients, args)?, silent)
+        let last = Box::pin(former_members::survey(states, &remains, sources.last())).await;
+        (RestoredCluster::next_epoch(states, state, last, clients, args)?, silent)
     };
     beginning.check(args)?;
     let directories = first_node::check_directories(args);

@@ -9,7 +9,7 @@ use types::report::Usage;
 use super::summary::counted;
 
 /// The result of revoking all credentials.
-pub(super) struct Revoked {
+pub(crate) struct Revoked {
     credentials: Vec<RevokedCredential>,
     /// The URIs of the root certificates that stay bound, starting with the first account's.
     kept: Vec<String>,
@@ -20,7 +20,7 @@ impl Revoked {
     ///
     /// # Errors
     /// Returns [`Usage`] if a preferred certificate cannot be kept.
-    pub(super) fn apply(state: &mut State, preferred: &[String]) -> Result<Self, Usage> {
+    pub(crate) fn apply(state: &mut State, preferred: &[String]) -> Result<Self, Usage> {
         let mut bindings = state.recovery_bindings(preferred);
         bindings.sort_by_key(|binding| !matches!(binding.holder, Holder::Root(id) if state.is_first_account(id)));
         let kept: Vec<String> = bindings.iter().map(|binding| binding.name.text().to_string()).collect();
@@ -33,8 +33,12 @@ impl Revoked {
         Ok(Self { credentials: state.revoke_credentials(&bindings), kept })
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.credentials.len()
+    }
+
     /// Lists every credential, so that an operator can re-enable the ones that are still trusted.
-    pub(super) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         let entry = |RevokedCredential { kind, name, owner }: &RevokedCredential| {
             let kind = noun(*kind).to_lowercase().replace(' ', "_");
             json!({ "kind": kind, "name": name.as_deref(), "owner": owner })
@@ -43,7 +47,7 @@ impl Revoked {
         json!({ "credentials": credentials, "kept_root_certificates": self.kept })
     }
 
-    pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let count = |kind: &CredentialKind| {
             counted(self.credentials.iter().filter(|credential| credential.kind == *kind).count(), noun(*kind))
         };

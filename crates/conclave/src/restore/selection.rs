@@ -15,6 +15,9 @@ use types::report::Usage;
 pub(super) const SKIP_ADVICE: &str = "Fix the problem, or pass --skip-unreadable to restore without this file: its changes will be lost, and \
      credentials revoked in it will work again";
 
+/// The highest position that is accepted from the name of an unreadable file. Anything higher is not a real backup.
+const MAX_NAMED_POSITION: Position = (1 << 16, 1 << 56);
+
 /// The epoch and the log index of a backup.
 pub(super) type Position = (u64, u64);
 
@@ -29,6 +32,8 @@ pub(super) struct Sources {
     pub(super) skipped: Vec<String>,
     /// All of the cluster's backups, oldest first.
     backups: Vec<BackupInfo>,
+    /// The names of the files whose headers are unreadable.
+    unreadable: Vec<BackupName>,
 }
 
 /// A backup file.
@@ -46,9 +51,13 @@ impl From<&BackupInfo> for Source {
 }
 
 impl Sources {
-    /// Returns the highest epoch and the highest log index of any backup.
+    /// Returns the highest epoch and the highest log index of any backup. Unreadable files are judged by their names, so
+    /// that the new epoch does not reuse their epoch number and node IDs.
     pub(super) fn last(&self) -> Position {
-        let positions = self.backups.iter().map(BackupInfo::position);
+        let is_own = |name: &&BackupName| self.backups.iter().all(|found| found.name.cluster == name.cluster);
+        let named = self.unreadable.iter().filter(is_own).map(|name| (name.epoch, name.index));
+        let named = named.filter(|(epoch, index)| *epoch < MAX_NAMED_POSITION.0 && *index < MAX_NAMED_POSITION.1);
+        let positions = self.backups.iter().map(BackupInfo::position).chain(named);
         positions.fold((0, 0), |(epoch, index), position| (epoch.max(position.0), index.max(position.1)))
     }
 
@@ -140,7 +149,14 @@ fn from_named_file(
         .into());
     }
     let skipped = skipped(&listing, args)?;
-    Ok(Sources { place, candidates: vec![Source { file, listed: None }], skipped, backups: listing.backups })
+    let unreadable = unreadable_names(&listing);
+    Ok(Sources {
+        place,
+        candidates: vec![Source { file, listed: None }],
+        skipped,
+        unreadable,
+        backups: listing.backups,
+    })
 }
 
 fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
@@ -163,7 +179,12 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
         "all backups are later than the requested time; the oldest is {}",
         first.file.display()
     );
-    Ok(Sources { place, candidates, skipped, backups: listing.backups })
+    let unreadable = unreadable_names(&listing);
+    Ok(Sources { place, candidates, skipped, unreadable, backups: listing.backups })
+}
+
+fn unreadable_names(listing: &Listing) -> Vec<BackupName> {
+    listing.problems.iter().filter_map(|problem| BackupName::parse(problem.file.to_str()?)).collect()
 }
 
 /// Returns the unreadable files, or fails unless the operator has agreed to skip them. Any of them may be the newest

@@ -28,10 +28,11 @@ pub(crate) use state::DataId;
 use crate::data_dir::rollback_detection::{boots_from_text, boots_to_text};
 use crate::data_dir::tombstone::{NextEpoch, Tombstone};
 use crate::restore::incomplete_dir::is_incomplete_dir;
+use crate::restore::recovery_dir::COMMITTED as RECOVERY;
 
-const MARKER: &str = "node";
-const LOG: &str = "log";
-const STATE: &str = "state";
+pub(crate) const MARKER: &str = "node";
+pub(crate) const LOG: &str = "log";
+pub(crate) const STATE: &str = "state";
 const INCOMING: &str = "incoming";
 /// The audit trail, managed by the `audit` crate. The other nodes hold copies of it.
 const AUDIT: &str = "audit";
@@ -78,12 +79,15 @@ pub enum DataDirError {
         dir.display()
     )]
     OlderCopy { dir: PathBuf, node: NodeId },
-    /// The cluster was restored from a backup without this node.
-    #[error("the cluster was restored from a backup without this node ({life}). The node's data remains in {}. {REPLACE_NODE_STEPS}", dir.display())]
+    /// The cluster was restored or recovered without this node.
+    #[error("the cluster was restored or recovered without this node ({life}). The node's data remains in {}. {REPLACE_NODE_STEPS}", dir.display())]
     Superseded { dir: PathBuf, life: NextEpoch },
     /// A command was interrupted while creating the directory.
     #[error("{} is incomplete because `conclave restore` was interrupted: run the command again", .0.display())]
     Incomplete(PathBuf),
+    /// A recovery was interrupted after its point of no return.
+    #[error("{} is incomplete because `conclave cluster recover --apply` was interrupted: run the command again", .0.display())]
+    Recovering(PathBuf),
     /// The node's own data is intact, so there is nothing to set aside.
     #[error(
         "node {node} already has its data in {}. If you already ran `--rejoin`, the rejoin has completed: start the \
@@ -108,7 +112,7 @@ pub enum DataDirError {
     Io { what: &'static str, path: PathBuf, source: io::Error },
 }
 
-fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> DataDirError + 'a {
+pub(crate) fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> DataDirError + 'a {
     move |source| DataDirError::Io { what, path: path.to_owned(), source }
 }
 
@@ -218,7 +222,16 @@ pub(crate) fn ensure_level_supported(dir: &Path, known: Levels) -> Result<(), Da
 /// Rejects a directory left incomplete by an interrupted command.
 pub(crate) fn ensure_complete(dir: &Path) -> Result<(), DataDirError> {
     let is_whole = !is_incomplete_dir(dir).map_err(failed("read", dir))?;
-    if is_whole { Ok(()) } else { Err(DataDirError::Incomplete(dir.to_owned())) }
+    if !is_whole {
+        return Err(DataDirError::Incomplete(dir.to_owned()));
+    }
+    let is_recovering = dir.join(RECOVERY).try_exists().map_err(failed("read", dir))?;
+    if is_recovering { Err(DataDirError::Recovering(dir.to_owned())) } else { Ok(()) }
+}
+
+/// Returns the cluster and the node that `dir` belongs to, even if it has a tombstone, or `None` if it has no marker.
+pub(crate) fn owner(dir: &Path) -> Result<Option<(ClusterId, NodeId)>, DataDirError> {
+    Ok(Marker::read(dir)?.map(|marker| (marker.cluster, marker.node)))
 }
 
 /// A node's claim to a data directory, checked at startup.
@@ -373,7 +386,8 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
             return Err(used(&earlier));
         }
     }
-    let parts: Vec<&str> = [LOG, STATE, INCOMING, AUDIT].into_iter().filter(|part| dir.join(part).exists()).collect();
+    let parts: Vec<&str> =
+        [LOG, STATE, INCOMING, AUDIT, RECOVERY].into_iter().filter(|part| dir.join(part).exists()).collect();
     match Marker::read(dir)? {
         Some(marker) if marker.node == node => {
             let is_whole = Claim::check(dir, marker.cluster, node).is_ok();
@@ -413,7 +427,7 @@ pub(crate) fn set_aside_dirs(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
 }
 
 /// Acquires the log lock, which a running server holds.
-fn lock(dir: &Path) -> Result<Option<File>, DataDirError> {
+pub(crate) fn lock(dir: &Path) -> Result<Option<File>, DataDirError> {
     let log = dir.join(LOG);
     if !log.exists() {
         return Ok(None);
@@ -440,7 +454,7 @@ fn has_file(dir: &Path, is_meant: impl Fn(&Path) -> bool) -> Result<bool, DataDi
     Ok(false)
 }
 
-fn sync(dir: &Path) -> io::Result<()> {
+pub(crate) fn sync(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
@@ -533,7 +547,7 @@ mod tests {
         start(dir.path()).write_tombstone(Tombstone::Superseded(life)).unwrap();
         for _ in 0..2 {
             let rejected = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
-            let told = "the cluster was restored from a backup without this node (epoch 2, 2026-12-24). The node's data remains in ";
+            let told = "the cluster was restored or recovered without this node (epoch 2, 2026-12-24). The node's data remains in ";
             assert!(rejected.starts_with(told) && rejected.contains("server --rejoin"), "{rejected}");
         }
     }

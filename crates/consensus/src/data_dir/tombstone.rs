@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use state::State;
 use types::{NodeId, Timestamp};
 
 use crate::data_dir::node_file::DataDirError;
@@ -12,16 +13,34 @@ use crate::data_dir::node_file::DataDirError;
 pub(crate) enum Tombstone {
     /// The cluster has seen a later state of the directory.
     OlderCopy,
-    /// The cluster was restored from a backup without this node.
+    /// The cluster was restored or recovered without this node.
     Superseded(NextEpoch),
 }
 
-/// A cluster epoch that began with a restore and does not include this node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A cluster epoch that began with a restore or a recovery. If two epochs have the same number, the one that began later
+/// supersedes the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NextEpoch {
     pub epoch: u64,
-    /// When the cluster was restored.
+    /// When the epoch began.
     pub at: Timestamp,
+}
+
+impl NextEpoch {
+    /// Returns the epoch of `state`, or `None` for a cluster's first epoch.
+    pub fn of(state: &State) -> Option<Self> {
+        state.founding().map(|founding| Self { epoch: founding.epoch, at: founding.at })
+    }
+
+    /// Parses the encoding used by the peer protocol and the peers file, in which the first epoch is 0.
+    pub fn from_parts(epoch: u64, at_ms: u64) -> Option<Self> {
+        (epoch > 1).then(|| Self { epoch, at: Timestamp::from_millis(at_ms) })
+    }
+
+    /// The inverse of [`Self::from_parts`].
+    pub fn to_parts(epoch: Option<Self>) -> (u64, u64) {
+        epoch.map_or((0, 0), |Self { epoch, at }| (epoch, at.as_millis()))
+    }
 }
 
 impl fmt::Display for NextEpoch {

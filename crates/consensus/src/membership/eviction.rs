@@ -53,7 +53,7 @@ pub enum EvictionReason {
     OtherData,
     /// The cluster has seen a later state of this node's data directory.
     OlderCopy,
-    /// The cluster was restored from a backup without this node.
+    /// The cluster was restored from a backup, or recovered from a survivor, without this node.
     Superseded(NextEpoch),
 }
 
@@ -70,7 +70,7 @@ impl fmt::Display for EvictionReason {
             Self::Superseded(life) => {
                 return write!(
                     f,
-                    "The cluster was restored from a backup without this node ({life}), so it cannot serve \
+                    "The cluster was restored or recovered without this node ({life}), so it cannot serve \
                      requests. Use another node."
                 );
             }

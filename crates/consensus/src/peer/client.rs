@@ -43,6 +43,7 @@ use crate::raft::checkpoint::head_of;
 use crate::raft::state_machine::Publisher;
 use crate::raft::type_config::{Config, Node, RpcError, Snapshot, SnapshotState, Vote};
 use crate::raft::wire::{self, Malformed};
+use crate::restore::epoch_check::EpochCheck;
 use crate::restore::fencing::LINEAGE_METADATA;
 
 /// Delay before retrying an unreachable peer.
@@ -117,13 +118,14 @@ struct Dialled {
 pub(crate) struct Peers {
     this: NodeId,
     pub(crate) tls: net::tls::PeerDialer,
-    dial: BTreeMap<NodeId, String>,
+    pub(crate) dial: BTreeMap<NodeId, String>,
     barrier: Arc<Barrier>,
     publisher: Publisher,
     /// A peer is reported as unresponsive after this long without a response.
     silence: Duration,
     dialled: ArcSwap<HashMap<(NodeId, Traffic), Dialled>>,
     pub(crate) standing: EvictionState,
+    pub(crate) epoch_check: EpochCheck,
     pub(crate) boots: BootRecords,
     pub(crate) acknowledged: Acknowledged,
     /// The audit trail, whose notes are piggybacked on heartbeats.
@@ -142,7 +144,21 @@ impl Peers {
     ) -> Self {
         let (standing, acknowledged) = (EvictionState::new(), Acknowledged::default());
         let (dialled, trail) = (ArcSwap::default(), OnceLock::new());
-        Self { this, tls, dial, barrier, publisher, silence, dialled, standing, boots, acknowledged, trail }
+        let epoch_check = EpochCheck::new(silence);
+        Self {
+            this,
+            tls,
+            dial,
+            barrier,
+            publisher,
+            silence,
+            dialled,
+            standing,
+            epoch_check,
+            boots,
+            acknowledged,
+            trail,
+        }
     }
 
     fn trail(&self) -> Option<Arc<dyn TrailSource>> {
@@ -394,6 +410,7 @@ impl RaftNetworkV2<Config> for Connection {
         let response = self.call(RPCTypes::AppendEntries, &option, call).await;
         self.log_change(response.as_ref().err());
         let response = response?;
+        self.peers.epoch_check.renew();
         answered(response.is_witness);
         if !response.trail_note.is_empty()
             && let Some(trail) = self.peers.trail()

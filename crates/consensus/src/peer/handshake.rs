@@ -26,6 +26,7 @@ use proto::raft::v1::peer_verdict::Kind;
 use storage::{Barrier, TermPublicKey};
 use types::{ClusterId, NodeId};
 
+use crate::data_dir::tombstone::NextEpoch;
 use crate::peer::known_peers::KnownPeers;
 
 const LABEL: &[u8] = b"conclave/peer-proof/v1";
@@ -117,7 +118,11 @@ impl UnsealedHandshake {
         if known.sealed && !self.takes_sealed {
             return Err(PeerHandshakeError::Sealed.into());
         }
-        let term = newest_common_term(&self.barrier, &known);
+        self.prove_term(newest_common_term(&self.barrier, &known), link).await
+    }
+
+    /// Exchanges the proofs, after the server's first message has been received.
+    pub(crate) async fn prove_term(&self, term: u32, mut link: PeerLink<'_>) -> Result<(), ExchangeError> {
         let signature = self.barrier.sign(term, &self.ends.message(Side::Calling, term, link.binding()));
         let proof = pb::PeerProof { term, signature: signature.unwrap_or_default().into() };
         link.send(&proof.encode_to_vec()).await?;
@@ -175,22 +180,22 @@ impl ClientExchange for SealedHandshake {
 
 /// The server side of the handshake, with the keys used to verify and sign proofs.
 pub(crate) enum Serving<'a> {
-    Open { barrier: &'a Barrier, caller_is_removed: bool },
+    Open { barrier: &'a Barrier, caller_is_removed: bool, epoch: Option<NextEpoch> },
     Sealed { known: &'a KnownPeers, cluster: ClusterId },
 }
 
 impl Serving<'_> {
-    fn terms(&self) -> pb::PeerTerms {
-        match self {
-            Self::Open { barrier, .. } => {
-                pb::PeerTerms { oldest: barrier.oldest_term(), newest: barrier.active_term(), sealed: false }
-            }
+    fn terms(&self, serving: NodeId) -> pb::PeerTerms {
+        let (oldest, newest, epoch) = match self {
+            Self::Open { barrier, epoch, .. } => (barrier.oldest_term(), barrier.active_term(), *epoch),
             Self::Sealed { known, .. } => {
                 let bound = |term: Option<(&u32, _)>| term.map_or(0, |(term, _)| *term);
-                let (oldest, newest) = (known.terms.first_key_value(), known.terms.last_key_value());
-                pb::PeerTerms { oldest: bound(oldest), newest: bound(newest), sealed: true }
+                (bound(known.terms.first_key_value()), bound(known.terms.last_key_value()), known.epoch)
             }
-        }
+        };
+        let (epoch, founded_ms) = NextEpoch::to_parts(epoch);
+        let sealed = matches!(self, Self::Sealed { .. });
+        pb::PeerTerms { oldest, newest, sealed, node: serving.0, epoch, founded_ms }
     }
 
     /// Returns the public key of `term`, if `caller` is allowed to authenticate with it.
@@ -217,7 +222,7 @@ impl Serving<'_> {
         caller: &PeerIdentity,
         mut link: PeerLink<'_>,
     ) -> Result<PeerAuthentication, ExchangeError> {
-        link.send(&self.terms().encode_to_vec()).await?;
+        link.send(&self.terms(serving).encode_to_vec()).await?;
         let proof = pb::PeerProof::decode(&*link.receive().await?)?;
         let ends = ConnectionEnds { cluster: self.cluster(), calling: caller.node, serving };
         let verdict = self.verify_proof(&ends, &proof, link.binding());

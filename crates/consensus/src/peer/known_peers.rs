@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use storage::{Barrier, TermPublicKey};
 use types::NodeId;
 
+use crate::data_dir::tombstone::NextEpoch;
 use crate::peer::trust::PeerTrust;
 use crate::replica::Replica;
 
@@ -19,6 +20,8 @@ pub struct KnownPeers {
     pub terms: BTreeMap<u32, TermPublicKey>,
     /// Used to verify peer certificates.
     pub trust: PeerTrust,
+    /// The cluster epoch, which tells returning nodes of earlier epochs not to elect a leader.
+    pub epoch: Option<NextEpoch>,
 }
 
 impl KnownPeers {
@@ -42,6 +45,7 @@ impl Replica {
             clients: members.iter().map(|(id, member)| (*id, member.client_address.clone())).collect(),
             members: members.into_iter().map(|(id, member)| (id, member.peer_address)).collect(),
             terms: barrier.terms().into_iter().filter_map(|term| Some((term, key(term)?))).collect(),
+            epoch: self.inner.epoch(),
             trust: match self.has_caught_up() {
                 true => PeerTrust::from_state(&self.inner.publisher.current().state),
                 false => PeerTrust::from_dialer(&self.inner.peers.tls),

@@ -136,6 +136,10 @@ impl Raft for SealedPeer {
         sealed()
     }
 
+    async fn survey(&self, _: Request<pb::SurveyRequest>) -> Result<Response<pb::SurveyResponse>, Status> {
+        sealed()
+    }
+
     async fn supersede(&self, _: Request<pb::SupersedeRequest>) -> Result<Response<pb::SupersedeResponse>, Status> {
         sealed()
     }

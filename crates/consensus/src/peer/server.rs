@@ -147,7 +147,8 @@ impl PeerService {
 impl ServerExchange for PeerService {
     fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> ExchangeFuture<'a, PeerAuthentication> {
         let caller_is_removed = self.inner.is_removed(caller.node);
-        Box::pin(Serving::Open { barrier: &self.inner.barrier, caller_is_removed }.run(self.inner.id, caller, link))
+        let serving = Serving::Open { barrier: &self.inner.barrier, caller_is_removed, epoch: self.inner.epoch() };
+        Box::pin(serving.run(self.inner.id, caller, link))
     }
 
     fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool {
@@ -243,10 +244,11 @@ impl Raft for PeerService {
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let sender = self.sender(&request)?;
+        self.inner.ensure_epoch_is_current().await?;
         // End the stream at the first message that is malformed or carries another node's vote.
         let inner = self.inner.clone();
         let requests = request.into_inner().scan((), move |(), message| {
-            if inner.peers.is_fenced() || inner.peers.boots.is_reverted(sender) {
+            if inner.peers.is_fenced() || inner.peers.boots.is_reverted(sender) || !inner.peers.epoch_check.extend() {
                 return future::ready(None);
             }
             let request = message.and_then(|message| {
@@ -269,6 +271,8 @@ impl Raft for PeerService {
 
     async fn heartbeat(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
         let sender = self.sender(&request)?;
+        self.inner.ensure_epoch_is_current().await?;
+        self.inner.peers.epoch_check.extend();
         let mut request = request.into_inner();
         let note = std::mem::take(&mut request.trail_note);
         let request = wire::append_from(request)?;
@@ -282,6 +286,7 @@ impl Raft for PeerService {
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
+        self.inner.ensure_epoch_is_current().await?;
         let request = wire::vote_request_from(request.into_inner())?;
         ensure_vote_from(sender, &request.vote)?;
         let response = self.inner.raft.vote(request).await.map_err(fatal)?;
@@ -290,6 +295,7 @@ impl Raft for PeerService {
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let sender = self.sender(&request)?;
+        self.inner.ensure_epoch_is_current().await?;
         let request = wire::vote_request_from(request.into_inner())?;
         ensure_vote_from(sender, &request.vote)?;
         let response = self.inner.raft.pre_vote(request).await.map_err(fatal)?;
@@ -355,6 +361,11 @@ impl Raft for PeerService {
         let access_index = if request.get_ref().access { self.inner.access_index(index).await } else { 0 };
         let is_witness = self.inner.witness(member, &request.get_ref().trail_note);
         Ok(self.respond(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness }))
+    }
+
+    async fn survey(&self, request: Request<pb::SurveyRequest>) -> Result<Response<pb::SurveyResponse>, Status> {
+        self.node(&request)?;
+        Ok(Response::new(Box::pin(self.inner.handle_survey(request.into_inner())).await))
     }
 
     async fn supersede(

@@ -1,9 +1,10 @@
-//! Fencing of nodes from the epoch before a restore.
+//! Fencing of nodes from the epochs before a restore or a recovery.
 //!
-//! A cluster restored from a backup has the same ID and keys as the previous epoch. Nodes from that epoch can come back
+//! A restored or recovered cluster has the same ID and keys as the previous epoch. Nodes from that epoch can come back
 //! at any time and elect their own leader, and clients would then write to both clusters. Every peer request therefore
 //! carries the sender's lineage, and for the lifetime of the cluster each node keeps notifying the former members that
-//! their epoch is over. A notified node writes a tombstone and shuts down permanently.
+//! their epoch is over. A notified node writes a tombstone and shuts down permanently. Returning nodes could elect a
+//! leader before the next notification, so they also [check for a later epoch](super::epoch_check) themselves.
 //!
 //! # Operator error
 //! A backup may be restored while the original cluster is still running but unreachable. The original nodes must not
@@ -13,7 +14,7 @@
 //! rotations and deletions remain suspended.
 //!
 //! # Limitations
-//! Former nodes that are never reached continue to serve their own clients.
+//! A majority of former nodes that cannot reach the new epoch, and is not reached by it, serves its own clients.
 
 use std::collections::BTreeSet;
 use std::sync::{PoisonError, Weak};
@@ -49,16 +50,22 @@ impl Replica {
 /// Notifies former members that they have been superseded, until the replica is dropped.
 pub(crate) async fn run(inner: Weak<ReplicaCore>) {
     loop {
-        tokio::time::sleep(NOTIFY_INTERVAL).await;
         let Some(inner) = inner.upgrade() else { return };
         if inner.has_stopped() || inner.eviction_reason().is_some() {
             return;
         }
         inner.fence_former_members().await;
+        drop(inner);
+        tokio::time::sleep(NOTIFY_INTERVAL).await;
     }
 }
 
 impl ReplicaCore {
+    /// Returns this node's cluster epoch, or `None` for the first epoch.
+    pub(crate) fn epoch(&self) -> Option<NextEpoch> {
+        NextEpoch::of(&self.publisher.current().state)
+    }
+
     /// Rejects a request from a node in another cluster epoch.
     pub(crate) fn ensure_same_epoch(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let own = self.publisher.current().state.lineage();
@@ -73,7 +80,7 @@ impl ReplicaCore {
             return Ok(());
         }
         Err(Status::permission_denied(
-            "the sender belongs to another cluster epoch: the cluster was restored from a backup",
+            "the sender belongs to another cluster epoch: the cluster was restored or recovered",
         ))
     }
 
@@ -91,7 +98,7 @@ impl ReplicaCore {
         if rival.is_some() && *known != rival {
             tracing::error!(
                 at = rival,
-                "the cluster was restored from a backup, but nodes of the original cluster are still serving: stop \
+                "the cluster was restored or recovered, but nodes of the original cluster are still serving: stop \
                  either this cluster or those nodes"
             );
         }
@@ -115,21 +122,25 @@ impl ReplicaCore {
         response.ok().map(|response| response.into_inner().serves_at)
     }
 
-    /// Handles a notification that the cluster was restored without this node. Evicts the node unless its own epoch is
+    /// Handles a notification that a new epoch began without this node. Evicts the node unless its own epoch is
     /// still live.
     pub(crate) async fn handle_supersede(&self, told: &pb::SupersedeRequest) -> pb::SupersedeResponse {
         let published = self.publisher.current();
         let is_own = Lineage::from_bytes(&told.lineage) == published.state.lineage();
-        if is_own || told.epoch <= published.state.epoch() {
+        let life = NextEpoch { epoch: told.epoch, at: Timestamp::from_millis(told.founded_ms) };
+        if is_own || told.epoch <= 1 || Some(life) <= NextEpoch::of(&published.state) {
             return pb::SupersedeResponse::default();
         }
-        let founded = Timestamp::from_millis(told.founded_ms);
-        let has_outlasted = self.lived_until > founded && self.status().quorum;
+        // The epoch check is what denies a waiting node its quorum, so the missing quorum proves nothing.
+        let has_outlasted = if self.peers.epoch_check.is_waiting() {
+            published.state.time() > life.at
+        } else {
+            self.lived_until > life.at && self.status().quorum
+        };
         if has_outlasted || self.has_run_for(Duration::from_millis(told.age_ms)).await {
             let own = self.members().remove(&self.id).unwrap_or_default();
             return pb::SupersedeResponse { serves_at: own.client_address };
         }
-        let life = NextEpoch { epoch: told.epoch, at: founded };
         self.peers.evict(EvictionReason::Superseded(life));
         pb::SupersedeResponse::default()
     }

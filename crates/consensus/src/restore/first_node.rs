@@ -1,15 +1,15 @@
-//! Creates the data directory for the first node of a cluster that is bootstrapped from a backup.
+//! Creates the data directory for the first node of a new cluster epoch.
 //!
-//! The node starts as if it had written a checkpoint and purged the log behind it. It is the only member, has an ID
-//! that the cluster has never used, and is in a Raft term above all known ones, so no vote or promise by a former node
-//! can affect it.
+//! The node starts as if it had written a checkpoint and purged the log behind it. It is the only member, and is in a
+//! Raft term above all known ones, so no vote or promise by a former node can affect it. A restored node has an ID that
+//! the cluster has never used. A recovered node keeps its ID, because it still has its log and its audit trail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
-use state::{FormerMember, State};
+use state::{FormerMember, Level, State};
 use storage::log::{LogError, LogId, LogStore, SegmentLog, Vote};
 use storage::{Barrier, Head, SledStateStore, StateStore, StateStoreError};
 use types::NodeId;
@@ -22,6 +22,10 @@ use crate::raft::wire;
 /// Number of node IDs per epoch. Each epoch's IDs start at the next hundred, because nodes may have been added after
 /// the backups were taken.
 const IDS_PER_EPOCH: u64 = 100;
+/// Maximum number of epochs whose IDs are skipped because the epochs are known only by number.
+const MAX_SKIPPED_EPOCHS: u64 = 100;
+/// Maximum number of former members that an epoch records. Those of the oldest epochs are dropped.
+const MAX_FORMER_MEMBERS: usize = 64;
 
 /// Why the data directory could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +52,10 @@ pub struct PriorMembership {
     members: BTreeMap<NodeId, Member>,
     removed: BTreeSet<NodeId>,
     term: u64,
+    /// The members of earlier epochs, most recent first. They can still come back.
+    earlier: Vec<FormerMember>,
+    /// The number of later epochs that are known to have existed, but whose members are unknown.
+    skipped_epochs: u64,
 }
 
 impl PriorMembership {
@@ -56,7 +64,7 @@ impl PriorMembership {
         let membership = codec::decode(&head.membership);
         let membership = membership.map_err(|_| FirstNodeError::Members)?;
         let members = membership.nodes().map(|(id, node)| (*id, node.member.clone())).collect();
-        Ok(Self { members, removed: wire::removed_ids(&membership), term: head.last.term })
+        Ok(Self { members, removed: wire::removed_ids(&membership), term: head.last.term, ..Self::default() })
     }
 
     /// Merges in the membership from an earlier backup. For members that appear in both, `self` takes precedence.
@@ -71,17 +79,29 @@ impl PriorMembership {
         Self { term: self.term.max(earlier.term), ..self }
     }
 
+    /// Accounts for the cluster's other epochs: those before the epoch of `state`, and those after it up to `last_epoch`.
+    #[must_use]
+    pub fn with_history(self, state: &State, last_epoch: u64) -> Self {
+        let earlier = state.founding().map(|founding| founding.former.clone()).unwrap_or_default();
+        Self { earlier, skipped_epochs: last_epoch.saturating_sub(state.epoch()).min(MAX_SKIPPED_EPOCHS), ..self }
+    }
+
+    /// Raises the Raft term to at least `term`.
+    pub(crate) fn with_term(self, term: u64) -> Self {
+        Self { term: self.term.max(term), ..self }
+    }
+
     pub fn members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
-    /// Returns the members as former members, for the next epoch to record.
+    /// Returns the members of this and earlier epochs, for the next epoch to record.
     pub fn former(&self) -> Vec<FormerMember> {
         let former = |(node, member): (NodeId, &Member)| FormerMember {
             node,
             peer_address: member.peer_address.as_str().into(),
         };
-        self.members().map(former).collect()
+        self.members().map(former).chain(self.earlier.iter().cloned()).take(MAX_FORMER_MEMBERS).collect()
     }
 
     /// Returns the ID of the next epoch's first node.
@@ -89,11 +109,11 @@ impl PriorMembership {
         NodeId(self.previous_epoch_ids().1.saturating_add(1))
     }
 
-    /// Returns the first and last node ID of the previous epoch.
+    /// Returns the first and last node ID of the previous epoch, including any skipped epochs after it.
     fn previous_epoch_ids(&self) -> (u64, u64) {
         let highest = self.members.keys().chain(&self.removed).max().map_or(1, |id| id.0.max(1));
         let before = (highest - 1) / IDS_PER_EPOCH * IDS_PER_EPOCH;
-        (before + 1, before.saturating_add(IDS_PER_EPOCH))
+        (before + 1, before.saturating_add(IDS_PER_EPOCH * (1 + self.skipped_epochs)))
     }
 
     /// Returns the IDs that must never be reused: all known IDs, and any IDs that may have been assigned since the
@@ -119,14 +139,32 @@ pub fn create_first_node(
     member: Member,
     remains: &PriorMembership,
 ) -> Result<NodeId, FirstNodeError> {
+    let node = remains.next_id();
+    create_node(dir, barrier, state, (node, member), remains, state.level())?;
+    Ok(node)
+}
+
+/// Like [`create_first_node`], but for any node ID. The marker records at least `level`.
+pub(crate) fn create_node(
+    dir: &Path,
+    barrier: &Arc<Barrier>,
+    state: &State,
+    (node, member): (NodeId, Member),
+    remains: &PriorMembership,
+    level: Level,
+) -> Result<(), FirstNodeError> {
     let index = state.founding().ok_or(FirstNodeError::NotRestored)?.index;
-    let (cluster, node) = (barrier.cluster(), remains.next_id());
+    let cluster = barrier.cluster();
     let log = SegmentLog::open(&dir.join("log"), cluster, node)?;
     let (store, loaded) = SledStateStore::open(&dir.join("state"), barrier.clone())?;
     let mut owner = Claim::check(dir, cluster, node)?.finalize(loaded.is_some())?;
-    owner.record_level(state.level())?;
+    owner.record_level(level.max(state.level()))?;
 
-    let entry = Node { member, data: Some(owner.id()), removed: Arc::new(remains.retired_ids()) };
+    // A recovered node retires the new epoch's first ID, so that the membership shows which IDs the epoch uses.
+    let mut removed = remains.retired_ids();
+    removed.insert(remains.next_id());
+    removed.remove(&node);
+    let entry = Node { member, data: Some(owner.id()), removed: Arc::new(removed) };
     let membership = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, entry)]));
     let membership = membership.map_err(|_| FirstNodeError::Members)?;
     let last = LogId { term: remains.term.saturating_add(1), leader: node, index };
@@ -134,7 +172,7 @@ pub fn create_first_node(
     store.checkpoint(None, state, Head { last, membership_log_id: Some(last), membership })?;
     log.purge(last)?;
     save_vote(&log, Vote { term: last.term, node, committed: false })?;
-    Ok(node)
+    Ok(())
 }
 
 /// Persists a vote, which also makes everything submitted to the log earlier durable.
@@ -154,6 +192,7 @@ mod tests {
             members: members.iter().map(member).collect(),
             removed: removed.iter().copied().map(NodeId).collect(),
             term,
+            ..PriorMembership::default()
         }
     }
 
@@ -168,6 +207,13 @@ mod tests {
             assert!(members.iter().chain(removed).all(|id| ids.contains(&NodeId(*id))));
             assert!(ids.contains(&NodeId(next - 1)) && !ids.contains(&NodeId(next)));
         }
+    }
+
+    #[test]
+    fn unreadable_epochs_keep_their_ids() {
+        let remains = remains(&[1, 2, 3], &[], 1).with_history(&State::default(), 3);
+        assert_eq!(remains.next_id(), NodeId(301));
+        assert!([101, 250, 300].iter().all(|id| remains.retired_ids().contains(&NodeId(*id))));
     }
 
     #[test]

@@ -4,7 +4,8 @@
 //! The file is plaintext and holds nothing secret:
 //! * the members, so that the node can ask them for the key terms and list them for operators;
 //! * the public keys of the key terms, which authenticate members and terms;
-//! * the CAs and pinned keys that verify peer certificates.
+//! * the CAs and pinned keys that verify peer certificates;
+//! * the cluster epoch, which the node reports to returning nodes of earlier epochs.
 //!
 //! A wrong address is harmless, because peers are authenticated by certificate.
 
@@ -12,9 +13,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus::{KnownPeers, PeerTrust, Replica};
+use consensus::{KnownPeers, NextEpoch, PeerTrust, Replica};
 use files::Access;
 use serde::{Deserialize, Serialize};
+use state::State;
 use types::NodeId;
 
 /// How often to check for changes to the members and the key terms.
@@ -34,6 +36,9 @@ struct PeersFile {
     node_ca: String,
     #[serde(default)]
     pins: BTreeMap<u64, Vec<String>>,
+    /// The number and the start time of the cluster epoch. Missing from older files.
+    #[serde(default)]
+    epoch: (u64, u64),
 }
 
 impl PeersFile {
@@ -53,6 +58,7 @@ impl From<&KnownPeers> for PeersFile {
             members: by_number(&known.members),
             clients: by_number(&known.clients),
             terms: known.terms.iter().map(|(term, key)| (*term, key.to_string())).collect(),
+            epoch: NextEpoch::to_parts(known.epoch),
             node_ca: known.trust.authorities.clone(),
             pins: known.trust.pins.iter().map(|(id, keys)| (id.0, keys.iter().map(hex::encode).collect())).collect(),
         }
@@ -60,7 +66,7 @@ impl From<&KnownPeers> for PeersFile {
 }
 
 impl From<PeersFile> for KnownPeers {
-    fn from(PeersFile { members, clients, terms, node_ca, pins }: PeersFile) -> Self {
+    fn from(PeersFile { members, clients, terms, node_ca, pins, epoch }: PeersFile) -> Self {
         let by_id = |addresses: BTreeMap<u64, String>| {
             addresses.into_iter().map(|(id, address)| (NodeId(id), address)).collect()
         };
@@ -71,11 +77,12 @@ impl From<PeersFile> for KnownPeers {
             clients: by_id(clients),
             terms: terms.into_iter().filter_map(|(term, key)| Some((term, key.parse().ok()?))).collect(),
             trust: PeerTrust { authorities: node_ca, pins },
+            epoch: NextEpoch::from_parts(epoch.0, epoch.1),
         }
     }
 }
 
-fn path(data_dir: &Path) -> PathBuf {
+pub(crate) fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("peers.json")
 }
 
@@ -107,16 +114,25 @@ pub(crate) fn write_if_changed(replica: &Replica, data_dir: &Path, written: Know
     if known.members.is_empty() || known == written {
         return written;
     }
-    match serde_json::to_vec(&PeersFile::from(&known))
-        .map_err(Into::into)
-        .and_then(|bytes| files::replace(&path(data_dir), Access::Private, &bytes))
-    {
+    match write(data_dir, &known) {
         Ok(()) => known,
         Err(error) => {
             tracing::warn!(error = format!("{error:#}"), "cannot write the peers file");
             written
         }
     }
+}
+
+/// Records that `node` is the first node of the epoch in `state`, so that it reports that epoch even if it starts sealed.
+pub fn record_epoch(data_dir: &Path, node: NodeId, state: &State) -> anyhow::Result<()> {
+    let mut known = read(data_dir, &BTreeMap::new());
+    known.members.retain(|id, _| *id == node);
+    known.clients.retain(|id, _| *id == node);
+    write(data_dir, &KnownPeers { epoch: NextEpoch::of(state), ..known })
+}
+
+fn write(data_dir: &Path, known: &KnownPeers) -> anyhow::Result<()> {
+    files::replace(&path(data_dir), Access::Private, &serde_json::to_vec(&PeersFile::from(known))?)
 }
 
 /// Removes the file when a new node replaces the previous one.
@@ -151,6 +167,7 @@ mod tests {
         assert_eq!(read(&format!(r#"{{{rest},"clients":{{"1":"a:2"}}}}"#)), expected);
         let pins = BTreeMap::from([(NodeId(2), vec![[0xab; 32], [7; 32]])]);
         expected.trust = PeerTrust { authorities: "PEM".to_owned(), pins };
+        expected.epoch = NextEpoch::from_parts(2, 7);
         assert_eq!(read(&serde_json::to_string(&PeersFile::from(&expected)).unwrap()), expected);
         assert_eq!(read("{\"1\":"), KnownPeers::default());
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use super::keyring::BackupUnsealArgs;
+use super::rescue::RescueArgs;
 use super::schedule::ScheduleCommand;
 use super::store::StoreArgs;
 use crate::connection::Connection;
@@ -16,6 +17,8 @@ pub(crate) enum BackupCommand {
         /// Local directory, `s3://bucket/prefix`, or `-` for stdout.
         #[arg(long, value_name = "DIR|s3://...|-")]
         to: String,
+        #[command(flatten)]
+        rescue: Box<RescueArgs>,
         #[command(flatten)]
         store: StoreArgs,
         #[command(flatten)]

@@ -11,7 +11,7 @@ use key_service::{
 use storage::backup::BackupHeader;
 use types::report::with_causes;
 
-use crate::commands::seal::args::AttendedArgs;
+use crate::commands::seal::args::{AttendedArgs, TokenArgs};
 use crate::prompt::{self, ShareReader};
 
 /// The root key providers to unseal a backup with.
@@ -58,6 +58,54 @@ impl BackupUnsealArgs {
         }
         Ok(providers)
     }
+}
+
+/// The root key providers to unseal a stopped node's keyring with.
+#[derive(Clone, Debug, Args)]
+pub struct NodeUnsealArgs {
+    /// Keyfile that unseals the node's keyring.
+    #[arg(long, value_name = "FILE")]
+    keyfile: Option<PathBuf>,
+    #[command(flatten)]
+    attended: AttendedArgs,
+    #[command(flatten)]
+    token: TokenArgs,
+}
+
+impl NodeUnsealArgs {
+    /// Returns the providers that the options specify, prompting for passphrases and shares.
+    pub fn providers(&self, keyring: &Keyring) -> anyhow::Result<Vec<Box<dyn RootKeyProvider>>> {
+        let mut providers = self.without_token().providers(keyring)?;
+        if let Some(token) = self.token.token()? {
+            providers.push(Box::new(token.provider()?));
+        }
+        Ok(providers)
+    }
+
+    /// Returns whether at least one provider was specified.
+    pub(crate) fn has_provider(&self) -> anyhow::Result<bool> {
+        Ok(self.without_token().has_provider() || self.token.token()?.is_some())
+    }
+
+    fn without_token(&self) -> BackupUnsealArgs {
+        BackupUnsealArgs { keyfile: self.keyfile.clone(), attended: self.attended.clone() }
+    }
+}
+
+/// Unseals a node's keyring with the first provider that works.
+///
+/// # Errors
+/// The error lists the providers that can unseal the keyring.
+pub fn unseal_node(keyring: &Keyring, providers: &[Box<dyn RootKeyProvider>]) -> anyhow::Result<Barrier> {
+    let refs: Vec<&dyn RootKeyProvider> = providers.iter().map(|provider| &**provider).collect();
+    let unsealed = keyring.unseal(&refs).map_err(|error| {
+        anyhow::anyhow!(
+            "{}. The keyring can be unsealed with {}. Pass --keyfile, --with-passphrase, --with-shares or --pkcs11-module",
+            with_causes(&error),
+            describe_providers(keyring)
+        )
+    });
+    Ok(unsealed?.barrier)
 }
 
 /// Unseals a backup's keyring with the first provider that works.

@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 pub mod keyring;
+pub(crate) mod rescue;
 mod schedule;
 pub mod store;
 
@@ -44,13 +45,16 @@ const STDOUT: &str = "-";
 /// Read buffer size.
 const READ_BYTES: usize = 256 << 10;
 
-pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> {
+pub(crate) fn run(command: BackupCommand, output: Output, read_data_dir: rescue::ReadDataDir) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            BackupCommand::Create { to, store, connection } => {
+            BackupCommand::Create { to, rescue, store, connection } => {
                 // Resolve the destination first, so that an invalid one does not waste the cluster's work.
                 let place = if to == STDOUT { None } else { Some(resolve_location(&to, &store)?) };
-                create(&connect(&connection)?, place, output).await
+                match rescue.data_dir()? {
+                    Some(dir) => rescue::create(dir, &rescue, place, read_data_dir, output).await,
+                    None => create(&connect(&connection)?, place, output).await,
+                }
             }
             BackupCommand::Check { file, opening, store } => check(&file, opening, &store, output).await,
             BackupCommand::List { place: Some(of), store, .. } => {
@@ -84,7 +88,7 @@ async fn create(client: &Client, place: Option<BackupDestination>, output: Outpu
     };
     let StoredBackup { name, header, sum } = place.put(with_progress(chunk_stream(backup), &progress), None).await?;
     drop(progress);
-    let (created, took) = (CreatedBackup { name, header, bytes: sum.bytes }, began.elapsed());
+    let (created, took) = (CreatedBackup { name: name.to_string(), header, bytes: sum.bytes }, began.elapsed());
     output.print(&created.json(secrets, took), |out| {
         created.lines(secrets, took, "read back and verified").iter().try_for_each(|line| writeln!(out, "{line}"))
     })
@@ -114,7 +118,7 @@ fn with_progress(pieces: BackupChunks, progress: &Progress) -> BackupChunks {
 }
 
 struct CreatedBackup {
-    name: BackupName,
+    name: String,
     header: BackupHeader,
     bytes: u64,
 }
@@ -131,7 +135,7 @@ impl CreatedBackup {
 
     fn json(&self, secrets: u64, took: Duration) -> Value {
         json!({
-            "name": self.name.to_string(),
+            "name": self.name,
             "secrets": secrets,
             "bytes": self.bytes,
             "log_index": self.header.index,
@@ -163,7 +167,7 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Cr
     hash.update(before);
     anyhow::ensure!(hash.finalize()[..] == *expected_digest, "the backup was corrupted in transit");
     let header = header.context("the backup is empty")?;
-    Ok(CreatedBackup { name: BackupName::of(&header), header, bytes })
+    Ok(CreatedBackup { name: BackupName::of(&header).to_string(), header, bytes })
 }
 
 /// Reads a whole backup. If an encryption barrier is provided, also decrypts every record and counts the secrets.

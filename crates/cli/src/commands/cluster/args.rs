@@ -3,6 +3,7 @@
 use clap::Subcommand;
 
 use super::certificates::{AuthorityCommand, ClientCaCommand};
+use super::recover::RecoverArgs;
 use super::upgrade::UpgradeCommand;
 use crate::connection::Connection;
 
@@ -71,7 +72,13 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Resume rotations and scheduled deletions after a restore.
+    /// Recover from a permanent loss of quorum, on a stopped surviving node.
+    ///
+    /// Without --apply, changes nothing: compares this node with the other members that respond, reports what may be
+    /// lost, and prints a code. Leave the other survivors running and unsealed. With --apply, turns this node into a
+    /// single-node cluster that other nodes can join.
+    Recover(Box<RecoverArgs>),
+    /// Resume rotations and scheduled deletions after a restore or a recovery.
     ///
     /// Also lists any secrets whose values the database no longer accepts, and rotates them again.
     Resume {

@@ -3,6 +3,7 @@
 pub(crate) mod args;
 mod certificates;
 mod health;
+pub(crate) mod recover;
 pub(crate) mod resume;
 mod upgrade;
 
@@ -31,7 +32,7 @@ const UNKNOWN_ISSUER: &str = "UnknownIssuer";
 const SINGLE_NODE_WARNING: &str =
     "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster add-node`.";
 
-pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
+pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Recover) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
             ClusterCommand::Status { connection } => status(&connect(&connection)?, output).await,
@@ -66,6 +67,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
                 let leader = diagnose_failure(client.transfer_leader(id).await, &client).await?;
                 output.print(&json!({ "leader": leader }), |out| writeln!(out, "leader: {leader}"))
             }
+            ClusterCommand::Recover(args) => recover(*args, output).await,
             ClusterCommand::Resume { yes, connection } => resume::run(yes, &connection, output).await,
             ClusterCommand::Upgrade(command) => upgrade::run(command, output).await,
             ClusterCommand::Certificates { connection } => certificates::show(&connect(&connection)?, output).await,

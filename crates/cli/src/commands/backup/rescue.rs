@@ -1,0 +1,112 @@
+//! `conclave backup create --from-data-dir`: backs up a stopped node's disk without a cluster.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::Context;
+use backup_store::{BackupDestination, BackupName};
+use bytes::Bytes;
+use clap::Args;
+use futures_util::{StreamExt, stream};
+use key_service::{Barrier, Keyring};
+use state::State;
+use storage::Head;
+use storage::backup::BackupWriter;
+use types::NodeId;
+use types::report::Usage;
+
+use super::keyring::{NodeUnsealArgs, unseal_node};
+use super::{CreatedBackup, with_progress};
+use crate::output::format::format_timestamp;
+use crate::output::progress::Progress;
+use crate::output::{Output, note, stdio};
+
+const KEYRING_FILE: &str = "keyring";
+
+/// Reads a stopped node's data directory without modifying it. Returns the node's ID, and its state after its whole log.
+pub type ReadDataDir = fn(&Path, &Arc<Barrier>) -> anyhow::Result<(NodeId, Head, State)>;
+
+#[derive(Debug, Args)]
+pub(crate) struct RescueArgs {
+    /// Back up a stopped node's data directory instead of a running cluster. The directory is not modified, and the
+    /// backup includes its whole log. Requires --keyfile, --with-passphrase, --with-shares or --pkcs11-module.
+    #[arg(long, value_name = "DIR")]
+    from_data_dir: Option<PathBuf>,
+    /// The node's keyring [default: `keyring` in the data directory or, for an `aside-*` directory, in its parent].
+    #[arg(long, value_name = "FILE", requires = "from_data_dir")]
+    keyring: Option<PathBuf>,
+    #[command(flatten)]
+    unseal: NodeUnsealArgs,
+}
+
+impl RescueArgs {
+    /// Returns the data directory to back up, or `None` to back up a running cluster.
+    pub(super) fn data_dir(&self) -> anyhow::Result<Option<&Path>> {
+        if self.from_data_dir.is_none() && self.unseal.has_provider()? {
+            return Err(
+                Usage("a running cluster needs no unseal keys: they apply only to --from-data-dir".to_owned()).into()
+            );
+        }
+        Ok(self.from_data_dir.as_deref())
+    }
+
+    fn keyring_path(&self, dir: &Path) -> PathBuf {
+        let is_aside = dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with("aside-"));
+        let default = || if is_aside { dir.join("..") } else { dir.to_owned() }.join(KEYRING_FILE);
+        self.keyring.clone().unwrap_or_else(default)
+    }
+}
+
+/// Writes the backup to `place`, or to stdout.
+pub(super) async fn create(
+    dir: &Path,
+    args: &RescueArgs,
+    place: Option<BackupDestination>,
+    read: ReadDataDir,
+    output: Output,
+) -> anyhow::Result<()> {
+    let of_file = Keyring::load(&args.keyring_path(dir)).context("cannot read the node's keyring (see --keyring)")?;
+    let barrier = Arc::new(unseal_node(&of_file, &args.unseal.providers(&of_file)?)?);
+    let (began, progress) = (Instant::now(), Progress::start());
+    progress.phase("reading the data directory");
+    let (node, head, state) = read(dir, &barrier)?;
+    // The log may end with a keyring that the node never applied.
+    let of_state = state.keyring().map(|keyring| Keyring::decode(&keyring.sealed)).transpose()?;
+    let keyring = of_state.filter(|keyring| keyring.newest_term() >= of_file.newest_term()).unwrap_or(of_file);
+    // Date the backup by its content, because `restore --at` and `secret recover --at` select by this time.
+    let writer = BackupWriter::begin(&barrier, keyring, head, &state, None, state.time())?;
+    let (header, secrets) = (writer.header().clone(), u64::try_from(state.secret_count())?);
+    let name = BackupName::of(&header).rescued_from(node);
+    let origin = format!("contains the whole log of node {node}, up to {}", format_timestamp(header.at));
+    progress.phase("writing the backup");
+    let Some(place) = place else {
+        let bytes = to_stdout(writer)?;
+        drop(progress);
+        let lines = CreatedBackup { name, header, bytes }.lines(secrets, began.elapsed(), "fully written");
+        note(&format!("{}\n{origin}", lines.join("\n")));
+        return Ok(());
+    };
+    let pieces = with_progress(stream::iter(writer.map(|piece| Ok(Bytes::from(piece)))).boxed(), &progress);
+    let bytes = place.put_as(Some(name.clone()), pieces, Some(barrier)).await?.sum.bytes;
+    drop(progress);
+    let (created, took) = (CreatedBackup { name, header, bytes }, began.elapsed());
+    let mut json = created.json(secrets, took);
+    json["node"] = node.0.into();
+    json["at"] = format_timestamp(created.header.at).into();
+    output.print(&json, |out| {
+        writeln!(out, "{}\n{origin}", created.lines(secrets, took, "read back and verified").join("\n"))
+    })
+}
+
+/// Returns the number of bytes written.
+fn to_stdout(writer: BackupWriter) -> anyhow::Result<u64> {
+    let (mut out, mut bytes) = (stdio::raw_stdout(), 0);
+    for piece in writer {
+        out.write_all(&piece)?;
+        bytes += u64::try_from(piece.len())?;
+    }
+    out.flush()?;
+    Ok(bytes)
+}

@@ -1,0 +1,84 @@
+//! Records a recovery in the survivor's audit trail, together with the records that the lost nodes took with them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anyhow::Context;
+use audit::{Kind, MissingRange, NodeTrail, RECOVERY_REASON, Record, Trail, Value};
+use key_service::Barrier;
+use server::{StoppedNode, anchors};
+use state::{Founding, State};
+
+const ACTION: &str = "conclave:RecoverCluster";
+/// How many of the newest records are searched for the record of an interrupted run.
+const SEARCHED_RECORDS: u64 = 100;
+
+/// Durably appends the records for the epoch in `state`, unless an interrupted run already has.
+pub(super) async fn record(
+    node: &StoppedNode,
+    barrier: Arc<Barrier>,
+    state: &State,
+    revoked_credentials: Option<usize>,
+) -> anyhow::Result<()> {
+    let founding = state.founding().context("the node has not been recovered")?;
+    let trail = node.open_trail(barrier).await?;
+    if is_recorded(&trail, founding)? {
+        return Ok(());
+    }
+    let record = |action: &str, details| Record {
+        region: node.region(),
+        account: state.cluster().map(|cluster| cluster.account),
+        details,
+        ..Record::new(founding.at, Kind::Service, action.to_owned())
+    };
+    let gap = record("conclave:AuditGap", vec![("reason".to_owned(), Value::Text(RECOVERY_REASON.to_owned()))]);
+    // Records that were neither copied nor anchored leave no trace, so every account gets a gap record in any case.
+    let missing = missing(&trail, state, founding);
+    let mut records = if missing.is_empty() { vec![gap.clone()] } else { MissingRange::records(&missing, &gap) };
+    let tenants = state.accounts_after(None).filter(|account| state.is_open(account.id));
+    records.extend(tenants.map(|account| Record { account: Some(account.id), ..gap.clone() }));
+    records.push(record(ACTION, details(founding, revoked_credentials)));
+    for record in records {
+        trail.add(record).durable().await.context("cannot write to the audit trail")?;
+    }
+    Ok(())
+}
+
+fn epoch_field(founding: &Founding) -> (String, Value) {
+    ("epoch".to_owned(), Value::Integer(founding.epoch.cast_signed()))
+}
+
+fn details(founding: &Founding, revoked_credentials: Option<usize>) -> Vec<(String, Value)> {
+    let former = founding.former.iter().map(|member| Value::Integer(member.node.0.cast_signed()));
+    let mut details = vec![
+        epoch_field(founding),
+        ("lastLogIndex".to_owned(), Value::Integer(founding.parent_index.cast_signed())),
+        ("formerNodes".to_owned(), Value::List(former.collect())),
+    ];
+    let revoked = revoked_credentials.map(|count| Value::Integer((count as u64).cast_signed()));
+    details.extend(revoked.map(|count| ("revokedCredentials".to_owned(), count)));
+    details
+}
+
+fn is_recorded(trail: &NodeTrail, founding: &Founding) -> anyhow::Result<bool> {
+    let after = trail.head().map_or(0, |head| head.sequence.saturating_sub(SEARCHED_RECORDS));
+    let (epoch, mut is_found) = (epoch_field(founding), false);
+    let searched = trail.each_after(trail.node(), after, &mut |found| {
+        is_found = found.record.action == ACTION && found.record.details.contains(&epoch);
+        !is_found
+    });
+    searched.context("cannot read the audit trail")?;
+    Ok(is_found)
+}
+
+/// Returns the ends of the former members' chains that are anchored in the state but were never copied to this node.
+fn missing(trail: &NodeTrail, state: &State, founding: &Founding) -> Vec<MissingRange> {
+    let copied = trail.last_sequences();
+    let last = |node| copied.get(&node).copied().unwrap_or(0);
+    let is_former = |node| founding.former.iter().any(|member| member.node == node);
+    let lost =
+        anchors(state).into_iter().filter(|anchor| is_former(anchor.node) && anchor.head.sequence > last(anchor.node));
+    let ranges: BTreeSet<_> =
+        lost.map(|anchor| MissingRange { node: anchor.node, first: last(anchor.node) + 1, last: None }).collect();
+    ranges.into_iter().collect()
+}

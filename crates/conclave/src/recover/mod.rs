@@ -1,0 +1,222 @@
+//! `conclave cluster recover`: turns a stopped survivor of a cluster that has lost its quorum into a single-node cluster.
+//!
+//! The new epoch starts as it does after a [restore](crate::restore), but from the survivor's whole log instead of a
+//! backup. The node keeps its ID, configuration, certificates, keyring and audit trail.
+//!
+//! The epoch's lineage ID ends with the plan's code. This is how a repeated command recognizes that it has succeeded.
+
+mod audit_trail;
+mod report;
+
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::Path;
+use std::sync::Arc;
+use std::{fs, io};
+
+use anyhow::{Context, bail, ensure};
+use cli::RecoverArgs;
+use cli::keyring::unseal_node;
+use cli::output::progress::Progress;
+use cli::output::{Output, warn};
+use consensus::{Clock, RecoveryDir, RecoveryPlan, StoredNode, Surveyor};
+use files::ownership::effective_uid;
+use key_service::{Barrier, Keyring, RootKeyProvider};
+use serde::{Deserialize, Serialize};
+use server::{AUDIT_DIR, StoppedNode, SystemClock};
+use state::{Levels, Lineage, RestoreParams, State};
+use storage::Head;
+use tempfile::TempDir;
+use types::NodeId;
+
+use crate::restore::first_node::key_chain;
+use crate::restore::revocation::Revoked;
+
+/// Prints the plan, or applies it.
+pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()> {
+    let node = StoppedNode::load(&args.config)?;
+    let dir = RecoveryDir::lock(node.data_dir())?;
+    if let Some(note) = dir.pending_note()? {
+        let note = serde_json::from_str(&note).context("cannot read the note of the interrupted recovery")?;
+        return resume(&args, &node, dir, &note, output).await;
+    }
+    consensus::check_data_dir(node.data_dir(), node.cluster(), node.id(), Levels::SUPPORTED).context(
+        "this node cannot be recovered, but `conclave backup create --from-data-dir` may be able to read its data",
+    )?;
+    let keys = Keys::unseal(&args, &node)?;
+    let progress = Progress::start();
+    progress.phase("reading the log");
+    let stored = dir.read(&keys.barrier, scratch()?.path())?;
+    if args.apply.is_some_and(|code| was_applied(&stored, code)) {
+        drop(progress);
+        warn("this plan has already been applied, so nothing was changed");
+        return report::print_result(&args, &node, &stored.state, None, output);
+    }
+    progress.phase("asking the other members");
+    let surveyor = Surveyor::new(keys.barrier.clone(), node.dialer()?, &stored.state);
+    let plan = RecoveryPlan::survey(&stored, &surveyor, node.dial()).await;
+    let mut state = next_epoch(&stored, &keys, plan.code())?;
+    let revoked =
+        args.revoke_credentials.then(|| Revoked::apply(&mut state, &args.kept_root_certificates)).transpose()?;
+    let Some(code) = args.apply else {
+        drop(progress);
+        report::print_plan(&stored, &plan, revoked.as_ref(), output)?;
+        return plan.obstacle().map_or(Ok(()), |obstacle| Err(obstacle.into()));
+    };
+    ensure_unchanged(&plan, code)?;
+    progress.phase("writing the new epoch");
+    let note = Note { code, revoked_credentials: revoked.as_ref().map(Revoked::count) };
+    // The keyring file must be able to open the checkpoint. The node installs a newer keyring from it at startup.
+    let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);
+    let staged = dir.stage(&stored, node.member(), &barrier, &state, &serde_json::to_string(&note)?)?;
+    give_to_owner(&node, &staged)?;
+    dir.commit()?;
+    complete(&node, dir, barrier, &state, &note).await?;
+    drop(progress);
+    report::print_result(&args, &node, &state, revoked.as_ref(), output)
+}
+
+/// Implements [`cli::ReadDataDir`].
+pub(crate) fn read_data_dir(dir: &Path, barrier: &Arc<Barrier>) -> anyhow::Result<(NodeId, Head, State)> {
+    let stored = StoredNode::read(dir, barrier, scratch()?.path())?;
+    Ok((stored.node, stored.head, stored.state))
+}
+
+/// What a committed recovery needs in order to be completed after a crash.
+#[derive(Serialize, Deserialize)]
+struct Note {
+    code: u32,
+    /// The number of credentials, with `--revoke-credentials`.
+    revoked_credentials: Option<usize>,
+}
+
+/// The node's keyring file and the providers that unsealed it.
+struct Keys {
+    keyring: Keyring,
+    providers: Vec<Box<dyn RootKeyProvider>>,
+    barrier: Arc<Barrier>,
+}
+
+impl Keys {
+    fn unseal(args: &RecoverArgs, node: &StoppedNode) -> anyhow::Result<Self> {
+        let keyring = node.keyring()?;
+        let (mut providers, failures) = node.providers();
+        providers.extend(args.unseal.providers(&keyring)?);
+        let barrier =
+            unseal_node(&keyring, &providers).inspect_err(|_| failures.iter().for_each(|failure| warn(failure)))?;
+        Ok(Self { keyring, providers, barrier: Arc::new(barrier) })
+    }
+
+    /// Returns the keyring and the key chain for the new epoch, or `None` if the cluster has never changed its keyring.
+    fn for_next_epoch(&self, state: &State) -> anyhow::Result<Option<(Arc<[u8]>, Arc<[u8]>)>> {
+        let of_state = state.keyring().map(|keyring| Keyring::decode(&keyring.sealed)).transpose()?;
+        let newest_term = of_state.as_ref().map_or(1, Keyring::newest_term);
+        // A peer may have unsealed this node with a keyring that its log does not contain yet.
+        if self.keyring.newest_term() > newest_term {
+            return Ok(Some((self.keyring.encode().into(), key_chain(&self.keyring, &self.barrier)?.into())));
+        }
+        if let Some(keyring) = of_state.filter(|keyring| *keyring != self.keyring) {
+            unseal_node(&keyring, &self.providers)
+                .context("the log ends with a new keyring, which must be unsealed too")?;
+        }
+        Ok(state.keyring().map(|keyring| (keyring.sealed.clone(), keyring.terms.clone())))
+    }
+}
+
+/// Creates a directory for the encrypted copy of a node's data.
+fn scratch() -> anyhow::Result<TempDir> {
+    TempDir::with_prefix("conclave-read-").context("cannot create a temporary directory: set TMPDIR")
+}
+
+fn next_epoch(stored: &StoredNode, keys: &Keys, code: u32) -> anyhow::Result<State> {
+    let mut lineage: [u8; 16] = key_service::random();
+    lineage[12..].copy_from_slice(&code.to_be_bytes());
+    let mut former = stored.prior_membership()?.former();
+    former.retain(|member| member.node != stored.node);
+    let params = RestoreParams {
+        lineage: Lineage(lineage),
+        at: SystemClock.now(),
+        from_index: stored.head.last.index,
+        last_epoch: stored.state.epoch(),
+        last_index: stored.head.last.index,
+        level: stored.state.level(),
+        former,
+        keyring: keys.for_next_epoch(&stored.state)?,
+    };
+    stored.state.clone().start_epoch(params).context("the cluster was never bootstrapped")
+}
+
+/// Returns whether the node is the result of the plan with `code`, and no other node has joined it.
+fn was_applied(stored: &StoredNode, code: u32) -> bool {
+    stored.state.lineage().is_some_and(|lineage| lineage.0.ends_with(&code.to_be_bytes()))
+        && stored.prior_membership().is_ok_and(|membership| membership.members().count() == 1)
+}
+
+fn ensure_unchanged(plan: &RecoveryPlan, code: u32) -> anyhow::Result<()> {
+    if let Some(obstacle) = plan.obstacle() {
+        bail!("nothing was changed: {obstacle}");
+    }
+    ensure!(
+        plan.code() == code,
+        "nothing was changed: the code does not match the current plan, because a log has grown or other members \
+         respond now. Run the command without --apply to see the plan"
+    );
+    Ok(())
+}
+
+/// Completes a recovery that was interrupted after its commit point.
+async fn resume(
+    args: &RecoverArgs,
+    node: &StoppedNode,
+    dir: RecoveryDir,
+    note: &Note,
+    output: Output,
+) -> anyhow::Result<()> {
+    let revokes = note.revoked_credentials.is_some();
+    ensure!(
+        args.apply == Some(note.code) && args.revoke_credentials == revokes,
+        "a recovery of this node was interrupted. To complete it, run the command with `--apply {}{}`",
+        RecoverArgs::format_code(note.code),
+        if revokes { " --revoke-credentials" } else { "" }
+    );
+    let keys = Keys::unseal(args, node)?;
+    dir.install()?;
+    let state = dir.read(&keys.barrier, scratch()?.path())?.state;
+    let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);
+    complete(node, dir, barrier, &state, note).await?;
+    report::print_result(args, node, &state, None, output)
+}
+
+/// Runs the steps after the commit point. Each of them is idempotent.
+async fn complete(
+    node: &StoppedNode,
+    dir: RecoveryDir,
+    barrier: Arc<Barrier>,
+    state: &State,
+    note: &Note,
+) -> anyhow::Result<()> {
+    let steps = async move {
+        dir.install()?;
+        server::record_epoch(node.data_dir(), node.id(), state)?;
+        audit_trail::record(node, barrier, state, note.revoked_credentials).await?;
+        give_to_owner(node, &node.peers_file())?;
+        give_to_owner(node, &node.data_dir().join(AUDIT_DIR))?;
+        anyhow::Ok(dir.finish()?)
+    };
+    steps.await.context("the recovery is incomplete: fix the problem and run the same command again")
+}
+
+/// When running as root, gives the files under `path` to the owner of the data directory.
+fn give_to_owner(node: &StoppedNode, path: &Path) -> anyhow::Result<()> {
+    fn chown_tree(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
+        // Change a directory last, so that its new owner cannot replace entries that are yet to be visited.
+        if fs::symlink_metadata(path)?.is_dir() {
+            fs::read_dir(path)?.try_for_each(|entry| chown_tree(&entry?.path(), owner))?;
+        }
+        lchown(path, Some(owner.uid()), Some(owner.gid()))
+    }
+    if effective_uid() != 0 {
+        return Ok(());
+    }
+    let changed = fs::metadata(node.data_dir()).and_then(|owner| chown_tree(path, &owner));
+    changed.with_context(|| format!("cannot change the owner of {}", path.display()))
+}

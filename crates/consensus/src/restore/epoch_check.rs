@@ -1,0 +1,199 @@
+//! The epoch check: a node that has been out of contact looks for a later cluster epoch before it votes or follows.
+//!
+//! The cluster may have been restored or recovered while this node was stopped, suspended or partitioned. If a majority
+//! of such nodes came back together, they would elect a leader and acknowledge writes that are lost as soon as the nodes
+//! are [fenced](super::fencing). A node therefore accepts Raft messages only while it holds a lease. Contact between a
+//! leader and a follower extends the lease. Without a lease, the next Raft message triggers a survey of every member's
+//! address, and waits for the result:
+//!
+//! * If no node of a later epoch responds, the lease is renewed. An unreachable address is no objection.
+//! * If a node proves that it belongs to a later epoch, this node is evicted.
+//! * If the claim is unproven, or this node has applied commands since that epoch began, this node *waits*: it rejects
+//!   Raft messages for as long as the other node responds, but keeps its data usable.
+//!
+//! # Correctness
+//! Every quorum of two or more voters includes a node that receives the candidate's or the leader's message, so only
+//! receivers need to check. The survey that grants a lease starts after such a message has arrived, so it cannot predate
+//! the end of a partition. A sole voter receives no messages and checks once at startup.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use proto::raft::v1 as pb;
+use tonic::Status;
+use types::{NodeId, Timestamp};
+
+use crate::data_dir::rollback_detection::lock;
+use crate::membership::eviction::EvictionReason;
+use crate::peer::client::Peers;
+use crate::raft::adaptive_clock;
+use crate::replica::ReplicaCore;
+use crate::restore::survey::{Finding, Surveyor};
+
+/// The length of a lease in maximum election timeouts. An ordinary failover takes two, and therefore needs no survey.
+const LEASE_ELECTIONS: u32 = 4;
+const MIN_LEASE: Duration = Duration::from_secs(3);
+/// Interval between surveys by a node that has no lease and receives no Raft messages.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// This node's lease.
+pub(crate) struct EpochCheck {
+    length: Duration,
+    /// When the lease was last renewed.
+    renewed: Mutex<Option<Instant>>,
+    /// Held during a survey that can grant the lease.
+    surveying: Arc<tokio::sync::Mutex<()>>,
+    is_waiting: AtomicBool,
+}
+
+impl EpochCheck {
+    pub(crate) fn new(election_max: Duration) -> Self {
+        let length = (election_max * LEASE_ELECTIONS).max(MIN_LEASE);
+        Self { length, renewed: Mutex::default(), surveying: Arc::default(), is_waiting: AtomicBool::new(false) }
+    }
+
+    /// Renews the lease even if it has expired. A leader calls this when a follower, which has a lease, responds.
+    pub(crate) fn renew(&self) {
+        *lock(&self.renewed) = Some(Instant::now());
+    }
+
+    /// Extends the lease and returns `true`, unless it has expired.
+    pub(crate) fn extend(&self) -> bool {
+        let (mut renewed, now) = (lock(&self.renewed), Instant::now());
+        let is_valid = self.is_valid_at(*renewed, now);
+        *renewed = is_valid.then_some(now);
+        is_valid
+    }
+
+    /// Returns whether the last survey found a later epoch that this node must wait for.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_waiting.load(Ordering::Relaxed)
+    }
+
+    fn has_lease(&self) -> bool {
+        self.is_valid_at(*lock(&self.renewed), Instant::now())
+    }
+
+    fn is_valid_at(&self, renewed: Option<Instant>, now: Instant) -> bool {
+        renewed.is_some_and(|at| now.saturating_duration_since(at) < adaptive_clock::stretch(self.length))
+    }
+}
+
+/// One survey of the members' addresses. It does not keep the replica alive.
+struct Round {
+    peers: Arc<Peers>,
+    surveyor: Surveyor,
+    addresses: Vec<(NodeId, String)>,
+    /// The time of the last command that this node has applied.
+    applied_at: Timestamp,
+}
+
+impl Round {
+    /// Returns `true` if no later epoch was found.
+    async fn run(&self) -> bool {
+        let (mut surveys, mut found) = (FuturesUnordered::new(), None);
+        for (id, address) in &self.addresses {
+            surveys.push(self.ask(*id, address));
+        }
+        while let Some((address, finding)) = surveys.next().await {
+            let Finding::LaterEpoch { epoch, is_proven } = finding else { continue };
+            if is_proven && self.applied_at <= epoch.at {
+                self.peers.evict(EvictionReason::Superseded(epoch));
+                return false;
+            }
+            found = Some((address, epoch));
+        }
+        let was_waiting = self.peers.epoch_check.is_waiting.swap(found.is_some(), Ordering::Relaxed);
+        if let Some((address, epoch)) = found.filter(|_| !was_waiting) {
+            tracing::error!(
+                address,
+                %epoch,
+                "a node at a member's address belongs to a later cluster epoch, so this node will not vote or follow a \
+                 leader. If the cluster was restored or recovered on purpose, stop this node. Otherwise stop that one"
+            );
+        }
+        found.is_none()
+    }
+
+    async fn ask<'a>(&self, id: NodeId, address: &'a str) -> (&'a str, Finding) {
+        (address, self.surveyor.ask(id, address, pb::SurveyRequest::default()).await)
+    }
+}
+
+/// Surveys the members' addresses while this node has no lease, so that a node that comes back alone also finds out.
+/// Runs until the replica is dropped.
+pub(crate) async fn run(inner: Weak<ReplicaCore>) {
+    while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped() && !inner.peers.is_superseded()) {
+        let round = (!inner.peers.epoch_check.has_lease()).then(|| inner.epoch_round());
+        drop(inner);
+        if let Some(round) = round {
+            round.run().await;
+        }
+        tokio::time::sleep(SURVEY_INTERVAL).await;
+    }
+}
+
+impl Peers {
+    fn is_superseded(&self) -> bool {
+        matches!(self.standing.current(), Some(EvictionReason::Superseded(_)))
+    }
+}
+
+impl ReplicaCore {
+    /// Waits until this node has a lease.
+    ///
+    /// # Errors
+    /// Fails if a later epoch exists.
+    pub(crate) async fn ensure_epoch_is_current(&self) -> Result<(), Status> {
+        let check = &self.peers.epoch_check;
+        if check.has_lease() {
+            return Ok(());
+        }
+        // The survey runs in its own task, because it can outlast the request that triggered it.
+        if let Ok(surveying) = check.surveying.clone().try_lock_owned() {
+            let round = self.epoch_round();
+            tasks::spawn(async move {
+                if round.run().await {
+                    round.peers.epoch_check.renew();
+                }
+                drop(surveying);
+            });
+        }
+        drop(check.surveying.lock().await);
+        if check.has_lease() { Ok(()) } else { Err(Status::unavailable("this node has found a later cluster epoch")) }
+    }
+
+    /// Surveys the learners if this node is the only voter. The cluster may have been recovered on one of them.
+    pub(crate) async fn check_epoch_if_sole_voter(&self) {
+        if self.voters().into_iter().eq([self.id]) {
+            self.epoch_round().run().await;
+        }
+    }
+
+    fn epoch_round(&self) -> Round {
+        let (published, peers) = (self.publisher.current(), self.peers.clone());
+        let others = self.members().into_iter().filter(|(id, _)| *id != self.id);
+        let addresses = others.map(|(id, member)| (id, peers.dial.get(&id).cloned().unwrap_or(member.peer_address)));
+        let addresses = addresses.collect();
+        let surveyor = Surveyor::new(self.barrier.clone(), peers.tls.clone(), &published.state);
+        Round { peers, surveyor, addresses, applied_at: published.state.time() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expired_lease_cannot_be_extended() {
+        let check = EpochCheck::new(Duration::from_secs(60));
+        assert!(!check.extend() && !check.has_lease());
+        check.renew();
+        assert!(check.extend() && check.has_lease());
+        let now = Instant::now();
+        assert!(!check.is_valid_at(Some(now), now + Duration::from_hours(24)));
+    }
+}

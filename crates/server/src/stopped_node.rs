@@ -1,0 +1,99 @@
+//! Access to a stopped node's configuration, keys and audit trail, for commands that run on its machine.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use audit::NodeTrail;
+use consensus::Member;
+use key_service::{Barrier, Keyring, RootKeyProvider};
+use net::tls::PeerDialer;
+use types::{ClusterId, NodeId};
+
+use crate::audit::trail;
+use crate::config::Config;
+use crate::listeners::bind;
+use crate::seal::known_peers;
+use crate::seal::providers::AvailableProviders;
+use crate::tls::TlsFiles;
+
+/// A node whose server is not running.
+#[derive(Debug)]
+pub struct StoppedNode {
+    config: Config,
+}
+
+impl StoppedNode {
+    /// Loads the node's configuration. Must be called within a Tokio runtime.
+    ///
+    /// # Errors
+    /// Fails if the node's peer port is in use. This detects a sealed server too, which does not lock its data.
+    pub fn load(config: &Path) -> anyhow::Result<Self> {
+        let config = Config::load(config)?;
+        let is_in_use = |error: anyhow::Error| {
+            error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+        };
+        let (node, address) = (config.node.id, config.peer.listen);
+        anyhow::ensure!(
+            !bind(address).is_err_and(is_in_use),
+            "node {node} is running: its peer port {address} is in use. Stop the node first"
+        );
+        Ok(Self { config })
+    }
+
+    pub const fn id(&self) -> NodeId {
+        self.config.node.id
+    }
+
+    pub const fn cluster(&self) -> ClusterId {
+        self.config.cluster.id
+    }
+
+    pub fn data_dir(&self) -> &Path {
+        &self.config.node.data_dir
+    }
+
+    pub fn peers_file(&self) -> PathBuf {
+        known_peers::path(self.data_dir())
+    }
+
+    /// Returns the addresses that the node advertises.
+    pub fn member(&self) -> Member {
+        Member {
+            peer_address: self.config.peer.advertise.clone(),
+            client_address: self.config.client.advertise.clone(),
+        }
+    }
+
+    /// Returns the addresses to dial instead of those in the membership.
+    pub const fn dial(&self) -> &BTreeMap<NodeId, String> {
+        &self.config.peer.dial
+    }
+
+    /// Returns the default region.
+    pub fn region(&self) -> String {
+        self.config.cluster.regions.first().map(ToString::to_string).unwrap_or_default()
+    }
+
+    pub fn keyring(&self) -> anyhow::Result<Keyring> {
+        Ok(Keyring::load(&self.config.keys.keyring)?)
+    }
+
+    /// Returns the configured root key providers, and the errors of those that could not be loaded.
+    pub fn providers(&self) -> (Vec<Box<dyn RootKeyProvider>>, Vec<String>) {
+        let AvailableProviders { providers, failures } = AvailableProviders::unattended(&self.config.keys);
+        (providers, failures)
+    }
+
+    /// Returns the node's certificate and trust roots for peer connections.
+    pub fn dialer(&self) -> anyhow::Result<PeerDialer> {
+        Ok(TlsFiles::read(&self.config)?.tls().dialer.clone())
+    }
+
+    /// Opens the audit trail for writing.
+    pub async fn open_trail(&self, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
+        trail::open(&self.config, barrier).await.context("cannot open the audit trail")
+    }
+}
