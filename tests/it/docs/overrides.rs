@@ -279,4 +279,8 @@ pub(super) const EXCLUDED: &[(&str, &str)] = &[
         "deploy/docs/operations/backup-restore.md",
         "`operations/backup.rs` and `operations/restore.rs` run its procedures",
     ),
+    (
+        "deploy/docs/operations/quorum-loss.md",
+        "its commands need a lost cluster; `operations/quorum_loss.rs` runs them",
+    ),
 ];
