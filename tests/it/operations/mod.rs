@@ -7,6 +7,7 @@ mod operator_errors;
 mod package;
 mod progress;
 mod prometheus;
+mod quorum_loss;
 mod released_data;
 pub(crate) mod restore;
 mod secret_recovery;

@@ -251,6 +251,17 @@ async fn unusable_newer_backup_fails_unless_skipped() {
 }
 
 #[tokio::test]
+async fn skipped_epoch_keeps_its_number_and_node_ids() {
+    let lost = LostCluster::new();
+    let name = BackupName { cluster: BackupName::short(lost.cluster), epoch: 2, index: (1 << 40) + 7, since: None };
+    fs::write(lost.path(&name.to_string()), "damaged").unwrap();
+    let keyfile = lost.operator.keyfile();
+    let (beginning, created) = lost.restore(&lost.backup, &keyfile, &["--skip-unreadable"]).await.unwrap();
+    assert_eq!((created.node, beginning.state.epoch()), (NodeId(201), 3));
+    assert!(beginning.state.founding().unwrap().index > name.index);
+}
+
+#[tokio::test]
 async fn revocations_survive_two_restores() {
     let lost = LostCluster::new();
     let restored = |state: State, lineage, from_index| {

@@ -13,6 +13,7 @@ mod peer_unseal;
 mod purge;
 mod quorum;
 mod read_write;
+mod recovery;
 mod restore;
 mod rollback_detection;
 mod stale_commit;
