@@ -169,9 +169,6 @@ impl Replica {
         config: ReplicaConfig,
         retention: Retention,
     ) -> Result<Self, StartError> {
-        if cfg!(feature = "unsafe-without-read-barrier") {
-            tracing::error!("this is a test build whose reads are not linearizable");
-        }
         let raft_config = Arc::new(
             raft_config(config.cluster, config.timing).map_err(|error| StartError::Timing(error.to_string()))?,
         );
@@ -418,7 +415,7 @@ impl Replica {
 /// own recovery finishes earlier, as soon as the node has the entries that it had before it stopped.
 async fn detect_catch_up(inner: Weak<ReplicaCore>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
-        if inner.linearizable_state(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
+        if inner.read_barrier(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
             return;
         }
         drop(inner);

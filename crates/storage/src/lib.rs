@@ -23,9 +23,6 @@
 //! * sled is pinned to one version. Upgrade it in a separate change, which must pass the conformance suite and open an
 //!   old data directory.
 
-#[cfg(all(feature = "unsafe-acknowledge-before-sync", not(debug_assertions)))]
-compile_error!("the unsafe-acknowledge-before-sync feature loses acknowledged writes and is only for tests");
-
 pub mod backup;
 mod checkpoint;
 pub mod codec;

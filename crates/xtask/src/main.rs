@@ -41,7 +41,7 @@ enum Task {
     Ci,
     /// Benchmark a local cluster and compare it with etcd
     Bench(bench::BenchArgs),
-    /// Check that the tests detect deliberately broken guarantees
+    /// Check that `conclave chaos run` detects deliberately broken guarantees
     Prove(prove::ProveArgs),
     /// Build the last release, or another revision, for the upgrade test
     Previous(previous_release::PreviousArgs),

@@ -75,6 +75,14 @@ impl Step {
         Ok((output.status.success(), String::from_utf8_lossy(&printed).into_owned()))
     }
 
+    /// Runs the step with inherited stderr, and returns its exit code and stdout.
+    pub(crate) fn stdout(&self) -> Result<(Option<i32>, Vec<u8>)> {
+        print_status(format_args!("{}: {self}", self.name))?;
+        let output = self.command().stderr(Stdio::inherit()).output();
+        let output = output.with_context(|| format!("{}: cannot start {self}", self.name))?;
+        Ok((output.status.code(), output.stdout))
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).current_dir(root()).stdin(Stdio::null()).envs(self.environment.iter().cloned());

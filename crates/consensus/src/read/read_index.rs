@@ -180,18 +180,10 @@ fn complete_waiters(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
 impl ReplicaCore {
     /// Passes the read barrier and returns one state to use for the whole request.
     pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
-        if cfg!(feature = "unsafe-without-read-barrier") {
-            let current = self.publisher.current();
-            // Before bootstrap, the local state would reject every caller, so the cluster could never be created.
-            if current.state.cluster().is_some() {
-                return Ok(current);
-            }
-        }
         self.linearizable_state(deadline).await
     }
 
-    /// Returns a state that contains every write acknowledged before this call, even in builds that disable the read
-    /// barrier.
+    /// Returns a state that contains every write acknowledged before this call.
     pub(crate) async fn linearizable_state(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         let state = self.rounds.state(deadline).await?;
         if !self.caught_up.load(Ordering::Relaxed) && !self.caught_up.swap(true, Ordering::Relaxed) {

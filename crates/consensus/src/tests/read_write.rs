@@ -106,10 +106,8 @@ async fn acked_writes_survive_leader_partition() {
         wait(&other, "another leader", |m| m.current_leader.is_some_and(|id| id.0 != leader)).await;
         let applied = other.read_barrier(soon()).await.unwrap().applied_index;
         wait(&other, "progress", |m| m.last_applied.is_some_and(|id| id.index > applied + 10)).await;
-        if !cfg!(feature = "unsafe-without-read-barrier") {
-            let stale = cluster.node(leader).read_barrier(Instant::now() + Duration::from_millis(300)).await;
-            assert!(stale.is_err(), "a leader without followers served a read");
-        }
+        let stale = cluster.node(leader).read_barrier(Instant::now() + Duration::from_millis(300)).await;
+        assert!(stale.is_err(), "a leader without followers served a read");
         cluster.isolate(leader, false);
         let term = other.status().term;
         wait(&cluster.node(leader), "the old leader follows", |m| m.current_term >= term).await;

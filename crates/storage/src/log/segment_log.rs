@@ -116,9 +116,6 @@ impl SegmentLog {
         options: LogOptions,
     ) -> Result<Self, LogError> {
         options.check()?;
-        if cfg!(feature = "unsafe-acknowledge-before-sync") {
-            tracing::error!("this is a test build: its log can lose acknowledged writes");
-        }
         let directory = Arc::new(Directory::open(path, cluster, node, disk)?);
         let found = recover(&directory, options.cache_bytes)?;
         directory.remove_spare()?;

@@ -138,8 +138,6 @@ impl Shared {
             current.waiting -= 1;
         }
         let result = change(&mut current);
-        let too_soon =
-            if cfg!(feature = "unsafe-acknowledge-before-sync") { current.take_last_callback() } else { None };
         if current.is_abandoned {
             fail_queued(current);
         } else {
@@ -147,9 +145,6 @@ impl Shared {
                 self.work.notify_one();
             }
             drop(current);
-        }
-        if let Some(done) = too_soon {
-            done(Ok(()));
         }
         result
     }
@@ -362,15 +357,6 @@ impl SharedInner {
         let change = Change { work, done };
         self.queue_bytes += change.frame_bytes();
         self.queue.push_back(change);
-    }
-
-    /// Takes the callback of the newest change, unless that change was rejected. Only used with the
-    /// `unsafe-acknowledge-before-sync` feature.
-    ///
-    /// Invoking the callback before the sync deliberately violates the contract of [`super::LogStore`]: a killed
-    /// process then loses acknowledged entries. This proves that the durability tests are able to fail.
-    fn take_last_callback(&mut self) -> Option<IoCallback> {
-        self.queue.back_mut().filter(|change| !matches!(change.work, Work::Reject(_)))?.done.take()
     }
 
     fn check(&self, entries: &[LogEntry], limit: usize) -> Result<(), LogError> {

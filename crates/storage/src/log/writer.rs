@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use super::background_io::Housekeeper;
 use super::frame::{COMMITTED_FRAME_BYTES, LogRecord, Preamble};
@@ -14,9 +13,6 @@ use super::segment::{Directory, SECOND_BATCH, Segment};
 use super::shared::{Change, Shared, Work};
 use super::sync_metrics::timed;
 use super::{LogError, LogId};
-
-/// How long the `unsafe-acknowledge-before-sync` build delays an acknowledged batch, to simulate a slow disk.
-const UNSAFE_WRITE_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 pub(super) struct Writer {
@@ -45,9 +41,6 @@ impl Writer {
         self.drop_purged();
         let mut changes = Vec::new();
         while let Some(taken) = self.shared.take_batch(&mut changes, self.batch_bytes) {
-            if cfg!(feature = "unsafe-acknowledge-before-sync") {
-                std::thread::sleep(UNSAFE_WRITE_DELAY);
-            }
             let result = match taken.failed {
                 Some(error) => Err(error),
                 None => self.write(&changes, taken.committed).inspect_err(|error| self.shared.fail(error)),

@@ -3,11 +3,11 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::AGAINST;
-use crate::prove::unsafe_binary;
 use crate::step::{Step, target};
 
 /// The leading argument that selects this benchmark.
@@ -18,8 +18,22 @@ const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
 
 /// Builds a server without auditing and returns the load generator's options, with that binary added as the baseline.
 pub(super) fn against(options: &[OsString]) -> Result<Vec<OsString>> {
-    let without = unsafe_binary(WITHOUT_AUDIT, "release")?;
+    let without = build_without_audit()?;
     Ok(options.iter().cloned().chain([AGAINST.into(), without.into()]).collect())
+}
+
+/// Builds the binary at a separate path, so that nothing mistakes it for a release.
+fn build_without_audit() -> Result<PathBuf> {
+    let directory = target()?.join("baseline");
+    fs::create_dir_all(&directory)?;
+    let binary = directory.join("unsafe-without-audit");
+    Step::cargo("baseline build")
+        .args(["rustc", "--package", "conclave", "--bin", "conclave", "--locked", "--release"])
+        .args(["--features", WITHOUT_AUDIT, "--"])
+        .args([format!("--emit=link={}", binary.display())])
+        .run()?;
+    ensure!(binary.is_file(), "baseline build: the build did not produce {}", binary.display());
+    Ok(binary)
 }
 
 /// Builds the benchmark in release mode and runs it.

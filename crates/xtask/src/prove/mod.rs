@@ -1,0 +1,143 @@
+//! `cargo xtask prove`: checks that `conclave chaos run` can detect a violation of every guarantee.
+//!
+//! Each bug is a patch in `crates/xtask/bugs/`. It is applied to a copy of the source under `target/prove`, which has
+//! its own target directory, so neither the product's source nor its build output ever contains a deliberate bug.
+
+mod patch;
+mod source;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use clap::builder::PossibleValuesParser;
+use serde_json::Value;
+
+use crate::step::{Step, print_status, root, target};
+
+/// How long each broken binary runs under faults.
+const DURATION: &str = "20s";
+
+/// A bug, and the guarantee that it violates.
+#[derive(Debug)]
+struct Proof {
+    /// The name of the patch.
+    name: &'static str,
+    guarantee: &'static str,
+    /// The faults that expose the bug without masking it. For example, a restart would clear a broken cache.
+    faults: &'static str,
+}
+
+/// Ordered by the patched crate, from the bottom of the dependency graph up, to minimize rebuilding.
+const PROOFS: [Proof; 9] = [
+    Proof { name: "lost-write", guarantee: "durability", faults: "kill-all" },
+    Proof { name: "diverging-state", guarantee: "digest", faults: "delay,transfer" },
+    Proof { name: "stale-read", guarantee: "linearizability", faults: "partition,delay" },
+    Proof { name: "ignored-condition", guarantee: "linearizability", faults: "delay,transfer" },
+    Proof { name: "cached-permission", guarantee: "revocation", faults: "transfer" },
+    Proof { name: "disabled-key", guarantee: "disabled-key", faults: "transfer" },
+    Proof { name: "sampled-audit", guarantee: "audit", faults: "transfer" },
+    Proof { name: "missed-change", guarantee: "watch", faults: "transfer" },
+    Proof { name: "stuck-former-leader", guarantee: "progress", faults: "transfer" },
+];
+
+#[derive(Debug, Args)]
+pub(crate) struct ProveArgs {
+    /// Bugs to inject (default: all)
+    #[arg(value_name = "NAME", value_parser = PossibleValuesParser::new(PROOFS.map(|proof| proof.name)))]
+    names: Vec<String>,
+    /// Seed of the faults and the workload
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+/// Runs the selected proofs, and fails at the end if any of them did.
+pub(crate) fn run(args: &ProveArgs) -> Result<()> {
+    let directory = target()?.join("prove");
+    let is_selected = |proof: &&Proof| args.names.is_empty() || args.names.iter().any(|name| name == proof.name);
+    let (mut summary, mut failed) = (Vec::new(), Vec::new());
+    for proof in PROOFS.iter().filter(is_selected) {
+        let line = match proof.build(&directory).and_then(|binary| proof.detect(&binary, &directory, args.seed)) {
+            Ok(violation) => format!("{}: detected, {} is violated: {violation}", proof.name, proof.guarantee),
+            Err(error) => {
+                failed.push(proof.name);
+                format!("{}: FAILED: {error:#}", proof.name)
+            }
+        };
+        print_status(&line)?;
+        summary.push(line);
+    }
+    print_status(format_args!(
+        "summary, with reports in {}:\n{}",
+        directory.join("reports").display(),
+        summary.join("\n")
+    ))?;
+    ensure!(failed.is_empty(), "not proven; retry with `cargo xtask prove {}`", failed.join(" "));
+    Ok(())
+}
+
+impl Proof {
+    /// Returns the new contents of the files that the patch changes.
+    fn patched_files(&self) -> Result<BTreeMap<PathBuf, String>> {
+        let read = |file: &Path| {
+            fs::read_to_string(root().join(file)).with_context(|| format!("cannot read {}", file.display()))
+        };
+        let file = PathBuf::from(format!("crates/xtask/bugs/{}.patch", self.name));
+        patch::apply(&read(&file)?, read).with_context(|| format!("{} no longer applies", file.display()))
+    }
+
+    /// Builds the broken binary and returns its path.
+    fn build(&self, directory: &Path) -> Result<PathBuf> {
+        let (copy, output) = (directory.join("source"), directory.join("target"));
+        source::synchronize(&copy, &self.patched_files()?)?;
+        let build = Step::cargo("broken build").args(["build", "--package", "conclave", "--locked"]);
+        build.args(["--manifest-path"]).args([copy.join("Cargo.toml")]).args(["--target-dir"]).args([&output]).run()?;
+        Ok(output.join("debug/conclave"))
+    }
+
+    /// Runs `chaos run` and returns its description of the violation.
+    fn detect(&self, binary: &Path, directory: &Path, seed: u64) -> Result<String> {
+        let chaos = Step::new("chaos", binary).args(["chaos", "run", "--output", "json", "--duration", DURATION]);
+        let chaos = chaos.args(["--seed", &seed.to_string(), "--faults", self.faults, "--report"]);
+        let (code, stdout) = chaos.args([directory.join("reports").join(self.name)]).stdout()?;
+        let report = serde_json::from_slice(&stdout).with_context(|| format!("no report, exit code {code:?}"))?;
+        let violation = self.violation_in(&report)?;
+        ensure!(code == Some(1), "the violation was reported, but the exit code is {code:?}");
+        Ok(violation)
+    }
+
+    fn violation_in(&self, report: &Value) -> Result<String> {
+        let mut guarantees = report["guarantees"].as_array().into_iter().flatten();
+        let found = guarantees.find(|guarantee| guarantee["name"] == self.guarantee);
+        let found = found.with_context(|| format!("the report has no guarantee named {}", self.guarantee))?;
+        let summary = found["summary"].as_str().unwrap_or_default();
+        ensure!(found["verdict"] == "violated", "the verdict on {} is {}: {summary}", self.guarantee, found["verdict"]);
+        Ok(summary.to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_patch_applies() {
+        for proof in &PROOFS {
+            proof.patched_files().unwrap();
+        }
+        assert_eq!(fs::read_dir(root().join("crates/xtask/bugs")).unwrap().count(), PROOFS.len());
+    }
+
+    #[test]
+    fn only_a_violation_of_the_right_guarantee_counts() {
+        let report = |name: &str, verdict: &str| json!({"guarantees": [{"name": name, "verdict": verdict}]});
+        let proof = &PROOFS[0];
+        assert!(proof.violation_in(&report(proof.guarantee, "violated")).is_ok());
+        assert!(proof.violation_in(&report(proof.guarantee, "inconclusive")).is_err());
+        assert!(proof.violation_in(&report("other", "violated")).is_err());
+    }
+}
