@@ -87,11 +87,15 @@ const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::"];
 /// The tests of the Debian package.
 const DEBIAN_TESTS: &[&str] = &["operations::package::"];
 /// The tests that trace system calls.
-const STRACE_TESTS: &[&str] =
-    &["audit::completeness::record_is_synced_", "operations::health::hanging_disk_", "faults::fsync::"];
+const STRACE_TESTS: &[&str] = &[
+    "audit::completeness::record_is_synced_",
+    "operations::cluster_health::hanging_",
+    "operations::health::hanging_disk_",
+    "faults::fsync::",
+];
 const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
 /// The tests that shift clocks.
-const FAKETIME_TESTS: &[&str] = &["operations::certificates::offline_cluster_"];
+const FAKETIME_TESTS: &[&str] = &["operations::certificates::offline_cluster_", "operations::cluster_health::skewed_"];
 /// The tests whose documentation examples need jq.
 const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
 /// The tests that need the binary of the previous release.
@@ -99,7 +103,8 @@ const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::previous_release_"];
 /// The environment variable that points to the binary of the previous release.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
 /// The tests that mount a tmpfs.
-const MOUNT_TESTS: &[&str] = &["audit::completeness::full_audit_disk_", "faults::disk_full::"];
+const MOUNT_TESTS: &[&str] =
+    &["audit::completeness::full_audit_disk_", "faults::disk_full::", "operations::cluster_health::filling_"];
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct TestArgs {

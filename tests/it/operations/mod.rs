@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 mod certificates;
+mod cluster_health;
 mod health;
 mod operator_errors;
 mod package;
