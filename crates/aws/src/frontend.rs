@@ -47,17 +47,13 @@ pub fn handler(service: Service) -> Handler {
 }
 
 fn handler_of<A: UseCases>(api: A) -> Handler {
-    let mut global_regions = api.regions().to_vec();
-    global_regions.extend(Region::parse(GLOBAL_REGION).ok().filter(|region| !global_regions.contains(region)));
-    let frontend = Arc::new(AwsFrontend { api, keys: Arc::new(SigningKeys::new()), global_regions });
+    let frontend = Arc::new(AwsFrontend { api, keys: Arc::new(SigningKeys::new()) });
     Handler::new(move |request| Box::pin(handle(frontend.clone(), request)))
 }
 
 struct AwsFrontend<A> {
     api: A,
     keys: Arc<SigningKeys>,
-    /// Regions that requests to global services may be signed for.
-    global_regions: Vec<Region>,
 }
 
 async fn handle<A: UseCases>(frontend: Arc<AwsFrontend<A>>, request: Request) -> Response {
@@ -226,12 +222,19 @@ impl<A: UseCases> AwsFrontend<A> {
         head: &Parts,
         body: &[u8],
     ) -> Result<(Credential, Option<Region>), ApiError> {
-        let regions = if service.is_global() { &*self.global_regions } else { self.api.regions() };
+        let served = self.api.regions();
+        let with_global: Vec<Region>;
+        let regions = if service.is_global() {
+            with_global = served.iter().cloned().chain(Region::parse(GLOBAL_REGION)).collect();
+            &with_global[..]
+        } else {
+            &served[..]
+        };
         let expected = ExpectedScope { service: service.signing_name(), regions, now: self.api.now() };
         let signed = SignedRequest::parse(&ReceivedRequest::new(head, body), &expected, &self.keys)?;
         // A request to a global service may be signed for a region that this cluster does not serve.
-        let region = Some(signed.region()).filter(|region| self.api.regions().contains(region));
-        let region = region.or(self.api.regions().first()).cloned();
+        let region = Some(signed.region()).filter(|region| served.contains(region));
+        let region = region.or(served.first()).cloned();
         Ok((Credential::Signature(Arc::new(signed)), region))
     }
 

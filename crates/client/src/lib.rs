@@ -83,6 +83,7 @@ mod rotation;
 mod rotators;
 mod secrets;
 pub mod sessions;
+pub mod settings;
 mod signer;
 pub mod testing;
 mod tls;

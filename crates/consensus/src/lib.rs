@@ -49,6 +49,7 @@ pub use peer::known_peers::KnownPeers;
 pub use peer::latency::Link;
 pub use peer::sealed_server::SealedPeer;
 pub use peer::server::PeerService;
+pub use peer::settings_report::{ReportedSetting, SettingsReport};
 pub use peer::trust::PeerTrust;
 pub use peer::unseal::{PeerUnsealError, request_terms};
 pub use raft::checkpoint::{CheckpointError, Retention};

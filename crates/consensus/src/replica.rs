@@ -141,6 +141,8 @@ pub(crate) struct ReplicaCore {
     pub(crate) purge_witness: OnceLock<purge::PurgeObserver>,
     /// Client address of a member from the previous epoch that was still serving requests at the last check.
     pub(crate) rival: Mutex<Option<String>>,
+    /// The settings in effect on this node, as reported to peers.
+    pub(crate) settings_report: Mutex<crate::SettingsReport>,
     /// Timestamp of the last command in the data directory when this node started.
     pub(crate) lived_until: Timestamp,
 }
@@ -237,6 +239,7 @@ impl Replica {
             remembered: RetainedBase::default(),
             trail: OnceLock::new(),
             health_report: ReportSource::default(),
+            settings_report: Mutex::default(),
             purge_witness: OnceLock::new(),
             rival: Mutex::default(),
             lived_until,

@@ -68,8 +68,8 @@ impl Visit<'_> {
         }
     }
 
-    pub(crate) fn regions(&self) -> &[Region] {
-        self.service.regions()
+    pub(crate) fn regions(&self) -> Vec<Region> {
+        self.service.regions().to_vec()
     }
 
     /// Returns the URL of this page's parent list in another region.

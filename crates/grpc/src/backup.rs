@@ -44,7 +44,7 @@ async fn respond<U: BackupSource>(
     use_cases: &U,
     request: Request<pb::CreateBackupRequest>,
 ) -> Result<Response<Messages>, Status> {
-    let (Call { caller }, _) = Call::begin(request, use_cases.regions())?;
+    let (Call { caller }, _) = Call::begin(request, &use_cases.regions())?;
     let id = caller.request_id.clone();
     let rejected = move |error: ApiError| to_wire_error(&error, &id);
     let BackupDownload { secrets, pieces } = use_cases.back_up(caller).await.map_err(&rejected)?;

@@ -32,7 +32,7 @@ async fn respond<U: UseCases>(
     operation: &Operation,
     request: Request<service::Request>,
 ) -> Result<Response<PreparedResponse>, Status> {
-    let (call, request) = Call::begin(request, use_cases.regions())?;
+    let (call, request) = Call::begin(request, &use_cases.regions())?;
     let answer = use_cases.call(&call.caller, request).await;
     let answer = answer.map_err(|error| field_names::with_proto_field_names(error, operation.request));
     let age = answer.as_ref().ok().and_then(|answer| answer.age);

@@ -162,7 +162,7 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
     if is_for_anybody || is_certified && ANY_CERTIFICATE_METHODS.contains(&request.uri().path()) {
         return Ok(Admitted { held, most: limits::UNSIGNED_BODY_BYTES });
     }
-    use_cases.preauthenticate(None, &caller_from_headers(request, use_cases.regions(), id)?).await?;
+    use_cases.preauthenticate(None, &caller_from_headers(request, &use_cases.regions(), id)?).await?;
     Ok(Admitted { held, most: limits::REQUEST_BODY_BYTES })
 }
 

@@ -61,7 +61,7 @@ async fn respond<U: WatchSource>(
 ) -> Result<Response<Messages>, Status> {
     let connection = request.extensions().get::<ConnectionInfo>();
     let leaving = connection.map(|connection| connection.leaving.clone()).unwrap_or_default();
-    let (Call { caller }, message) = Call::begin(request, use_cases.regions())?;
+    let (Call { caller }, message) = Call::begin(request, &use_cases.regions())?;
     let id = caller.request_id.clone();
     let refused =
         move |error: ApiError| to_wire_error(&field_names::with_proto_field_names(error, stream.request), &id);

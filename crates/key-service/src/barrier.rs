@@ -73,6 +73,8 @@ pub enum SealedKind {
     ReviewCredential = 40,
     /// The private key of a CA.
     AuthorityKey = 45,
+    /// A secret cluster setting.
+    Setting = 50,
     /// Authenticates the plaintext part of a backup against its encrypted part.
     BackupProof = 60,
     /// A console session cookie or sign-in link.

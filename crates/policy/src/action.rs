@@ -340,6 +340,8 @@ actions! {
     RemoveBackupSchedule = "conclave:RemoveBackupSchedule", Operator;
     ListQuotas = "conclave:ListQuotas", Reader;
     SetQuota = "conclave:SetQuota", Operator;
+    /// Changes cluster settings. These include the audit sinks, which receive the audit records of every account.
+    UpdateSettings = "conclave:UpdateSettings", Root;
     CreateAccount = "conclave:CreateAccount", Root;
     ListAccounts = "conclave:ListAccounts", Operator;
     CloseAccount = "conclave:CloseAccount", Operator;

@@ -15,6 +15,7 @@ mod node;
 mod options;
 mod runtime;
 mod seal;
+mod settings;
 mod signals;
 mod startup;
 mod stopped_node;

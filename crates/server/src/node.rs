@@ -249,9 +249,10 @@ async fn serve(
     custody.set_transfer_observer(service.term_transfer_recorder());
 
     service.restrict_key_sources(key_sources, other_ports.clone());
-    service.spawn_backup_scheduler(other_ports);
+    service.spawn_backup_scheduler(other_ports.clone());
     service.rotate(rotation);
     service.monitor(monitoring, sinks.max_lag(&trail));
+    crate::settings::start(&config, &args.config, &service, barrier.clone(), sinks.handle(), other_ports);
     let terms_health =
         service.start_term_maintenance(custody.clone(), config.keys.term_bounds(), config.keys.term_grace());
     let metrics = Metrics::new(MetricSources {
@@ -262,7 +263,7 @@ async fn serve(
         terms_health,
         certificates: certificates.clone(),
         trail: trail.clone(),
-        sinks: sinks.progress(),
+        sinks: sinks.handle(),
         data_dir: config.node.data_dir.clone(),
         clients: OnceLock::new(),
     });

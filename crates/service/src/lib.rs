@@ -63,6 +63,7 @@ pub use admin::seal::{
     ChangeKeyringOutput, Given, KeyCustody, KeyringChange, NewProvider, PreparedKeyring, ProviderFacts, ProviderId,
     ProviderReport, SealOutput, SealStatus, SealStatusOutput, VerifyProvidersOutput,
 };
+pub use admin::settings::{SettingSource, SettingValues, SettingsValidator, display_setting};
 pub use admin::upgrade::{KnownLevels, NodeLevels, UpgradeOutput};
 pub use audit::caller_name;
 pub use cloudtrail::verify::{NodeTrail, TrailAnchorsOutput, VerifyTrailOutput};

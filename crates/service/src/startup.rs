@@ -9,6 +9,7 @@ use types::Region;
 
 use crate::admin::backups::BackupState;
 use crate::admin::seal::{KeyCustody, Providers};
+use crate::admin::settings::SettingsValidator;
 use crate::cloudwatch::Monitor;
 use crate::console::{ConsoleEndpoint, Hashing, Load, Searches};
 use crate::pipeline::Pipeline;
@@ -76,6 +77,8 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     extensions.insert(IdentityProviders::new(barrier));
     extensions.insert(RotationState::default());
     extensions.insert(BackupState::default());
+    // Set by `Service::start_settings`.
+    extensions.insert(OnceLock::<SettingsValidator>::new());
     // Set by `Service::monitor`.
     extensions.insert(OnceLock::<Monitor>::new());
     // Set if the node serves the console.

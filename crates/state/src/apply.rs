@@ -74,6 +74,7 @@ impl State {
         }
         self.principal_unchanged_since(principal, decided_at)
             && self.owner_is_open(principal, command)
+            && self.regions_unchanged_since(principal, decided_at)
             && self.identities_unchanged_since(command, decided_at)
             && self.keys_unchanged_since(command, principal, decided_at)
             && self.secret_unchanged_since(command, principal, decided_at)

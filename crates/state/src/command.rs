@@ -25,6 +25,8 @@ use crate::cluster::certificates::{ChangeClientAuthority, NoteCertificates};
 use crate::cluster::keyring::{Reseal, SetKeyring};
 use crate::cluster::level::{Level, SetLevel};
 use crate::cluster::quotas::SetQuota;
+use crate::cluster::regions::RecordRegions;
+use crate::cluster::settings::SetSettings;
 use crate::gc::Forget;
 use crate::iam::account::{ChangeAccount, PurgeAccount};
 use crate::iam::sign_in::{EndSession, NotePassword, PutLoginProfile};
@@ -257,6 +259,10 @@ commands! {
         SetBackupSchedule from level: |state, by, command| state.set_backup_schedule(by.index, command);
         /// Records the result of a backup.
         NoteBackup from 2: |state, _, command| state.note_backup(command);
+        /// Replaces the cluster settings.
+        SetSettings from 3: |state, by, command| state.set_settings(by.index, command);
+        /// Records the regions in the nodes' configuration files.
+        RecordRegions from 3: |state, by, command| state.record_regions(by.index, &command);
         /// Creates, updates or deletes alarms.
         EditAlarms from level: |state, by, command| state.edit_alarms(by.index, command);
         PutTopic from level: |state, by, command| state.put_topic(by.index, command);

@@ -99,6 +99,9 @@ pub use cluster::certificates::{
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
 pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
 pub use cluster::quotas::{Quota, Quotas, SetQuota};
+pub use cluster::regions::RecordRegions;
+pub use cluster::setting_keys::{SettingKey, SettingKind};
+pub use cluster::settings::{SealedSetting, SetSettings, Setting, Settings};
 pub use command::{
     Access, Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Proposal, Purge, PutSecretValue,
     RestoreSecret, TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage,

@@ -18,6 +18,7 @@ use crate::cluster::certificates::{ClientAuthorities, NodeCertificates};
 use crate::cluster::keyring::Keyring;
 use crate::cluster::level::Upgrade;
 use crate::cluster::quotas::Quotas;
+use crate::cluster::settings::Settings;
 use crate::iam::account::Account;
 use crate::iam::sign_in::SignIns;
 use crate::iam::{Cluster, Identities};
@@ -69,6 +70,8 @@ pub struct State {
     pub(crate) keyring: Option<Arc<Keyring>>,
     /// `None` while every quota has its default value.
     pub(crate) quotas: Option<Arc<Quotas>>,
+    /// `None` until the regions are recorded or a setting is stored.
+    pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) secrets: OrdMap<SecretUid, Arc<Secret>>,
     /// Resource policies, including tombstones of deleted ones.
     pub(crate) policies: Table<ResourcePolicy>,
@@ -179,6 +182,7 @@ impl State {
             keys,
             policies,
             client_authorities,
+            settings,
             time: _,
             stamped: _,
             applying: _,
@@ -208,6 +212,7 @@ impl State {
         } = self;
         is_same(cluster.as_ref(), earlier.cluster.as_ref())
             && is_same(client_authorities.as_ref(), earlier.client_authorities.as_ref())
+            && is_same(settings.as_ref(), earlier.settings.as_ref())
             && accounts.ptr_eq(&earlier.accounts)
             && identities.is_authorization_unchanged(&earlier.identities)
             && keys.is_authorization_unchanged(&earlier.keys)

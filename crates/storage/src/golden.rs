@@ -17,6 +17,7 @@ mod monitoring;
 mod people;
 mod restore;
 mod rotations;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -63,8 +63,8 @@ pub struct RestoreArgs {
     /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub bind: IpAddr,
-    /// Region to serve (repeatable); the first is the default region [default: all regions that have secrets, starting
-    /// with the one that has the most].
+    /// Region to serve (repeatable); the first is the default region [default: the regions in the backup or, if it
+    /// lists none, all regions that have secrets, starting with the one that has the most].
     #[arg(long = "region", value_name = "R")]
     pub regions: Vec<String>,
     /// CA that signs client certificates [default: the client CAs recorded in the backup or, if there are none, the CA

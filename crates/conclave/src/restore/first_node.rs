@@ -276,10 +276,14 @@ fn add_missing_authorities(state: &mut State, barrier: &Barrier, clients: &Clien
     Ok(true)
 }
 
-/// Returns the regions to configure. The default is the regions that have secrets, in descending order of secret count.
+/// Returns the regions to configure. A backup from before cluster version 3 does not list them, so the fallback is the
+/// regions that have secrets, in descending order of secret count.
 pub(super) fn configured_regions(state: &State, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
     if !args.regions.is_empty() {
         return Ok(regions(&args.regions)?.iter().map(|region| region.as_str().to_owned()).collect());
+    }
+    if let Some(stored) = state.stored_regions() {
+        return Ok(stored.iter().map(ToString::to_string).collect());
     }
     let mut counts = BTreeMap::new();
     for (namespace, index) in state.namespaces() {

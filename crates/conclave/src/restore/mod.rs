@@ -57,6 +57,9 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     progress.phase("reading the audit trail");
     states.audit = Box::pin(AuditRestore::read(&sources.place, &states, args, now)).await?.into();
     let mut state = merged_state(&states)?;
+    if !args.regions.is_empty() {
+        state.override_regions(cli::operator::regions(&args.regions)?);
+    }
     let mut summary = Summary::of(&states, &state, first_node::configured_regions(&state, args)?, args.revive, now);
     if args.revoke_credentials {
         summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);

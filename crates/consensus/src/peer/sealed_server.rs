@@ -165,6 +165,13 @@ impl Raft for SealedPeer {
         sealed()
     }
 
+    async fn local_settings(
+        &self,
+        _: Request<pb::LocalSettingsRequest>,
+    ) -> Result<Response<pb::LocalSettingsResponse>, Status> {
+        sealed()
+    }
+
     async fn local_clock(&self, _: Request<pb::LocalClockRequest>) -> Result<Response<pb::LocalClockResponse>, Status> {
         sealed()
     }

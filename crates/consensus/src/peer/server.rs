@@ -489,6 +489,14 @@ impl Raft for PeerService {
         Ok(self.respond(self.inner.trail_after(request.into_inner()).await?))
     }
 
+    async fn local_settings(
+        &self,
+        request: Request<pb::LocalSettingsRequest>,
+    ) -> Result<Response<pb::LocalSettingsResponse>, Status> {
+        self.member(&request)?;
+        Ok(self.respond(self.inner.own_settings_report()))
+    }
+
     async fn verify_trail(
         &self,
         request: Request<pb::VerifyTrailRequest>,

@@ -93,9 +93,9 @@ async fn handle_signed_in(
     let query = Fields::parse(head.uri.query().unwrap_or_default().as_bytes()).ok_or(ErrorCode::RequestTooLarge)?;
     let path = head.uri.path().trim_start_matches('/');
     let (named, page) = path.split_once('/').map_or((None, path), |(region, page)| (Some(region), page));
-    let served = |name: &str| service.regions().iter().find(|region| region.as_str() == name);
-    let region =
-        served(named.unwrap_or(query.get("region"))).or(service.regions().first()).ok_or(ErrorCode::InternalService)?;
+    let regions = service.regions();
+    let served = |name: &str| regions.iter().find(|region| region.as_str() == name);
+    let region = served(named.unwrap_or(query.get("region"))).or(regions.first()).ok_or(ErrorCode::InternalService)?;
     let visitor = service.visitor(&caller(head, region.clone()), settings.times).await?;
     let form = if head.method == Method::POST {
         read_form(service, head, body, MAX_FORM_BYTES).await?

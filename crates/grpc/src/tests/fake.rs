@@ -207,8 +207,8 @@ pub(super) fn version() -> VersionId {
 }
 
 impl UseCases for Fake {
-    fn regions(&self) -> &[Region] {
-        &self.regions
+    fn regions(&self) -> Arc<Vec<Region>> {
+        self.regions.clone()
     }
 
     fn now(&self) -> Timestamp {

@@ -2,7 +2,9 @@
 
 mod console;
 mod environment;
+mod material;
 mod monitoring;
+pub(crate) mod shared;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -17,8 +19,9 @@ use consensus::{DataDirError, is_incomplete_dir};
 use key_service::TermBounds;
 use key_service::pkcs11::Token;
 use rotators::ChildCommand as RotatorHelper;
-use serde::{Deserialize, Deserializer, de};
+use serde::{Deserialize, Deserializer, Serialize, de};
 use service::{Destinations, Rate, RelaxedReads, RotationSettings, ServiceLimits};
+use state::SettingKey;
 use storage::log::LogOptions;
 use toml::Table;
 use types::report::Usage;
@@ -26,6 +29,7 @@ use types::rotation::ROTATOR_HELPER;
 use types::{ClusterId, NodeId, Region, Timestamp};
 
 use self::environment::{apply_override, utf8_variables};
+pub(crate) use self::material::Material;
 
 /// The longest allowed election timeout.
 const MAX_ELECTION_TIMEOUT: Duration = Duration::from_secs(300);
@@ -93,6 +97,9 @@ pub struct Config {
     pub(crate) usage: monitoring::Usage,
     #[serde(default)]
     pub(crate) log: Log,
+    /// The keys of this file and the environment that could also be stored in the cluster.
+    #[serde(skip)]
+    pub(crate) shared: Vec<(SettingKey, toml::Value)>,
 }
 
 /// The `[node]` section.
@@ -115,7 +122,7 @@ pub struct Node {
 pub struct Cluster {
     #[serde(deserialize_with = "cluster_id")]
     pub id: ClusterId,
-    /// The regions that the cluster serves. The first is the default.
+    /// The regions to serve unless they are set in the cluster. The first is the default.
     #[serde(deserialize_with = "regions")]
     pub(crate) regions: Vec<Region>,
     /// The bootstrap file that `operator init` wrote for the first node. If the file exists, the node bootstraps the
@@ -366,7 +373,7 @@ impl Storage {
 }
 
 /// The node's audit trail, which cannot be disabled.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Audit {
     /// The retention period.
@@ -382,24 +389,24 @@ pub(crate) struct Audit {
 }
 
 /// An audit sink that appends to a file.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AuditFile {
     pub(crate) path: PathBuf,
 }
 
 /// An audit sink that sends to a syslog server over TLS.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SyslogServer {
     /// `host:port`
     address: String,
     /// The CA bundle that verifies the server, or `None` for the system trust store.
     #[serde(default)]
-    pub(crate) ca: Option<PathBuf>,
+    pub(crate) ca: Option<Material>,
     /// The client certificate and its private key, in PEM.
-    pub(crate) certificate: Option<PathBuf>,
-    pub(crate) key: Option<PathBuf>,
+    pub(crate) certificate: Option<Material>,
+    pub(crate) key: Option<Material>,
     /// The longest message that the server accepts. Larger records are shortened.
     #[serde(default = "syslog_message_bytes")]
     pub(crate) max_message_bytes: usize,
@@ -443,20 +450,20 @@ pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
 }
 
 /// An audit sink that sends to an HTTPS collector.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HttpsCollector {
     pub(crate) url: String,
     /// The CA bundle that verifies the collector, or `None` for the system trust store.
     #[serde(default)]
-    pub(crate) ca: Option<PathBuf>,
+    pub(crate) ca: Option<Material>,
     /// A private file that contains the value of the `Authorization` header.
     #[serde(default)]
-    pub(crate) authorization_file: Option<PathBuf>,
+    pub(crate) authorization_file: Option<Material>,
 }
 
 /// Where a read's intent record must be stored before the response is sent.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Durable {
     /// On this node's disk.
@@ -541,9 +548,8 @@ impl Reads {
     }
 }
 
-/// Secret rotation settings, used while this node is the leader. They must match on all nodes, or behavior changes with
-/// each election.
-#[derive(Debug, Deserialize)]
+/// Secret rotation settings, used while this node is the leader.
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Rotation {
     /// The delay before each retry of a failed step, in seconds.
@@ -554,7 +560,7 @@ pub(crate) struct Rotation {
     per_second: u32,
     /// Whether a built-in rotator without a host allowlist may connect to this machine. Also allows a rotator without a
     /// user allowlist to change any user's password.
-    allow_loopback: bool,
+    pub(crate) allow_loopback: bool,
     /// Allowlists for calls to functions and services. Without them, only the cluster itself, link-local addresses and
     /// cloud metadata endpoints are blocked.
     allow_networks: Option<Vec<String>>,
@@ -603,7 +609,7 @@ impl Rotation {
 }
 
 /// Allowlists for fetching the keys of identity providers. Without them, only this machine and the cluster are blocked.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Oidc {
     allow_networks: Option<Vec<String>>,
@@ -680,9 +686,10 @@ impl Config {
             !table.is_empty(),
             "the file has no settings; generate one with `conclave operator issue-node`"
         );
-        // The parser puts the key's name on a second line.
-        let one_line = |error: toml::de::Error| anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "));
-        let mut config: Self = table.try_into().map_err(one_line)?;
+        let shared = SettingKey::ALL.iter().filter_map(|key| Some((*key, shared::lookup(&table, *key)?.clone())));
+        let shared = shared.collect();
+        let mut config: Self = table.try_into().map_err(|error| one_line(&error))?;
+        config.shared = shared;
         config.keys.credentials_dir = credentials_dir;
         if let Some(token) = &mut config.keys.pkcs11 {
             token.refused_pin_note = Some(config.node.data_dir.join(REFUSED_PIN_NOTE));
@@ -701,15 +708,16 @@ impl Config {
         );
         config.tls.check()?;
         config.storage.check()?;
-        config.audit.check()?;
-        config.rotation.check()?;
-        config.oidc.key_sources()?;
-        config.notify.check()?;
-        config.usage.prices()?;
+        shared::check(&config.audit, &config.rotation, &config.oidc, &config.notify, &config.usage)?;
         config.console.iter().try_for_each(console::Console::check)?;
         anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: must be at least 1");
         Ok(config)
     }
+}
+
+/// The parser puts the key's name on a second line.
+fn one_line(error: &toml::de::Error) -> anyhow::Error {
+    anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "))
 }
 
 fn one_per_core() -> usize {

@@ -1,19 +1,17 @@
-//! The `[notify]` and `[usage]` configuration sections, which must be the same on every node.
-
-use std::path::{Path, PathBuf};
+//! The `[notify]` and `[usage]` configuration sections.
 
 use anyhow::{Context, anyhow, ensure};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use service::{Destinations, MailServer, MailTls, NotifySettings, Prices, TrialKind};
 use types::{Decimal, Plaintext};
 
-use super::{host_and_port, read_certificates};
+use super::{Material, host_and_port};
 
 /// The minimum length of the webhook signing key.
 const MIN_SIGNING_KEY_BYTES: usize = 16;
 
 /// The destinations that topic notifications may be sent to. None are allowed by default.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Notify {
     allow_networks: Option<Vec<String>>,
@@ -21,16 +19,16 @@ pub(crate) struct Notify {
     /// Whether an allowed webhook may be on this machine.
     allow_loopback: bool,
     /// The CA bundle that verifies webhooks, or `None` for the system trust store.
-    ca: Option<PathBuf>,
+    pub(super) ca: Option<Material>,
     /// A private file that contains the webhook signing key.
-    signing_key_file: Option<PathBuf>,
-    smtp: Option<Smtp>,
+    pub(super) signing_key_file: Option<Material>,
+    pub(super) smtp: Option<Smtp>,
 }
 
 /// The SMTP server for email notifications.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Smtp {
+pub(super) struct Smtp {
     /// `host:port`
     address: String,
     from: String,
@@ -38,11 +36,11 @@ struct Smtp {
     #[serde(default)]
     tls: MailTls,
     #[serde(default)]
-    ca: Option<PathBuf>,
+    pub(super) ca: Option<Material>,
     #[serde(default)]
     username: Option<String>,
     #[serde(default)]
-    password_file: Option<PathBuf>,
+    pub(super) password_file: Option<Material>,
     /// The host name to send in the `EHLO` command.
     #[serde(default)]
     ehlo_name: Option<String>,
@@ -54,7 +52,7 @@ impl Notify {
     /// # Errors
     /// Fails if a file is unreadable, or if other users can read a secret file.
     pub(crate) fn settings(&self) -> anyhow::Result<NotifySettings> {
-        let signing_key = self.signing_key_file.as_deref().map(read_private_file).transpose()?;
+        let signing_key = self.signing_key_file.as_ref().map(read_private_file).transpose()?;
         let is_long = |key: &Plaintext| key.expose_secret().len() >= MIN_SIGNING_KEY_BYTES;
         ensure!(
             signing_key.iter().all(is_long),
@@ -63,7 +61,7 @@ impl Notify {
         Ok(NotifySettings {
             webhooks: self.webhooks()?,
             allow_loopback: self.allow_loopback,
-            authorities: self.ca.as_deref().map(read_certificates).transpose()?,
+            authorities: self.ca.as_ref().map(Material::read_certificates).transpose()?,
             signing_key,
             mail: self.smtp.as_ref().map(Smtp::server).transpose()?,
         })
@@ -103,8 +101,8 @@ impl Smtp {
             host,
             port,
             tls: self.tls,
-            authorities: self.ca.as_deref().map(read_certificates).transpose()?,
-            login: self.username.clone().zip(self.password_file.as_deref().map(read_private_file).transpose()?),
+            authorities: self.ca.as_ref().map(Material::read_certificates).transpose()?,
+            login: self.username.clone().zip(self.password_file.as_ref().map(read_private_file).transpose()?),
             from: self.from.clone(),
             domains: self.allow_domains.clone(),
             ehlo_name: self.ehlo_name.clone(),
@@ -113,13 +111,12 @@ impl Smtp {
 }
 
 /// Reads a file that must be private, and trims surrounding whitespace.
-fn read_private_file(path: &Path) -> anyhow::Result<Plaintext> {
-    files::ensure_private(path)?;
-    Ok(Plaintext::copy_from(zeroize::Zeroizing::new(files::read_text(path)?).trim().as_bytes()))
+fn read_private_file(file: &Material) -> anyhow::Result<Plaintext> {
+    Ok(Plaintext::copy_from(file.read_private()?.trim().as_bytes()))
 }
 
 /// The prices used in usage reports.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Usage {
     currency: String,
@@ -130,7 +127,7 @@ pub(crate) struct Usage {
     pub(crate) count_requests: bool,
 }
 
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Trial {
     PerSecret,

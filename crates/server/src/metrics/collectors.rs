@@ -12,7 +12,7 @@ use service::{BackupStatus, KeyringEditor, RequestMetrics, RotationCounts, Servi
 use types::Timestamp;
 
 use super::MetricSet;
-use crate::audit::sinks::Progress;
+use crate::audit::sinks::{Progress, SinksHandle};
 use crate::clock::SystemClock;
 use crate::tls::expiry::Certificates;
 
@@ -25,7 +25,7 @@ pub(crate) struct MetricSources {
     pub(crate) terms_health: Arc<TermsHealth>,
     pub(crate) certificates: Arc<Certificates>,
     pub(crate) trail: Arc<NodeTrail>,
-    pub(crate) sinks: Vec<Arc<Progress>>,
+    pub(crate) sinks: SinksHandle,
     pub(crate) data_dir: PathBuf,
     /// The client port's statistics. Unset until it is serving.
     pub(crate) clients: OnceLock<Arc<ListenerStats>>,
@@ -50,9 +50,10 @@ impl MetricSources {
         rotations(&sheet, self.service.rotation_counts());
         let created = self.keeper.terms(state.keyring().map(Arc::as_ref)).ok().and_then(|terms| terms.created);
         terms(&sheet, &self.barrier, created, now, self.terms_health.is_overdue());
+        let sinks = self.sinks.progress();
         let lag = |sink: &Arc<Progress>| (sink.sink, sink.lag(&self.trail) as f64);
-        audit_trail(&sheet, self.trail.metrics(), self.trail.ready().is_ok(), self.sinks.iter().map(lag));
-        sink_losses(&sheet, &self.sinks);
+        audit_trail(&sheet, self.trail.metrics(), self.trail.ready().is_ok(), sinks.iter().map(lag));
+        sink_losses(&sheet, &sinks);
         if let Some(stats) = self.clients.get() {
             clients(&sheet, stats);
         }

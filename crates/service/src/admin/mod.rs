@@ -9,5 +9,6 @@ pub(crate) mod health;
 pub(crate) mod quotas;
 pub(crate) mod restore;
 pub(crate) mod seal;
+pub(crate) mod settings;
 pub(crate) mod upgrade;
 pub(crate) mod use_case;

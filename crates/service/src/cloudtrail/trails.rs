@@ -61,7 +61,7 @@ fn arn(ctx: &RequestContext<'_>) -> String {
 }
 
 fn home_region(ctx: &RequestContext<'_>) -> String {
-    ctx.regions.first().unwrap_or(&ctx.namespace.region).as_str().to_owned()
+    ctx.regions().first().unwrap_or(&ctx.namespace.region).as_str().to_owned()
 }
 
 /// The representation of the trail in responses.

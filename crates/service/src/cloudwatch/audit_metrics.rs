@@ -46,7 +46,7 @@ pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, en
         if !published.state.is_monitored() || after >= end {
             return;
         }
-        let (trail, regions) = (pipeline.recording.trail.clone(), pipeline.regions.clone());
+        let (trail, regions) = (pipeline.recording.trail.clone(), pipeline.regions());
         let counted = tasks::blocking(move || {
             let report = tally(&trail, Tally::new(&published.state, &regions, &mut budgets), node, after);
             report.map(|report| (report, budgets))

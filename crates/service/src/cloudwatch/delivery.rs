@@ -18,6 +18,7 @@ use super::delivery_worker::{DeliveryWorkers, Report, Route};
 use super::propose;
 use super::receivers::Receivers;
 use crate::pipeline::Pipeline;
+use crate::pipeline::live::Live;
 use crate::pipeline::replicated::Replicated;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -27,7 +28,7 @@ const BATCH: usize = 1_000;
 const DISPATCHES_PER_TURN: usize = 64;
 
 /// Runs until the service is dropped. Delivers only while this node is the leader.
-pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receivers>) {
+pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Live<Receivers>>) {
     let mut current: Option<Dispatcher> = None;
     loop {
         match &mut current {
@@ -69,7 +70,7 @@ struct Dispatcher {
 }
 
 impl Dispatcher {
-    fn new(term: u64, pipeline: &Arc<Pipeline<Replica>>, receivers: Arc<Receivers>) -> Self {
+    fn new(term: u64, pipeline: &Arc<Pipeline<Replica>>, receivers: Arc<Live<Receivers>>) -> Self {
         let (sender, reports) = mpsc::channel(BATCH);
         Self {
             term,

@@ -23,6 +23,7 @@ use super::delivery::POLL_INTERVAL;
 use super::receivers::{Failure, Receivers};
 use super::workers::Workers;
 use crate::pipeline::Pipeline;
+use crate::pipeline::live::Live;
 
 /// Limits on in-flight attempts. The queues need no limit of their own, since each subscription has at most one waiter.
 const ATTEMPTS: PoolLimits = PoolLimits { capacity: 128, share_percent: 25, waiters: usize::MAX };
@@ -54,7 +55,7 @@ pub(super) struct Report {
 /// The resources that all workers of a Raft term share.
 pub(super) struct DeliveryWorkers {
     pipeline: Weak<Pipeline<Replica>>,
-    receivers: Arc<Receivers>,
+    receivers: Arc<Live<Receivers>>,
     attempts: FairPool<AccountId>,
     retries: FairPool<AccountId>,
     workers: Workers,
@@ -117,7 +118,7 @@ impl Route {
 impl DeliveryWorkers {
     pub(super) fn new(
         pipeline: Weak<Pipeline<Replica>>,
-        receivers: Arc<Receivers>,
+        receivers: Arc<Live<Receivers>>,
         reports: mpsc::Sender<Report>,
     ) -> Self {
         let (attempts, retries) = (FairPool::new(ATTEMPTS), FairPool::new(RETRIES));
@@ -176,7 +177,7 @@ impl DeliveryWorkers {
         notice: Arc<Notice>,
         now: Timestamp,
     ) -> Result<Outcome, Failure> {
-        let (account, receivers) = (topic.home.account, self.receivers.clone());
+        let (account, receivers) = (topic.home.account, self.receivers.load());
         let prepared = self.workers.run(account, move || {
             let wanted = wants(&subscription, &notice, &Steps::new(FILTER_STEPS));
             // An unwanted message does less harm than a lost alarm, so send it if the filter ran out of budget.
@@ -185,7 +186,7 @@ impl DeliveryWorkers {
         });
         let (outgoing, is_unfiltered) = prepared.await.map_err(|error| Failure::transient(error.to_string()))?;
         if let Some(outgoing) = outgoing {
-            self.receivers.send(outgoing?).await?;
+            self.receivers.load().send(outgoing?).await?;
         }
         Ok(if is_unfiltered { Outcome::Unfiltered } else { Outcome::Done })
     }

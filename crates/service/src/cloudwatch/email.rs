@@ -40,7 +40,7 @@ pub struct MailServer {
 }
 
 /// TLS mode of an SMTP connection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MailTls {
     /// The server must offer STARTTLS.

@@ -30,8 +30,8 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
         let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
         // Cluster-wide metrics belong to the first account, in the default region.
-        let Some((cluster, region)) = cluster.zip(pipeline.regions.first()) else { continue };
-        let home = Namespace { account: cluster.account, region: region.clone() };
+        let Some((cluster, region)) = cluster.zip(pipeline.regions().first().cloned()) else { continue };
+        let home = Namespace { account: cluster.account, region };
         if let lag @ 1.. = sink_lag() {
             put(&pipeline, &[Gauge::AuditSinkLag.reading(home.clone(), lag, now)]).await;
         }
@@ -43,7 +43,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
             .extension::<OnceLock<Monitor>>()
             .get()
             .filter(|_| now.since(estimated) >= ESTIMATE_INTERVAL)
-            .map(|monitor| monitor.prices.clone());
+            .map(|monitor| monitor.prices.load());
         if prices.is_some() {
             estimated = now;
         }

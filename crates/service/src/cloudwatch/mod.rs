@@ -70,10 +70,11 @@ pub(crate) use self::usage::GetUsageReport;
 use self::workers::Workers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, EgressPolicy};
+use crate::pipeline::live::Live;
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
 
-/// Monitoring settings. They must be identical on every node, or behavior changes with the leader.
+/// The monitoring settings that a node starts with.
 #[derive(Debug, Default)]
 pub struct MonitoringSettings {
     /// Allowed notification receivers.
@@ -117,8 +118,8 @@ impl std::fmt::Debug for Monitoring {
 
 /// The monitoring settings and resources of a running node.
 pub(crate) struct Monitor {
-    receivers: Arc<Receivers>,
-    prices: Prices,
+    receivers: Arc<Live<Receivers>>,
+    prices: Live<Prices>,
     rules: Arc<RuleCache>,
     workers: Workers,
 }
@@ -129,11 +130,11 @@ impl Service {
     pub fn monitor(&self, settings: Monitoring, sink_lag: impl Fn() -> u64 + Send + 'static) {
         let Monitoring { mut receivers, destinations, prices, skips_counting, ports } = settings;
         receivers.reach = self.reach(destinations, ports);
-        let receivers = Arc::new(receivers);
+        let receivers = Arc::new(Live::new(receivers));
         let (rules, workers) = (Arc::<RuleCache>::default(), Workers::for_requests());
         self.pipeline.extension::<OnceLock<Monitor>>().get_or_init(|| Monitor {
             receivers: receivers.clone(),
-            prices,
+            prices: Live::new(prices),
             rules: rules.clone(),
             workers,
         });
@@ -144,6 +145,26 @@ impl Service {
         tasks::spawn(gauges::run(pipeline.clone(), sink_lag));
         tasks::spawn(alarm_evaluation::run(pipeline.clone(), rules));
         tasks::spawn(delivery::run(pipeline, receivers));
+    }
+
+    /// Replaces the allowed notification receivers. Pending messages use them from their next attempt.
+    ///
+    /// # Errors
+    /// Names the invalid mail server setting.
+    pub fn set_notify_settings(&self, notify: NotifySettings, ports: Vec<u16>) -> Result<(), String> {
+        let reach = self.reach(notify.destinations(), ports);
+        let receivers = Receivers::new(notify, reach)?;
+        if let Some(monitor) = self.pipeline.extension::<OnceLock<Monitor>>().get() {
+            monitor.receivers.store(receivers);
+        }
+        Ok(())
+    }
+
+    /// Replaces the prices used in usage reports.
+    pub fn set_prices(&self, prices: Prices) {
+        if let Some(monitor) = self.pipeline.extension::<OnceLock<Monitor>>().get() {
+            monitor.prices.store(prices);
+        }
     }
 }
 

@@ -75,7 +75,7 @@ impl<R: Replicated> Pipeline<R> {
         let (protocol, endpoint) =
             (input.protocol.as_deref().unwrap_or_default(), input.endpoint.as_deref().unwrap_or_default());
         let is_allowed = match (self.extension::<OnceLock<Monitor>>().get(), Endpoint::parse(protocol, endpoint)) {
-            (Some(monitor), Ok(endpoint)) => monitor.receivers.allows(&endpoint).await,
+            (Some(monitor), Ok(endpoint)) => monitor.receivers.load().allows(&endpoint).await,
             _ => false,
         };
         match is_allowed {

@@ -76,14 +76,15 @@ impl Read for GetUsageReport {
             )));
         }
         let prices =
-            ctx.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();
+            ctx.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.load()).unwrap_or_default();
         let only = (!sees_all_accounts(&query, ctx)?).then_some(account);
         // Offloaded because the report scans every secret.
         let created = super::workers::offload(ctx, move |_| {
             let report = report(&state, only, month, &by, &prices, now);
             let lines = report.lines.into_iter().map(Listed).collect();
             let is_estimated = month == Month::of(now);
-            UsageReport { month, by, is_estimated, currency: prices.currency, lines, total: report.total.to_string() }
+            let currency = prices.currency.clone();
+            UsageReport { month, by, is_estimated, currency, lines, total: report.total.to_string() }
         });
         created.await
     }

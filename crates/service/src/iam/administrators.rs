@@ -10,7 +10,7 @@ use types::{IdentityKind, Principal, UniqueId};
 use crate::pipeline::authorize::Action;
 
 /// Actions that change the cluster or allow privilege escalation.
-const ADMIN_ACTIONS: [Action; 36] = [
+const ADMIN_ACTIONS: &[Action] = &[
     Action::AddNode,
     Action::RemoveNode,
     Action::HoldUpgrade,
@@ -23,6 +23,7 @@ const ADMIN_ACTIONS: [Action; 36] = [
     Action::SetBackupSchedule,
     Action::RemoveBackupSchedule,
     Action::SetQuota,
+    Action::UpdateSettings,
     Action::CreateAccount,
     Action::CloseAccount,
     Action::ReopenAccount,

@@ -6,6 +6,7 @@ mod table;
 use std::fmt;
 use std::future::Future;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use api::{Input, Operation, Output};
 use types::{ApiError, Region, Timestamp};
@@ -23,7 +24,7 @@ pub(crate) use table::{OPERATIONS, UseCaseVisitor, visit_use_cases};
 /// The service as the frontends see it. It is a trait so that a frontend can be tested without a cluster.
 pub trait UseCases: Clone + Send + Sync + 'static {
     /// Returns the served regions. The first is the default for calls that do not specify a region.
-    fn regions(&self) -> &[Region];
+    fn regions(&self) -> Arc<Vec<Region>>;
 
     /// Returns this node's time, against which signatures are checked.
     fn now(&self) -> Timestamp;
@@ -75,8 +76,8 @@ pub trait UseCases: Clone + Send + Sync + 'static {
 }
 
 impl UseCases for Service {
-    fn regions(&self) -> &[Region] {
-        &self.pipeline.regions
+    fn regions(&self) -> Arc<Vec<Region>> {
+        self.pipeline.regions()
     }
 
     fn now(&self) -> Timestamp {

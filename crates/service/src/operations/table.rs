@@ -17,6 +17,7 @@ use crate::admin::health::CheckHealth;
 use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
 use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
+use crate::admin::settings::{DescribeSettings, UpdateSettings};
 use crate::admin::upgrade::{DescribeUpgrade, FinalizeUpgrade, HoldUpgrade, RevertUpgrade};
 use crate::cloudtrail::verify::{ListTrailAnchors, VerifyTrail};
 use crate::cloudtrail::{
@@ -479,6 +480,8 @@ operations! {
     write SetClientAuthority;
     read ListQuotas;
     write SetQuota;
+    administer DescribeSettings;
+    write UpdateSettings;
     administer SealCluster;
     administer ChangeKeyring;
     administer VerifyProviders;

@@ -35,7 +35,7 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) now: Timestamp,
     pub(crate) vault: &'a Vault,
     pub(crate) barrier: &'a Barrier,
-    pub(crate) regions: &'a [Region],
+    pub(super) configured_regions: &'a Arc<Vec<Region>>,
     pub(crate) members: &'a dyn Members,
     /// The audit trail, for searches and events.
     pub(crate) recording: &'a Recording,
@@ -45,6 +45,11 @@ pub(crate) struct RequestContext<'a> {
 impl<'a> RequestContext<'a> {
     pub(crate) fn state(&self) -> &State {
         &self.published.state
+    }
+
+    /// Returns the served regions, starting with the default one.
+    pub(crate) fn regions(&self) -> Arc<Vec<Region>> {
+        self.state().served_regions(self.configured_regions)
     }
 
     /// Returns the runtime state of a feature.

@@ -17,6 +17,8 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 use types::address::{canonical_destination, is_forbidden_destination};
 
+use super::live::Live;
+
 /// Timeout for DNS lookups.
 pub(crate) const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -62,7 +64,7 @@ impl Destinations {
     }
 
     /// Returns an empty allowlist, which denies everything.
-    pub(crate) fn deny_all() -> Self {
+    pub fn deny_all() -> Self {
         Self { listed: Some(Default::default()) }
     }
 
@@ -155,6 +157,13 @@ impl RotatorEgress for EgressPolicy {
             let nodes = self.nodes().await;
             found.into_iter().filter(|address| self.allows(host, *address, &nodes, true)).collect()
         })
+    }
+}
+
+impl RotatorEgress for Live<EgressPolicy> {
+    fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> AllowedAddresses<'a> {
+        let policy = self.load();
+        Box::pin(async move { policy.allowed(host, found).await })
     }
 }
 

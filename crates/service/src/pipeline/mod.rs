@@ -13,6 +13,7 @@ pub(crate) mod encryption;
 mod extensions;
 pub(crate) mod intake;
 mod key_cache;
+pub(crate) mod live;
 pub(crate) mod macros;
 pub(crate) mod replicated;
 pub(crate) mod request_id;
@@ -54,7 +55,8 @@ const CONCURRENT_CHANGES: &str = "The request conflicted with concurrent changes
 /// The request pipeline: everything between a frontend and the replicated state.
 pub(crate) struct Pipeline<R> {
     pub(crate) replicated: R,
-    pub(crate) regions: Vec<Region>,
+    /// The regions in this node's configuration file. See [`Self::regions`].
+    pub(crate) configured_regions: Arc<Vec<Region>>,
     pub(crate) clock: Arc<dyn Clock>,
     barrier: Arc<Barrier>,
     pub(crate) authenticator: Authenticator,
@@ -92,11 +94,13 @@ impl<R: Replicated> Pipeline<R> {
         let vault = Vault::new(barrier.clone());
         let key_uses = KeyUses::new(replicated.clone());
         let state = replicated.clone();
-        let recording = Recording::new(recorder, clock.clone(), &regions, move || state.local_state());
+        let configured_regions = Arc::new(regions);
+        let recording =
+            Recording::new(recorder, clock.clone(), configured_regions.clone(), move || state.local_state());
         let throttle = Throttle::new(limits);
         Self {
             replicated,
-            regions,
+            configured_regions,
             clock,
             barrier,
             authenticator,
@@ -108,6 +112,11 @@ impl<R: Replicated> Pipeline<R> {
             is_sealed: Box::new(|| false),
             extensions: Extensions::default(),
         }
+    }
+
+    /// Returns the regions that this node serves, starting with the default one.
+    pub(crate) fn regions(&self) -> Arc<Vec<Region>> {
+        self.replicated.local_state().state.served_regions(&self.configured_regions)
     }
 
     /// Returns the encryption barrier that encrypts this node's proposals.
@@ -494,7 +503,7 @@ impl<R: Replicated> Pipeline<R> {
         {
             self.key_uses.note(signature.as_ref(), &caller.region, now, &published);
         }
-        if !self.regions.contains(&caller.region) {
+        if !published.state.served_regions(&self.configured_regions).contains(&caller.region) {
             return Err(self.region_not_served(caller));
         }
         let account = proved.principal.account().or_else(|| published.state.cluster().map(|cluster| cluster.account));
@@ -535,7 +544,7 @@ impl<R: Replicated> Pipeline<R> {
             now,
             vault: &self.vault,
             barrier: &self.barrier,
-            regions: &self.regions,
+            configured_regions: &self.configured_regions,
             members: &self.replicated,
             recording: &self.recording,
             extensions: &self.extensions,
@@ -552,7 +561,8 @@ impl<R: Replicated> Pipeline<R> {
             | Credential::CertificateWithSession { .. }
             | Credential::Console(_)
             | Credential::Nothing => {
-                let regions: Vec<&str> = self.regions.iter().map(Region::as_str).collect();
+                let served = self.regions();
+                let regions: Vec<&str> = served.iter().map(Region::as_str).collect();
                 ApiError::validation(format_args!(
                     "Value '{}' at 'region' failed to satisfy constraint: Member must satisfy enum value set: [{}]",
                     caller.region,

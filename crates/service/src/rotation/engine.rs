@@ -35,8 +35,7 @@ const MAX_CLOCK_LEAD: Duration = Duration::from_hours(24);
 const SECRETS_PER_YIELD: usize = 1_000;
 
 /// Runs until the service is dropped. Rotates only while this node is the leader.
-pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, settings: RotationSettings) {
-    let settings = Arc::new(settings);
+pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>) {
     let mut leadership = None::<Leadership>;
     loop {
         {
@@ -45,6 +44,7 @@ pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, se
             // Losing leadership aborts in-flight runs. The next leader resumes them.
             leadership = leadership.filter(|leadership| Some(leadership.term) == term);
             if let Some(term) = term {
+                let settings = pipeline.extension::<RotationState>().settings.load();
                 let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
                 leadership.tick(&pipeline, &settings).await;
             } else {
@@ -128,6 +128,7 @@ impl Leadership {
                 .map_or(1, |found| found.at_once)
         };
         self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
+        self.pace.set_rate(settings.per_second);
         let bounds = ConcurrencyLimits { at_once: settings.at_once, taken_up: self.pace.available_starts() };
         // A restored cluster's databases may have newer passwords than its secrets.
         let is_held = state.is_paused_after_restore();

@@ -98,13 +98,21 @@ impl RotationSettings {
 impl Service {
     /// Starts the task that rotates secrets whenever this node is the leader. It runs until the service is dropped.
     pub fn rotate(&self, settings: RotationSettings) {
-        self.pipeline.extension::<RotationState>().allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
+        let rotation = self.pipeline.extension::<RotationState>();
         if let Some(helper) = &settings.helper {
-            self.pipeline.extension::<RotationState>().functions.use_subprocess(helper);
+            rotation.functions.use_subprocess(helper);
         }
-        let callees = self.reach(settings.destinations.clone(), settings.ports.clone());
-        self.pipeline.extension::<RotationState>().functions.restrict_callees(Arc::new(callees));
-        tasks::spawn(run(Arc::downgrade(&self.pipeline), settings));
+        self.set_rotation_settings(settings);
+        rotation.functions.restrict_callees(rotation.callees.clone());
+        tasks::spawn(run(Arc::downgrade(&self.pipeline)));
+    }
+
+    /// Replaces the rotation settings, except for the helper. Running rotations keep their retry delays.
+    pub fn set_rotation_settings(&self, settings: RotationSettings) {
+        let rotation = self.pipeline.extension::<RotationState>();
+        rotation.allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
+        rotation.callees.store(self.reach(settings.destinations.clone(), settings.ports.clone()));
+        rotation.settings.store(settings);
     }
 
     /// Returns the counts of rotations that this node has finished.

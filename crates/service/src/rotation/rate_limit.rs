@@ -34,6 +34,10 @@ impl StartRateLimiter {
         Self { usual, next: Instant::now(), looked: Instant::now(), behind: Duration::ZERO }
     }
 
+    pub(super) fn set_rate(&mut self, per_second: u32) {
+        self.usual = Duration::from_secs(1) / per_second.max(1);
+    }
+
     pub(super) fn interval(&self) -> Duration {
         let times = 1 + self.behind.as_secs() / Self::SPEEDUP_INTERVAL.as_secs();
         self.usual / u32::try_from(times).unwrap_or(Self::MAX_SPEEDUP)

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use super::RotationSettings;
 use super::functions::{RegisteredFunctions, RotationFunctions};
 use crate::pipeline::audit::rotation_event::RotationEventKind;
+use crate::pipeline::egress::EgressPolicy;
+use crate::pipeline::live::Live;
 
 /// State shared by the rotation operations and the engine.
 pub(crate) struct RotationState {
@@ -12,11 +15,20 @@ pub(crate) struct RotationState {
     pub(crate) counters: Counters,
     /// True if rotators without their own network allowlist may connect to loopback addresses.
     pub(crate) allow_loopback: AtomicBool,
+    pub(crate) settings: Live<RotationSettings>,
+    /// The addresses that rotation functions and services may use.
+    pub(super) callees: Arc<Live<EgressPolicy>>,
 }
 
 impl RotationState {
     pub(crate) fn new(functions: Arc<dyn RotationFunctions>) -> Self {
-        Self { functions, counters: Counters::default(), allow_loopback: AtomicBool::new(false) }
+        Self {
+            functions,
+            counters: Counters::default(),
+            allow_loopback: AtomicBool::new(false),
+            settings: Live::default(),
+            callees: Arc::default(),
+        }
     }
 }
 

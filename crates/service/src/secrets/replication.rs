@@ -87,7 +87,7 @@ impl Write for RemoveRegionsFromReplication {
         let (target, regions) = (primary.arn.clone(), request.regions.clone());
         let known = ctx.state().replication(primary);
         // A replica can be removed from a region that the cluster no longer serves.
-        let is_known = |region| ctx.regions.contains(region) || known.iter().any(|there| there.region == *region);
+        let is_known = |region| ctx.regions().contains(region) || known.iter().any(|there| there.region == *region);
         if !regions.iter().all(is_known) {
             return Err(bad_replica_region());
         }
@@ -209,7 +209,7 @@ pub(super) fn new_replicas<'a>(
     let force = asked.force.then(|| replaced(asked, name, ctx)).transpose()?;
     let mut replicas = Vec::new();
     for asked in &asked.regions {
-        let is_elsewhere = |region: &&Region| **region != ctx.namespace.region && ctx.regions.contains(region);
+        let is_elsewhere = |region: &&Region| **region != ctx.namespace.region && ctx.regions().contains(region);
         let region = asked.region.as_ref().filter(is_elsewhere).ok_or_else(bad_replica_region)?.clone();
         let there = Namespace { region: region.clone(), ..ctx.namespace };
         let given = asked.kms_key_id.as_deref();

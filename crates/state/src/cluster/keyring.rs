@@ -17,6 +17,7 @@ use types::{AccessKeyId, KeyId, Timestamp, limits};
 
 use crate::cluster::certificate_authority::AuthorityRole;
 use crate::cluster::level::Level;
+use crate::cluster::settings::Settings;
 use crate::command::Command;
 use crate::iam::account::AccountChange;
 use crate::iam::{AccessKey, IdentityChange, MfaDevice};
@@ -76,6 +77,8 @@ pub enum SealedKey {
     ReviewCredential(Arc<str>),
     /// The private key of a cluster CA.
     Authority(AuthorityRole),
+    /// The cluster setting with this key.
+    Setting(Arc<str>),
 }
 
 /// A key that has been re-encrypted.
@@ -98,10 +101,14 @@ pub struct Reseal {
 debug_as_name!(Keyring, SetKeyring, Resealed, Reseal);
 
 impl Reseal {
-    /// See [`Command::level`]. CA keys were introduced in level 2.
+    /// See [`Command::level`].
     pub(crate) fn level(&self) -> Level {
-        let is_new = |resealed: &Resealed| matches!(resealed.key, SealedKey::Authority(_));
-        if self.keys.iter().any(is_new) { Level(2) } else { Level::FIRST }
+        let level = |resealed: &Resealed| match resealed.key {
+            SealedKey::Authority(_) => Level(2),
+            SealedKey::Setting(_) => Settings::SINCE,
+            _ => Level::FIRST,
+        };
+        self.keys.iter().map(level).max().unwrap_or(Level::FIRST)
     }
 }
 
@@ -127,7 +134,9 @@ impl State {
             Some((SealedKey::ReviewCredential(provider.facts.arn.clone()), &review.credential))
         });
         let authorities = self.authorities.iter().map(|(role, it)| (SealedKey::Authority(*role), &it.key));
-        idempotency.chain(access_keys).chain(materials).chain(seeds).chain(reviews).chain(authorities)
+        let settings = self.settings.iter().flat_map(|settings| &settings.secrets);
+        let settings = settings.map(|secret| (SealedKey::Setting(secret.key.clone()), &secret.sealed));
+        idempotency.chain(access_keys).chain(materials).chain(seeds).chain(reviews).chain(authorities).chain(settings)
     }
 
     pub(crate) fn set_keyring(&mut self, index: u64, command: SetKeyring) -> Outcome {
@@ -176,6 +185,7 @@ impl State {
                 }
                 SealedKey::ReviewCredential(arn) => self.reseal_review(&arn, &from, to),
                 SealedKey::Authority(role) => self.reseal_authority(role, &from, to),
+                SealedKey::Setting(key) => self.reseal_setting(&key, &from, to),
             }
         }
         Applied::Resealed
@@ -202,7 +212,7 @@ impl State {
 /// Returns `true` if `command` carries keys that its proposer encrypted under a barrier key term.
 fn holds_sealed_keys(command: &Command) -> bool {
     match command {
-        Command::CreateKey(_) | Command::Reseal(_) | Command::SetAuthorities(_) => true,
+        Command::CreateKey(_) | Command::Reseal(_) | Command::SetAuthorities(_) | Command::SetSettings(_) => true,
         Command::ChangeKey(command) => matches!(command.change, KeyChange::Rotate(_)),
         Command::ChangeIdentity(command) => {
             matches!(

@@ -231,6 +231,7 @@ impl State {
             }
             RecordKind::ClientAuthorities => Some("the client CAs that were added or removed".to_owned()),
             RecordKind::BackupSchedule => Some("the backup schedule".to_owned()),
+            RecordKind::Settings => Some("the cluster settings (see `conclave cluster config unset`)".to_owned()),
             RecordKind::BackupProgress => Some("the status of scheduled backups".to_owned()),
             RecordKind::Founding => Some("the record of the last restore".to_owned()),
             _ => None,
@@ -253,6 +254,7 @@ impl State {
             self.proposals.evict_all();
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
+            self.downgrade_settings(to);
         }
         if to == Level::FIRST {
             self.clear_certificates();

@@ -8,3 +8,6 @@ pub(crate) mod certificates;
 pub(crate) mod keyring;
 pub(crate) mod level;
 pub(crate) mod quotas;
+pub(crate) mod regions;
+pub(crate) mod setting_keys;
+pub(crate) mod settings;

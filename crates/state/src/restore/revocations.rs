@@ -86,6 +86,7 @@ impl State {
         }
         let mut state = builder.finish()?;
         state.restart_stale_rewraps(earlier);
+        state.restore_regions_of(earlier);
         Ok(state)
     }
 
@@ -162,6 +163,7 @@ impl<'a> RestoreMerge<'a> {
             | RecordKind::ManagedPolicy
             | RecordKind::LastUse
             | RecordKind::Quotas
+            | RecordKind::Settings
             | RecordKind::MfaDevice
             | RecordKind::OidcProvider
             | RecordKind::Account

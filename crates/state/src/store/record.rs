@@ -16,6 +16,7 @@ use crate::cluster::certificates::{ClientAuthorities, NodeCertificates};
 use crate::cluster::keyring::Keyring;
 use crate::cluster::level::{Level, Upgrade};
 use crate::cluster::quotas::Quotas;
+use crate::cluster::settings::Settings;
 use crate::iam::account::Account;
 use crate::iam::sign_in::{EndedSession, LoginProfile};
 use crate::iam::{AccessKey, Binding, Cluster, Group, LastUse, ManagedPolicy, MfaDevice, OidcProvider, Role, User};
@@ -191,6 +192,8 @@ records! {
         BackupSchedule(BackupSchedule) = 80 in backup_schedule;
         /// The progress of scheduled backups. At most one exists.
         BackupProgress(BackupProgress) = 81 in backup_progress;
+        /// The cluster settings. At most one exists.
+        Settings(Settings) = 130 in settings;
         Alarm(Alarm) = 90 in monitoring.alarms;
         /// An alarm history entry.
         AlarmEvent(AlarmEvent) = 91 in monitoring.events;
@@ -242,6 +245,7 @@ impl RecordKind {
                 | Self::Keyring
                 | Self::LastUse
                 | Self::Quotas
+                | Self::Settings
                 | Self::RotationJob
                 | Self::TrailAnchors
                 | Self::History

@@ -9,6 +9,7 @@ mod identity;
 mod levels;
 mod restore;
 mod rotations;
+mod settings;
 
 use std::sync::Arc;
 
@@ -401,6 +402,7 @@ fn resealed() -> impl Strategy<Value = Resealed> {
         Just(SealedKey::Idempotency),
         access_key_id().prop_map(SealedKey::AccessKey),
         some_text().prop_map(SealedKey::MfaSeed),
+        some_text().prop_map(SealedKey::Setting),
         some_text().prop_map(SealedKey::ReviewCredential),
         (key_id(), any::<u32>()).prop_map(|(key, number)| SealedKey::Material { key, number }),
         authorities::role().prop_map(SealedKey::Authority),
@@ -502,6 +504,7 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         2 => authorities::command(),
         1 => restore::command(),
         1 => backups::command(),
+        1 => settings::command(),
     ]
 }
 
@@ -768,6 +771,7 @@ pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
         authorities::record(),
         restore::record(),
         backups::records(),
+        settings::records(),
     ]
 }
 

@@ -126,8 +126,8 @@ fn description() -> SecretDescription {
 }
 
 impl UseCases for Script {
-    fn regions(&self) -> &[Region] {
-        &self.regions
+    fn regions(&self) -> Arc<Vec<Region>> {
+        Arc::new(self.regions.clone())
     }
 
     fn now(&self) -> Timestamp {

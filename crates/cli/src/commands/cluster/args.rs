@@ -3,6 +3,7 @@
 use clap::Subcommand;
 
 use super::certificates::{AuthorityCommand, ClientCaCommand};
+use super::config::ConfigCommand;
 use super::recover::RecoverArgs;
 use super::upgrade::UpgradeCommand;
 use crate::connection::Connection;
@@ -105,6 +106,9 @@ pub(crate) enum ClusterCommand {
     /// Manage the CAs trusted for client certificates.
     #[command(subcommand)]
     ClientCa(ClientCaCommand),
+    /// Manage the settings that all nodes share.
+    #[command(subcommand)]
+    Config(ConfigCommand),
     /// List resource quotas.
     Quotas {
         #[command(flatten)]

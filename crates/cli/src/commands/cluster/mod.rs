@@ -2,6 +2,7 @@
 
 pub(crate) mod args;
 mod certificates;
+mod config;
 mod health;
 pub(crate) mod recover;
 pub(crate) mod resume;
@@ -44,6 +45,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Rec
                 let client = connect(&connection)?;
                 let added = client.add_node(id, &peer_addr, &client_addr).await;
                 let voters = diagnose_failure(added, &client).await?;
+                config::warn_about_problems(&client).await;
                 output.print(&json!({ "voters": voters }), |out| writeln!(out, "voters: {voters:?}"))
             }
             ClusterCommand::RemoveNode { id, yes, connection } => {
@@ -73,6 +75,7 @@ pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Rec
             ClusterCommand::Certificates { connection } => certificates::show(&connect(&connection)?, output).await,
             ClusterCommand::Authority(command) => certificates::authority(command, output).await,
             ClusterCommand::ClientCa(command) => certificates::client_ca(command, output).await,
+            ClusterCommand::Config(command) => config::run(command, output).await,
             ClusterCommand::Quotas { connection } => quotas(&connect(&connection)?, output).await,
             ClusterCommand::SetQuota { name, value, connection } => {
                 let quota = connect(&connection)?.set_quota(&name, value).await?;
@@ -246,6 +249,9 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         }
         backups.map_or(Ok(()), |backups| writeln!(out, "{}", backups_line(&backups)))
     })?;
+    if has_quorum && available == members {
+        config::warn_about_problems(client).await;
+    }
     match no_quorum(&status.nodes, &without_quorum) {
         Some(why) if !has_quorum => anyhow::bail!(why),
         _ => Ok(()),

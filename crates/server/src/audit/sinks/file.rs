@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use rustix::fs::{Access, access};
 
+use super::confinement::Confinement;
 use super::event::lines;
 use super::feed::Feed;
 use super::{BATCH_BYTES, Step};
@@ -16,8 +17,10 @@ use super::{BATCH_BYTES, Step};
 const MODE: u32 = 0o640;
 
 /// Appends to a file that other programs may rotate. If the file is renamed or removed, a new one is created.
-pub(super) struct FileSink {
+pub(crate) struct FileSink {
     path: PathBuf,
+    /// Set if the path comes from the cluster settings.
+    confinement: Option<Confinement>,
     open: Option<File>,
     /// True if a failed write or a crash may have left a partial line. The next record must then start on a new line.
     is_mid_line: bool,
@@ -25,13 +28,23 @@ pub(super) struct FileSink {
 
 impl FileSink {
     pub(super) const fn new(path: PathBuf) -> Self {
-        Self { path, open: None, is_mid_line: false }
+        Self { path, confinement: None, open: None, is_mid_line: false }
+    }
+
+    /// Creates a sink that writes only where `confinement` allows.
+    pub(super) const fn confined(path: PathBuf, confinement: Confinement) -> Self {
+        Self { path, confinement: Some(confinement), open: None, is_mid_line: false }
+    }
+
+    fn check_confinement(&self) -> anyhow::Result<()> {
+        self.confinement.as_ref().map_or(Ok(()), |confinement| confinement.check(&self.path))
     }
 
     /// Checks that the file can be written. It is not opened, because opening a FIFO blocks.
     pub(super) fn validate(&self) -> anyhow::Result<()> {
         let (path, directory) = (self.path.display(), self.directory());
         ensure!(!self.path.as_os_str().is_empty(), "path is empty");
+        self.check_confinement()?;
         match fs::metadata(&self.path) {
             Ok(metadata) if metadata.is_dir() => bail!("path {path} is a directory: specify a file in it"),
             Ok(_) => access(&self.path, Access::WRITE_OK).with_context(|| format!("cannot write {path}")),
@@ -77,6 +90,7 @@ impl FileSink {
     }
 
     fn reopen(&mut self) -> io::Result<File> {
+        self.check_confinement().map_err(io::Error::other)?;
         let file = match OpenOptions::new().append(true).create_new(true).mode(MODE).open(&self.path) {
             Ok(file) => {
                 // The systemd unit's umask clears the group permission bits.

@@ -4,33 +4,35 @@
 //! at-least-once: a sink's cursor advances only past records that the receiver has confirmed, and after a failure or a
 //! restart the sink resumes from the cursor. Each sink's module defines what counts as a confirmation.
 
+mod confinement;
 mod cursor;
 mod event;
 mod feed;
 mod file;
 mod https;
+mod running;
 mod syslog;
 #[cfg(test)]
 mod testing;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use audit::NodeTrail;
 use net::Trust;
-use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use self::feed::Feed;
 use self::file::FileSink;
 use self::https::HttpsSink;
 use self::syslog::SyslogSink;
-use super::trail::AUDIT_DIR;
-use crate::config::{Config, read_certificates};
+use crate::config::{AuditFile, Config, HttpsCollector, Material, SyslogServer};
 
+pub(crate) use self::confinement::Confinement;
 pub(crate) use self::feed::Progress;
+pub(crate) use self::running::{RunningSinks, SinksHandle};
 
 /// Interval at which an idle sink polls the trail.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -39,6 +41,10 @@ const MIN_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// Timeout for connecting to a receiver, and for sending one batch.
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a replaced sink waits for the audit record of the request that replaced it.
+const HANDOVER_DELAY: Duration = Duration::from_millis(500);
+/// How long a replaced sink may keep sending its backlog. Its successor receives the rest.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a batch: half of nginx's default limit on request bodies.
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -51,73 +57,28 @@ impl Sinks {
     /// # Errors
     /// Fails if a configured file is unreadable or a client certificate is unusable.
     pub(crate) fn load(config: &Config) -> anyhow::Result<Self> {
-        let (audit, mut sinks) = (&config.audit, Vec::new());
-        if let Some(file) = &audit.file {
-            sinks.push(Sink::File(FileSink::new(file.path.clone())));
-        }
-        if let Some(syslog) = &audit.syslog {
-            let sink = SyslogSink::new(syslog.clone(), &config.peer.advertise).context("[audit.syslog]")?;
-            sinks.push(Sink::Syslog(Box::new(sink)));
-        }
-        if let Some(https) = &audit.https {
-            sinks.push(Sink::Https(Box::new(HttpsSink::new(https.clone()).context("[audit.https]")?)));
-        }
-        Ok(Self(sinks))
+        let audit = &config.audit;
+        let file = audit.file.as_ref().map(|file| Ok(Sink::file(file, None)));
+        let syslog = audit.syslog.as_ref().map(|syslog| Sink::syslog(syslog, &config.peer.advertise));
+        let https = audit.https.as_ref().map(Sink::https);
+        [file, syslog, https].into_iter().flatten().collect::<anyhow::Result<_>>().map(Self)
     }
 
     /// Returns one error for each sink that cannot deliver anything with its current settings.
     pub(crate) fn defects(&self) -> impl Iterator<Item = anyhow::Error> {
-        self.0.iter().filter_map(|sink| sink.validate().with_context(|| format!("[audit.{}]", sink.name())).err())
+        self.0.iter().filter_map(Sink::defect)
     }
 
     /// Spawns a thread per sink to deliver this node's records.
     pub(crate) fn start(self, data_dir: &Path, trail: &Arc<NodeTrail>) -> anyhow::Result<RunningSinks> {
-        let (stop, mut progress) = (CancellationToken::new(), Vec::new());
-        let (alive, exited) = mpsc::channel(1);
-        for sink in self.0 {
-            let name = sink.name();
-            let feed = Feed::open(name, trail.clone(), data_dir.join(AUDIT_DIR).join(format!("sent-{name}")));
-            progress.push(feed.progress().clone());
-            let (stop, alive) = (stop.clone(), alive.clone());
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let work = move || {
-                runtime.block_on(sink.run(feed, &stop));
-                drop(alive);
-            };
-            let thread = std::thread::Builder::new().name(format!("audit-{name}"));
-            thread.spawn(work).context("cannot spawn an audit sink thread")?;
-        }
-        Ok(RunningSinks { progress, stop, exited })
+        let running = RunningSinks::new(data_dir, trail);
+        self.0.into_iter().try_for_each(|sink| running.handle().replace(sink.name(), Some(sink)))?;
+        Ok(running)
     }
 }
 
-/// Handle to the threads of all sinks.
-pub(crate) struct RunningSinks {
-    progress: Vec<Arc<Progress>>,
-    stop: CancellationToken,
-    /// Closed when the last thread exits.
-    exited: mpsc::Receiver<()>,
-}
-
-impl RunningSinks {
-    pub(crate) fn progress(&self) -> Vec<Arc<Progress>> {
-        self.progress.clone()
-    }
-
-    /// Returns a function that counts the records that the slowest sink has not delivered.
-    pub(crate) fn max_lag(&self, trail: &Arc<NodeTrail>) -> impl Fn() -> u64 + use<> {
-        let (sinks, trail) = (self.progress(), Arc::downgrade(trail));
-        move || trail.upgrade().and_then(|trail| sinks.iter().map(|sink| sink.lag(&trail)).max()).unwrap_or(0)
-    }
-
-    /// Delivers the remaining records, saves the cursors and stops. A sink gives up at its first failure.
-    pub(crate) async fn drain(mut self) {
-        self.stop.cancel();
-        self.exited.recv().await;
-    }
-}
-
-enum Sink {
+/// A sink that is loaded but not started.
+pub(crate) enum Sink {
     File(FileSink),
     Syslog(Box<SyslogSink>),
     Https(Box<HttpsSink>),
@@ -142,6 +103,28 @@ impl Step {
 }
 
 impl Sink {
+    /// Creates a file sink. `confinement` is required if the path comes from the cluster settings.
+    pub(crate) fn file(file: &AuditFile, confinement: Option<&Confinement>) -> Self {
+        Self::File(match confinement {
+            Some(confinement) => FileSink::confined(file.path.clone(), confinement.clone()),
+            None => FileSink::new(file.path.clone()),
+        })
+    }
+
+    /// Creates a syslog sink for the node whose peer address is `advertised`.
+    pub(crate) fn syslog(server: &SyslogServer, advertised: &str) -> anyhow::Result<Self> {
+        Ok(Self::Syslog(Box::new(SyslogSink::new(server.clone(), advertised).context("[audit.syslog]")?)))
+    }
+
+    pub(crate) fn https(collector: &HttpsCollector) -> anyhow::Result<Self> {
+        Ok(Self::Https(Box::new(HttpsSink::new(collector.clone()).context("[audit.https]")?)))
+    }
+
+    /// Returns the reason why the sink cannot deliver anything with its current settings.
+    pub(crate) fn defect(&self) -> Option<anyhow::Error> {
+        self.validate().with_context(|| format!("[audit.{}]", self.name())).err()
+    }
+
     const fn name(&self) -> &'static str {
         match self {
             Self::File(_) => "file",
@@ -166,13 +149,42 @@ impl Sink {
         }
     }
 
-    /// Delivers records until `stop` is cancelled and the feed is drained.
-    async fn run(mut self, mut feed: Feed, stop: &CancellationToken) {
+    /// Delivers the records up to the change that replaces this sink, so that the receiver learns of the change.
+    async fn hand_over(&mut self, feed: &mut Feed, trail: &NodeTrail) -> anyhow::Result<()> {
+        tokio::time::sleep(HANDOVER_DELAY).await;
+        trail.flush().durable().await?;
+        let (last, deadline) = (trail.head().map_or(0, |head| head.sequence), Instant::now() + HANDOVER_TIMEOUT);
+        while Instant::now() < deadline && feed.peek(1)?.first().is_some_and(|next| next.sequence <= last) {
+            Box::pin(self.step(feed, false)).await?;
+        }
+        match self {
+            Self::Syslog(sink) => sink.close(feed).await,
+            Self::File(_) | Self::Https(_) => Ok(()),
+        }
+    }
+
+    /// Delivers records until `interrupt` is cancelled. If `stop` is cancelled too, drains the feed first.
+    async fn run(
+        mut self,
+        feed: &mut Feed,
+        trail: &NodeTrail,
+        stop: &CancellationToken,
+        interrupt: &CancellationToken,
+    ) {
         let (sink, mut backoff, mut last_error) = (self.name(), MIN_BACKOFF, None);
-        feed.check_cursor().await;
         loop {
+            if interrupt.is_cancelled() && !stop.is_cancelled() {
+                // Another attempt to reach a failing receiver would only delay the successor.
+                if last_error.is_none()
+                    && let Err(error) = self.hand_over(feed, trail).await
+                {
+                    tracing::warn!(sink, error = format!("{error:#}"), "a replaced audit sink missed its last records");
+                }
+                feed.rewind();
+                break;
+            }
             let (is_stopping, cursor) = (stop.is_cancelled(), feed.cursor());
-            let step = Box::pin(self.step(&mut feed, is_stopping)).await;
+            let step = Box::pin(self.step(feed, is_stopping)).await;
             // Only a confirmation ends an outage: a receiver may accept each connection and then drop it.
             if feed.cursor() > cursor {
                 backoff = MIN_BACKOFF;
@@ -184,7 +196,7 @@ impl Sink {
             match step {
                 Ok(Step::Busy) => tokio::task::yield_now().await,
                 Ok(Step::Idle) if is_stopping => break,
-                Ok(Step::Idle) => _ = tokio::time::timeout(POLL_INTERVAL, stop.cancelled()).await,
+                Ok(Step::Idle) => _ = tokio::time::timeout(POLL_INTERVAL, interrupt.cancelled()).await,
                 Ok(Step::Unconfirmed) => tokio::time::sleep(POLL_INTERVAL).await,
                 Err(error) => {
                     feed.rewind();
@@ -197,7 +209,7 @@ impl Sink {
                     if is_stopping {
                         break;
                     }
-                    _ = tokio::time::timeout(backoff, stop.cancelled()).await;
+                    _ = tokio::time::timeout(backoff, interrupt.cancelled()).await;
                     backoff = (2 * backoff).min(MAX_BACKOFF);
                 }
             }
@@ -210,7 +222,7 @@ impl Sink {
 struct Authorities(Option<String>);
 
 impl Authorities {
-    fn read(ca: Option<&Path>) -> anyhow::Result<Self> {
+    fn read(ca: Option<&Material>) -> anyhow::Result<Self> {
         Ok(Self(ca.map(read_pem).transpose().context("ca")?))
     }
 
@@ -221,14 +233,14 @@ impl Authorities {
 
 /// Reads a certificate file without parsing it. If the file is binary, returns the parser's error, which identifies the
 /// format.
-fn read_pem(path: &Path) -> anyhow::Result<String> {
-    files::read_text(path).or_else(|_| read_certificates(path))
+fn read_pem(file: &Material) -> anyhow::Result<String> {
+    file.read_text().or_else(|_| file.read_certificates())
 }
 
 /// Checks that `ca`, or the system trust store if it is `None`, provides usable CA certificates.
-fn validate_authorities(ca: Option<&Path>) -> anyhow::Result<()> {
+fn validate_authorities(ca: Option<&Material>) -> anyhow::Result<()> {
     match ca {
-        Some(path) => read_certificates(path).map(drop).context("ca"),
+        Some(file) => file.read_certificates().map(drop).context("ca"),
         None => Authorities(None).trust().client_config(None).map(drop).context("ca is not set"),
     }
 }
@@ -237,7 +249,7 @@ fn validate_authorities(ca: Option<&Path>) -> anyhow::Result<()> {
 mod tests {
     use super::testing::{TestTrail, request_ids};
     use super::*;
-    use crate::config::{AuditFile, example_in};
+    use crate::config::example_in;
 
     #[tokio::test]
     async fn restart_after_drain_sends_no_duplicates() {
@@ -251,6 +263,28 @@ mod tests {
             running.drain().await;
             assert_eq!(request_ids(&std::fs::read_to_string(&path).unwrap()), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn replacement_neither_loses_nor_repeats_records() {
+        let trail = TestTrail::new();
+        let running = Sinks(Vec::new()).start(trail.dir(), &trail.trail).unwrap();
+        let (sinks, mut expected) = (running.handle(), Vec::new());
+        let names = [Some("a.json"), Some("missing/b.json"), None, Some("c.json"), Some("d.json")];
+        for (round, name) in names.into_iter().enumerate() {
+            let sink = name.map(|name| Sink::file(&AuditFile { path: trail.dir().join(name) }, None));
+            sinks.replace("file", sink).unwrap();
+            while sinks.is_switching() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            assert_eq!(sinks.progress().len(), usize::from(name.is_some()));
+            expected.push(trail.add_many(&round.to_string(), 5).await);
+        }
+        running.drain().await;
+        let received = |name| request_ids(&std::fs::read_to_string(trail.dir().join(name)).unwrap());
+        assert_eq!(received("a.json"), expected[0]);
+        assert_eq!(received("c.json"), expected[1..4].concat());
+        assert_eq!(received("d.json"), expected[4]);
     }
 
     #[tokio::test]

@@ -96,7 +96,7 @@ fn address_defects(config: &Config) -> impl Iterator<Item = anyhow::Error> {
     })
 }
 
-fn notify_defects(notify: &NotifySettings) -> impl Iterator<Item = anyhow::Error> {
+pub(crate) fn notify_defects(notify: &NotifySettings) -> impl Iterator<Item = anyhow::Error> {
     notify.mail.iter().flat_map(validate_mail).filter_map(|result| result.context("[notify.smtp]").err())
 }
 

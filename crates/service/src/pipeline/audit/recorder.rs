@@ -33,8 +33,7 @@ pub(crate) struct Recording {
     clock: Arc<dyn Clock>,
     /// Returns this node's local state.
     state: Box<dyn Fn() -> Arc<Published> + Send + Sync>,
-    /// The region in which IAM, STS and cluster events appear.
-    global_region: Option<Region>,
+    configured_regions: Arc<Vec<Region>>,
     unauthenticated_limiter: UnauthenticatedLimiter,
 }
 
@@ -82,7 +81,7 @@ impl Recording {
     pub(crate) fn new(
         recorder: Arc<dyn Recorder>,
         clock: Arc<dyn Clock>,
-        regions: &[Region],
+        configured_regions: Arc<Vec<Region>>,
         state: impl Fn() -> Arc<Published> + Send + Sync + 'static,
     ) -> Self {
         if !IS_AUDITED {
@@ -91,13 +90,12 @@ impl Recording {
                 "this is a benchmark build: requests are not written to the audit trail"
             );
         }
-        let global = regions.iter().find(|region| region.as_str() == GLOBAL_REGION).or(regions.first());
         Self {
             recorder,
             trail: Arc::new(audit::MemoryTrail::default()),
             clock,
             state: Box::new(state),
-            global_region: global.cloned(),
+            configured_regions,
             unauthenticated_limiter: UnauthenticatedLimiter::default(),
         }
     }
@@ -128,11 +126,17 @@ impl Recording {
         owner.or_else(|| state.cluster().map(|cluster| cluster.account))
     }
 
+    /// Returns the region in which IAM, STS and cluster events appear.
+    fn global_region(&self) -> Option<Region> {
+        let regions = (self.state)().state.served_regions(&self.configured_regions);
+        regions.iter().find(|region| region.as_str() == GLOBAL_REGION).or(regions.first()).cloned()
+    }
+
     /// Returns the region in which an event of `service` appears.
     pub(super) fn region_of(&self, service: &str, region: &Region) -> String {
         let is_regional = ["secretsmanager", "kms", "cloudtrail", "cloudwatch", "sns", "logs"].contains(&service);
-        let region = self.global_region.as_ref().filter(|_| !is_regional).unwrap_or(region);
-        region.as_str().to_owned()
+        let global = if is_regional { None } else { self.global_region() };
+        global.as_ref().unwrap_or(region).as_str().to_owned()
     }
 
     /// Records a request that a frontend rejected. `action` is the action for the request's operation.
@@ -192,7 +196,7 @@ impl Recording {
 
     /// Records a key event. `name` is the event name in AWS KMS.
     pub(crate) fn key(&self, name: &str, key: &EncryptionKey) {
-        let Some(region) = key.region.as_ref().or(self.global_region.as_ref()) else { return };
+        let Some(region) = key.region.clone().or_else(|| self.global_region()) else { return };
         let namespace = Namespace { account: key.account, region: region.clone() };
         let mut record = self.service_event(["kms:", name].concat(), Some(key.account));
         record.region = region.as_str().to_owned();
@@ -243,7 +247,7 @@ impl Recording {
     fn record(&self, kind: Kind, action: String, account: Option<AccountId>, actor: Actor) -> Record {
         let mut record = Record::new(self.now(), kind, action);
         record.read_only = is_read_only(record.name());
-        record.region = self.global_region.as_ref().map(|region| region.as_str().to_owned()).unwrap_or_default();
+        record.region = self.global_region().map(|region| region.as_str().to_owned()).unwrap_or_default();
         (record.account, record.actor) = (account, actor);
         record
     }

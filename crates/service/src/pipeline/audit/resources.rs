@@ -91,6 +91,7 @@ pub(crate) fn subject(action: &str) -> Option<Subject> {
         ("conclave", "CreateBackup" | "DescribeBackups" | "RewrapBackup") => Cluster("backups", &[]),
         ("conclave", "SetBackupSchedule" | "RemoveBackupSchedule") => Cluster("backup-schedule", &[]),
         ("conclave", "SetQuota") => Cluster("quota", &["name"]),
+        ("conclave", "UpdateSettings") => Cluster("settings", &[]),
         ("conclave", "CreateAccount" | "CloseAccount" | "ReopenAccount") => Cluster("account", &["accountId"]),
         ("conclave", "CreateRotator") => Cluster("rotator", &["rotator", "name"]),
         ("conclave", "DeleteRotator" | "TestRotator") => Cluster("rotator", &["name"]),

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use key_service::Barrier;
@@ -21,6 +21,7 @@ use types::{AccountId, ApiError, ErrorCode, limits};
 use super::jwks::Keys;
 use super::token_review::{ApiServer, Reviews};
 use crate::pipeline::egress::{DNS_TIMEOUT, EgressPolicy, Nodes};
+use crate::pipeline::live::Live;
 
 /// The maximum number of cached providers, across all accounts.
 const MAX_CACHED_PROVIDERS: usize = 1_024;
@@ -46,7 +47,7 @@ pub(crate) struct IdentityProviders {
     /// Keyed by provider UID.
     providers: Mutex<HashMap<u64, Arc<Provider>>>,
     waiting: FairPool<AccountId>,
-    reach: OnceLock<Arc<EgressPolicy>>,
+    reach: Live<EgressPolicy>,
     /// Decrypts the credentials for Kubernetes API servers.
     pub(super) barrier: Arc<Barrier>,
     pub(super) reviews: Reviews,
@@ -81,12 +82,12 @@ impl IdentityProviders {
     pub(crate) fn new(barrier: Arc<Barrier>) -> Self {
         let limits = PoolLimits { capacity: MAX_TOTAL_WAITERS, share_percent: ACCOUNT_SHARE_PERCENT, waiters: 0 };
         let (providers, waiting) = (Mutex::default(), FairPool::new(limits));
-        Self { providers, waiting, reach: OnceLock::new(), barrier, reviews: Reviews::default() }
+        Self { providers, waiting, reach: Live::default(), barrier, reviews: Reviews::default() }
     }
 
-    /// Sets the egress policy for calls to providers. Only the first call has any effect.
+    /// Sets the egress policy for calls to providers.
     pub(crate) fn set_egress_policy(&self, reach: EgressPolicy) {
-        _ = self.reach.set(Arc::new(reach));
+        self.reach.store(reach);
     }
 
     /// Returns a provider's keys, fetching them if they are stale or do not include the key ID `key`. `may_be_here`
@@ -145,7 +146,7 @@ impl IdentityProviders {
     }
 
     pub(super) fn egress_policy(&self) -> Arc<EgressPolicy> {
-        self.reach.get_or_init(Arc::default).clone()
+        self.reach.load()
     }
 
     /// Acquires a permit to wait for a provider. Returns `None` if there are too many waiters.

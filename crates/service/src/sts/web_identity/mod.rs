@@ -16,7 +16,8 @@ mod tests;
 mod token_review;
 impl Service {
     /// Restricts identity provider key fetches to `sources`, always excluding the cluster itself. `ports` are this
-    /// node's ports that are not in its membership entry. Call this once, before serving requests.
+    /// node's ports that are not in its membership entry. Call this before serving requests, and whenever the
+    /// allowlist changes.
     pub fn restrict_key_sources(&self, sources: Destinations, ports: Vec<u16>) {
         self.pipeline.extension::<IdentityProviders>().set_egress_policy(self.reach(sources, ports));
     }

@@ -109,7 +109,7 @@ async fn dimensions_from_requests_leave_series_for_other_filters() {
     put_filter(&world, "by-request", DESCRIBES, Some("$.requestID")).await;
     put_filter(&world, "last", "{ $.requestID = id-999 }", None).await;
     let (state, mut budgets) = (world.state(), FilterBudgets::default());
-    let mut tally = Tally::new(&state, &world.pipeline.regions, &mut budgets);
+    let mut tally = Tally::new(&state, &world.pipeline.configured_regions, &mut budgets);
     (0..1_000).for_each(|number| tally.add(&located(0, format!("id-{number}"))));
     assert_eq!(tally.dropped_points(), BTreeMap::from([((account(), "Quota"), 100)]));
     world.cluster.lock().commit(Command::CountRecords(tally.into_report(NodeId(9), 0, 1))).unwrap();
@@ -122,7 +122,7 @@ async fn expensive_filter_is_cut_off_until_its_budget_refills() {
     put_filter(&world, "expensive", &"e ".repeat(250), None).await;
     let (state, mut budgets) = (world.state(), FilterBudgets::default());
     let mut dropped_at = |seconds| {
-        let mut tally = Tally::new(&state, &world.pipeline.regions, &mut budgets);
+        let mut tally = Tally::new(&state, &world.pipeline.configured_regions, &mut budgets);
         (0..20).for_each(|_| tally.add(&located(seconds, "a".repeat(64 << 10))));
         tally.dropped_points().contains_key(&(account(), "Budget"))
     };

@@ -9,7 +9,7 @@ const FAR: &str = "us-west-2";
 /// Returns a cluster that also serves a third region.
 fn world() -> World {
     let mut world = World::new();
-    world.pipeline.regions.push(region(FAR));
+    std::sync::Arc::make_mut(&mut world.pipeline.configured_regions).push(region(FAR));
     world
 }
 

@@ -29,7 +29,7 @@ const DECRYPT: &str = r#"{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"
 
 /// Returns another node of the cluster.
 fn node(world: &World) -> Arc<Pipeline<Arc<Cluster>>> {
-    let (regions, clock) = (world.pipeline.regions.clone(), world.pipeline.clock.clone());
+    let (regions, clock) = (world.pipeline.regions().to_vec(), world.pipeline.clock.clone());
     let (limits, reads) = (ServiceLimits::default(), RelaxedReads::default());
     let cluster = world.cluster.clone();
     Arc::new(new_pipeline(cluster, world.barrier.clone(), regions, clock, world.records.clone(), limits, reads))

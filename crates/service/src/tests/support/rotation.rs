@@ -223,13 +223,14 @@ impl RotationFixture {
         let events = Arc::new(Events::default());
         let nodes = [1, 2].map(|id| {
             let member = Member { cluster: world.cluster.clone(), leader: leader.clone(), id };
-            let (regions, clock) = (world.pipeline.regions.clone(), world.pipeline.clock.clone());
+            let (regions, clock) = (world.pipeline.regions().to_vec(), world.pipeline.clock.clone());
             let limits = (ServiceLimits::default(), RelaxedReads::default());
             let mut pipeline =
                 new_pipeline(member, world.barrier.clone(), regions, clock, events.clone(), limits.0, limits.1);
             pipeline.extensions.insert(RotationState::new(functions.clone()));
             let pipeline = Arc::new(pipeline);
-            tokio::spawn(crate::rotation::run(Arc::downgrade(&pipeline), settings.clone()));
+            pipeline.extension::<RotationState>().settings.store(settings.clone());
+            tokio::spawn(crate::rotation::run(Arc::downgrade(&pipeline)));
             pipeline
         });
         world.pipeline.extensions.insert(RotationState::new(functions));

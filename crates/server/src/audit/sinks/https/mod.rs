@@ -9,7 +9,6 @@ use anyhow::{Context, anyhow, bail, ensure};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use net::{FetchError, PostRequest};
-use zeroize::Zeroizing;
 
 use super::event::{Event, lines};
 use super::feed::Feed;
@@ -27,7 +26,7 @@ const CEILING_BATCHES: u32 = 1_000;
 /// Number of later records sent as probes in each attempt, until the collector accepts one.
 const PROBES: usize = 4;
 
-pub(super) struct HttpsSink {
+pub(crate) struct HttpsSink {
     config: HttpsCollector,
     /// Size limit of the next batch. It is halved after a failure and doubled after a success.
     batch_bytes: usize,
@@ -48,7 +47,7 @@ impl HttpsSink {
     /// Creates the sink. Fails if a configured file cannot be read.
     pub(super) fn new(config: HttpsCollector) -> anyhow::Result<Self> {
         let sink = Self { config, batch_bytes: BATCH_BYTES, ceiling: (BATCH_BYTES, 0), last_accepted: None, probed: 0 };
-        Authorities::read(sink.config.ca.as_deref())?;
+        Authorities::read(sink.config.ca.as_ref())?;
         sink.authorization()?;
         Ok(sink)
     }
@@ -61,14 +60,13 @@ impl HttpsSink {
         let has_valid_port = server.as_str() == server.host() || server.port_u16().is_some_and(|port| port > 0);
         ensure!(has_valid_port, "url has an invalid port");
         if let Some((path, value)) = self.config.authorization_file.as_ref().zip(self.authorization()?) {
-            ensure!(!value.is_empty(), "authorization_file {} is empty", path.display());
+            ensure!(!value.is_empty(), "authorization_file {path} is empty");
             ensure!(
                 !value.as_bytes().to_ascii_lowercase().starts_with(b"authorization:"),
-                "authorization_file {} must hold only the header's value: remove `Authorization:`",
-                path.display()
+                "authorization_file {path} must hold only the header's value: remove `Authorization:`"
             );
         }
-        validate_authorities(self.config.ca.as_deref())
+        validate_authorities(self.config.ca.as_ref())
     }
 
     pub(super) async fn step(&mut self, feed: &mut Feed) -> anyhow::Result<Step> {
@@ -151,7 +149,7 @@ impl HttpsSink {
 
     /// Sends one request. The CA and the credential are read each time, so they can be replaced without a restart.
     async fn post(&self, events: &[Event]) -> anyhow::Result<Verdict> {
-        let authorities = Authorities::read(self.config.ca.as_deref())?;
+        let authorities = Authorities::read(self.config.ca.as_ref())?;
         let headers = HeaderMap::from_iter(self.authorization()?.map(|value| (AUTHORIZATION, value)));
         let document = PostRequest { media_type: MEDIA_TYPE, headers, body: lines(events).into() };
         match net::post(&self.config.url, authorities.trust(), document, SEND_TIMEOUT, |_, _| true).await {
@@ -163,11 +161,9 @@ impl HttpsSink {
 
     fn authorization(&self) -> anyhow::Result<Option<HeaderValue>> {
         let Some(path) = &self.config.authorization_file else { return Ok(None) };
-        let text = files::ensure_private(path).and_then(|()| files::read_text(path));
-        let text = Zeroizing::new(text.context("authorization_file")?);
-        let mut value = HeaderValue::from_str(text.trim()).map_err(|_| {
-            anyhow!("authorization_file {} must hold a single line without control characters", path.display())
-        })?;
+        let text = path.read_private().context("authorization_file")?;
+        let mut value = HeaderValue::from_str(text.trim())
+            .map_err(|_| anyhow!("authorization_file {path} must hold a single line without control characters"))?;
         value.set_sensitive(true);
         Ok(Some(value))
     }

@@ -12,6 +12,7 @@
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -59,7 +60,7 @@ const TIMING: Timing = Timing {
     close: SEND_TIMEOUT,
 };
 
-pub(super) struct SyslogSink {
+pub(crate) struct SyslogSink {
     config: SyslogServer,
     hostname: String,
     timing: Timing,
@@ -77,9 +78,9 @@ impl SyslogSink {
         let is_valid = |host: &String| host.len() <= HOSTNAME_BYTES && host.bytes().all(|byte| byte.is_ascii_graphic());
         let hostname = host_and_port(advertised).map(|(host, _)| host).filter(is_valid).unwrap_or_else(|| "-".into());
         let sink = Self { config, hostname, timing: TIMING, connection: None, lost: 0 };
-        Authorities::read(sink.config.ca.as_deref())?;
+        Authorities::read(sink.config.ca.as_ref())?;
         if sink.config.certificate.is_some() {
-            validate_authorities(sink.config.ca.as_deref())?;
+            validate_authorities(sink.config.ca.as_ref())?;
             sink.tls()?;
         }
         Ok(sink)
@@ -91,15 +92,16 @@ impl SyslogSink {
             ServerName::try_from(host).is_ok() && port > 0,
             "address must be host:port without a scheme, such as siem.example.com:6514"
         );
-        if let Some(path) = &self.config.certificate {
-            let validities = pki::validities(&files::read_text(path)?).with_context(|| path.display().to_string())?;
+        if let Some(certificate) = &self.config.certificate {
+            let validities = pki::validities(&certificate.read_text()?).with_context(|| certificate.to_string())?;
+            let path = certificate.path().map_or(Path::new("certificate"), PathBuf::as_path);
             if let Some(reason) =
                 validities.first().and_then(|valid| invalidity_message(SystemTime::now(), path, valid))
             {
                 bail!(reason);
             }
         }
-        validate_authorities(self.config.ca.as_deref())
+        validate_authorities(self.config.ca.as_ref())
     }
 
     pub(super) async fn step(&mut self, feed: &mut Feed, is_stopping: bool) -> anyhow::Result<Step> {
@@ -132,6 +134,15 @@ impl SyslogSink {
         Ok(if feed.has_backlog() { Step::Busy } else { Step::Unconfirmed })
     }
 
+    /// Closes the connection, if any, which confirms the records that were sent on it.
+    pub(super) async fn close(&mut self, feed: &mut Feed) -> anyhow::Result<()> {
+        let Some(connection) = self.connection.take() else { return Ok(()) };
+        let last = connection.last_sequence;
+        connection.close(self.timing, self.config.confirm_by_close).await?;
+        feed.confirm(last);
+        Ok(())
+    }
+
     async fn send(&self, connection: &mut Connection, feed: &mut Feed, batch: &[Event]) -> anyhow::Result<()> {
         connection.expect_silence(Duration::ZERO).await?;
         let Some(last) = batch.last() else { return Ok(()) };
@@ -162,15 +173,14 @@ impl SyslogSink {
 
     /// Builds the TLS configuration. The files are read for each connection, so they can be renewed without a restart.
     fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
-        let authorities = Authorities::read(self.config.ca.as_deref())?;
+        let authorities = Authorities::read(self.config.ca.as_ref())?;
         let Some((certificate, key)) = self.config.certificate.as_ref().zip(self.config.key.as_ref()) else {
             return Ok(authorities.trust().client_config(None)?);
         };
-        files::ensure_private(key).context("key")?;
+        let private = PrivateKeyPem::new(key.read_private().context("key")?.as_str().to_owned());
         let chain = read_pem(certificate).context("certificate")?;
-        let private = PrivateKeyPem::new(files::read_text(key).context("key")?);
         let tls = authorities.trust().client_config(Some((&chain, &private)));
-        tls.with_context(|| format!("certificate {} and key {}", certificate.display(), key.display()))
+        tls.with_context(|| format!("certificate {certificate} and key {key}"))
     }
 }
 

@@ -99,6 +99,7 @@ pub(crate) const NAMELESS: &[&str] = &[
     "conclave:RemoveBackupSchedule",
     "conclave:ListQuotas",
     "conclave:SetQuota",
+    "conclave:UpdateSettings",
     "conclave:SealCluster",
     "conclave:ChangeKeyring",
     "conclave:VerifyProviders",

@@ -1,0 +1,157 @@
+//! The sinks' threads, and the replacement of a sink while the node runs.
+//!
+//! Each kind of sink has one thread and one cursor. A replacement takes over the cursor, so it continues with the first
+//! record that its predecessor has not delivered.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use anyhow::Context;
+use audit::NodeTrail;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::feed::Feed;
+use super::{Progress, Sink};
+use crate::audit::trail::AUDIT_DIR;
+
+/// Owns the threads of all sinks.
+pub(crate) struct RunningSinks {
+    handle: SinksHandle,
+    alive: mpsc::Sender<()>,
+    /// Closed when `alive` is dropped and the last thread exits.
+    exited: mpsc::Receiver<()>,
+}
+
+impl RunningSinks {
+    pub(super) fn new(data_dir: &Path, trail: &Arc<NodeTrail>) -> Self {
+        let (alive, exited) = mpsc::channel(1);
+        let handle = SinksHandle {
+            workers: Arc::default(),
+            trail: Arc::downgrade(trail),
+            cursor_dir: data_dir.join(AUDIT_DIR),
+            stop: CancellationToken::new(),
+            alive: alive.downgrade(),
+        };
+        Self { handle, alive, exited }
+    }
+
+    pub(crate) fn handle(&self) -> SinksHandle {
+        self.handle.clone()
+    }
+
+    /// Returns a function that counts the records that the slowest sink has not delivered.
+    pub(crate) fn max_lag(&self, trail: &Arc<NodeTrail>) -> impl Fn() -> u64 + use<> {
+        let (sinks, trail) = (self.handle(), Arc::downgrade(trail));
+        move || trail.upgrade().and_then(|trail| sinks.progress().iter().map(|it| it.lag(&trail)).max()).unwrap_or(0)
+    }
+
+    /// Delivers the remaining records, saves the cursors and stops. A sink gives up at its first failure.
+    pub(crate) async fn drain(self) {
+        let Self { handle, alive, mut exited } = self;
+        handle.stop.cancel();
+        drop(alive);
+        exited.recv().await;
+    }
+}
+
+/// Observes and replaces the running sinks. Clones share them.
+#[derive(Clone)]
+pub(crate) struct SinksHandle {
+    workers: Arc<Mutex<BTreeMap<&'static str, Arc<Worker>>>>,
+    trail: Weak<NodeTrail>,
+    cursor_dir: PathBuf,
+    stop: CancellationToken,
+    alive: mpsc::WeakSender<()>,
+}
+
+impl SinksHandle {
+    /// Returns the counters of the sinks that are currently configured.
+    pub(crate) fn progress(&self) -> Vec<Arc<Progress>> {
+        let workers = lock(&self.workers);
+        workers.values().filter(|it| lock(&it.mailbox).is_configured).map(|it| it.progress.clone()).collect()
+    }
+
+    /// Returns whether a sink that was replaced or removed is still delivering its last records.
+    pub(crate) fn is_switching(&self) -> bool {
+        lock(&self.workers).values().any(|worker| lock(&worker.mailbox).is_changed)
+    }
+
+    /// Starts, replaces or removes the sink with this name. Does not wait for the previous one to finish.
+    pub(crate) fn replace(&self, name: &'static str, sink: Option<Sink>) -> anyhow::Result<()> {
+        match (lock(&self.workers).entry(name), sink) {
+            (Entry::Occupied(worker), sink) => lock(&worker.get().mailbox).post(sink),
+            (Entry::Vacant(entry), Some(sink)) => _ = entry.insert(self.spawn(name, sink)?),
+            (Entry::Vacant(_), None) => {}
+        }
+        Ok(())
+    }
+
+    fn spawn(&self, name: &'static str, sink: Sink) -> anyhow::Result<Arc<Worker>> {
+        let (trail, alive) = self.trail.upgrade().zip(self.alive.upgrade()).context("the node is stopping")?;
+        let feed = Feed::open(name, trail.clone(), self.cursor_dir.join(format!("sent-{name}")));
+        let worker = Arc::new(Worker { progress: feed.progress().clone(), mailbox: Mutex::default() });
+        lock(&worker.mailbox).post(Some(sink));
+        let (own, stop) = (worker.clone(), self.stop.clone());
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let work = move || {
+            runtime.block_on(Box::pin(own.run(feed, &trail, &stop)));
+            drop(alive);
+        };
+        let thread = std::thread::Builder::new().name(format!("audit-{name}"));
+        thread.spawn(work).context("cannot spawn an audit sink thread")?;
+        Ok(worker)
+    }
+}
+
+/// The state that a sink's thread shares with the node.
+struct Worker {
+    progress: Arc<Progress>,
+    mailbox: Mutex<Mailbox>,
+}
+
+#[derive(Default)]
+struct Mailbox {
+    /// The sink to run next.
+    next: Option<Sink>,
+    /// True until the thread has picked up the latest change.
+    is_changed: bool,
+    is_configured: bool,
+    /// Cancelled when the current sink is replaced or the node stops.
+    interrupt: CancellationToken,
+}
+
+impl Mailbox {
+    fn post(&mut self, sink: Option<Sink>) {
+        (self.is_changed, self.is_configured) = (true, sink.is_some());
+        self.next = sink;
+        self.interrupt.cancel();
+    }
+
+    fn take(&mut self, stop: &CancellationToken) -> (Option<Sink>, CancellationToken) {
+        (self.is_changed, self.interrupt) = (false, stop.child_token());
+        (self.next.take(), self.interrupt.clone())
+    }
+}
+
+impl Worker {
+    async fn run(&self, mut feed: Feed, trail: &NodeTrail, stop: &CancellationToken) {
+        feed.check_cursor().await;
+        loop {
+            let (sink, interrupt) = lock(&self.mailbox).take(stop);
+            match sink {
+                Some(sink) => sink.run(&mut feed, trail, stop, &interrupt).await,
+                None => interrupt.cancelled().await,
+            }
+            if stop.is_cancelled() {
+                return;
+            }
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,191 @@
+//! Applies the cluster settings to this node, and reports the result to its peers.
+//!
+//! A section that appears in the node's configuration file replaces the cluster's section as a whole. Sections are never
+//! merged, so an API caller cannot combine a local credential with another destination.
+//!
+//! A setting that cannot be applied never stops the node. It is logged, reported and retried.
+
+mod component;
+mod report;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::{AccessChanges, SettingsReport};
+use key_service::Barrier;
+use service::{Destinations, NotifySettings, RotationSettings, Service, SettingValues};
+use state::Settings;
+
+use self::component::{Component, Input, Loaded, Loader};
+use crate::audit::sinks::{Confinement, SinksHandle};
+use crate::config::Config;
+
+/// Interval between retries of failed settings, and between refreshes of the report.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between checks while a change is in progress.
+const SETTLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Applies the settings in the local state, and then follows their changes. The components must already be running with
+/// the settings of the configuration file. `ports` are this node's ports that are not in the cluster membership.
+pub(crate) fn start(
+    config: &Arc<Config>,
+    config_file: &Path,
+    service: &Service,
+    barrier: Arc<Barrier>,
+    sinks: SinksHandle,
+    ports: Vec<u16>,
+) {
+    let confinement = Confinement::new(&config.node.data_dir, config_file);
+    let loader = Arc::new(Loader { config: config.clone(), confinement, ports });
+    let validator = loader.clone();
+    service.start_settings(Box::new(move |values, section| {
+        validator.validate(values, section).map_err(|error| format!("{error:#}"))
+    }));
+    let slots = Component::ALL.map(|component| {
+        let installed = component.input(&config.shared, &SettingValues::default()).ok();
+        Slot { component, installed, is_checked: false, problems: Vec::new() }
+    });
+    let node = Node { service: service.clone(), sinks, loader };
+    let mut applier = Applier { node, barrier, slots, seen: None, is_settled: false };
+    applier.refresh();
+    tokio::spawn(follow(applier, service.replica().access_changes()));
+}
+
+async fn follow(mut applier: Applier, mut changes: AccessChanges) {
+    loop {
+        let interval = if applier.is_settled { REFRESH_INTERVAL } else { SETTLE_INTERVAL };
+        if tokio::time::timeout(interval, next_change(&mut changes, applier.seen.clone())).await == Ok(None) {
+            return;
+        }
+        let refreshed = tokio::task::spawn_blocking(move || {
+            applier.refresh();
+            applier
+        });
+        // A panic has already been reported.
+        let Ok(refreshed) = refreshed.await else { return };
+        applier = refreshed;
+    }
+}
+
+/// Waits until the settings differ from `seen`. Returns `None` if the state machine has stopped.
+async fn next_change(changes: &mut AccessChanges, seen: Option<Arc<Settings>>) -> Option<()> {
+    while changes.next().await?.state.settings() == seen.as_ref() {}
+    Some(())
+}
+
+struct Applier {
+    node: Node,
+    barrier: Arc<Barrier>,
+    slots: [Slot; Component::ALL.len()],
+    seen: Option<Arc<Settings>>,
+    is_settled: bool,
+}
+
+/// What this node has done with one component's settings.
+struct Slot {
+    component: Component,
+    /// The settings that the component runs with, or `None` after a failure.
+    installed: Option<Input>,
+    is_checked: bool,
+    problems: Vec<String>,
+}
+
+impl Applier {
+    /// Applies whatever has changed, and publishes the report. Blocks.
+    fn refresh(&mut self) {
+        let (replica, config) = (self.node.service.replica(), &self.node.loader.config);
+        let has_caught_up = replica.has_caught_up();
+        let state = &replica.local_state().state;
+        let values = SettingValues::open(state, &self.barrier);
+        let mut report = SettingsReport { settled: true, ..report::of_node(state, config) };
+        for slot in &mut self.slots {
+            let input = slot.component.input(&config.shared, &values);
+            // A node that is replaying the log passes through old settings, and must not send records to their sinks.
+            if slot.component.sink_name().is_some() && !has_caught_up && slot.installed.as_ref() != input.as_ref().ok()
+            {
+                report.settled = false;
+                continue;
+            }
+            report.settings.extend(input.iter().flat_map(|input| report::settings(slot.component, input)));
+            slot.update(input, &self.node);
+            report.problems.extend(slot.problems.iter().cloned());
+        }
+        report.settled &= !self.node.sinks.is_switching();
+        (self.seen, self.is_settled) = (state.settings().cloned(), report.settled);
+        replica.publish_settings_report(report);
+    }
+}
+
+impl Slot {
+    fn update(&mut self, input: anyhow::Result<Input>, node: &Node) {
+        let is_installed = self.installed.is_some() && self.installed.as_ref() == input.as_ref().ok();
+        // The directory of a file sink can disappear at any time.
+        if is_installed && self.is_checked && self.problems.is_empty() && self.component != Component::AuditFile {
+            return;
+        }
+        let defects = input.and_then(|input| {
+            let (loaded, defects) = node.loader.load(self.component, &input)?;
+            if !is_installed {
+                node.install(loaded)?;
+                tracing::info!(section = self.component.name(), "applied cluster settings");
+                self.installed = Some(input);
+            }
+            Ok(defects)
+        });
+        let defects = defects.unwrap_or_else(|error| {
+            if !is_installed && self.installed.take().is_some() {
+                node.fail_closed(self.component);
+            }
+            vec![error]
+        });
+        let problems: Vec<String> = defects.iter().map(|defect| format!("{defect:#}")).collect();
+        // Startup has already logged the defects of the configuration file.
+        if self.is_checked || !is_installed {
+            for problem in problems.iter().filter(|problem| !self.problems.contains(problem)) {
+                tracing::error!("cannot apply a setting: {problem}");
+            }
+        }
+        (self.problems, self.is_checked) = (problems, true);
+    }
+}
+
+/// The running components.
+struct Node {
+    service: Service,
+    sinks: SinksHandle,
+    loader: Arc<Loader>,
+}
+
+impl Node {
+    fn install(&self, loaded: Loaded) -> anyhow::Result<()> {
+        let (service, ports) = (&self.service, self.loader.ports.clone());
+        match loaded {
+            Loaded::Sink(name, sink) => self.sinks.replace(name, sink)?,
+            Loaded::Notify(notify) => service.set_notify_settings(*notify, ports).map_err(anyhow::Error::msg)?,
+            Loaded::Oidc(sources) => service.restrict_key_sources(sources, ports),
+            Loaded::Rotation(settings) => service.set_rotation_settings(settings),
+            Loaded::Usage(prices) => service.set_prices(prices),
+        }
+        Ok(())
+    }
+
+    /// Disables a component whose settings cannot be loaded. A sink keeps its cursor, and an allowlist allows nothing.
+    fn fail_closed(&self, component: Component) {
+        let loaded = match (component, component.sink_name()) {
+            (_, Some(name)) => Loaded::Sink(name, None),
+            (Component::Notify, _) => Loaded::Notify(Box::<NotifySettings>::default()),
+            (Component::Oidc, _) => Loaded::Oidc(Destinations::deny_all()),
+            (Component::Rotation, _) => {
+                let (destinations, ports) = (Destinations::deny_all(), self.loader.ports.clone());
+                Loaded::Rotation(RotationSettings { destinations, ports, ..RotationSettings::default() })
+            }
+            _ => return,
+        };
+        if let Err(error) = self.install(loaded) {
+            tracing::error!(section = component.name(), error = format!("{error:#}"), "cannot disable a section");
+        }
+    }
+}

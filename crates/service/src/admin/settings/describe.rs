@@ -1,0 +1,161 @@
+//! DescribeSettings: the stored settings, each member's report, and the differences between members.
+
+use api::responses;
+use api::settings::DescribeSettingsInput;
+use consensus::{PeerError, ReportedSetting, SettingsReport};
+use key_service::Barrier;
+use state::{SettingKey, State};
+use types::{ApiError, NodeId, Principal};
+
+use super::compare::{Difference, differences};
+use super::values::regions_as_toml;
+use super::{SettingSource, SettingValues, display_setting};
+use crate::admin::cluster::ClusterWide;
+use crate::admin::use_case::Administration;
+use crate::pipeline::authorize::Authorized;
+use crate::pipeline::macros::use_case;
+use crate::service::Service;
+
+#[derive(Debug)]
+pub(crate) struct SettingsOverview {
+    revision: u64,
+    settings: Vec<DescribedSetting>,
+    pub(crate) nodes: Vec<NodeSettings>,
+    pub(crate) differences: Vec<Difference>,
+}
+
+#[derive(Debug)]
+pub(crate) struct DescribedSetting {
+    key: String,
+    value: String,
+    source: String,
+}
+
+#[derive(Debug)]
+pub(crate) struct NodeSettings {
+    pub(crate) id: NodeId,
+    pub(crate) status: Status,
+    settings: Vec<DescribedSetting>,
+    /// The settings that the node cannot apply, or the reason why it is unavailable.
+    pub(crate) problems: Vec<String>,
+    file_sections: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Status {
+    Current,
+    /// The node has not finished applying the current revision.
+    Pending,
+    /// The node's release does not report settings.
+    Unsupported,
+    Unavailable,
+}
+
+impl Status {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Current => "current",
+            Self::Pending => "pending",
+            Self::Unsupported => "unsupported",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+responses! {
+    SettingsOverview: |overview| {
+        "Revision": overview.revision,
+        "Settings": overview.settings,
+        "Nodes": overview.nodes,
+        "Differences": overview.differences,
+    }
+    DescribedSetting: |setting| {
+        "Key": setting.key,
+        "Value": setting.value,
+        "Source": setting.source,
+    }
+    NodeSettings: |node| {
+        "Id": node.id,
+        "Status": node.status.name(),
+        "Settings": node.settings,
+        "Problems": node.problems,
+        "FileSections": node.file_sections,
+    }
+    Difference: |difference| {
+        "Section": difference.section,
+        "Description": difference.description,
+    }
+}
+
+use_case! {
+    /// Describes the settings of the cluster and of each member. Reveals no secret setting, and works without a quorum.
+    DescribeSettings(DescribeSettingsInput => ClusterWide) -> SettingsOverview
+        = |_, _| Ok(ClusterWide), action = DescribeCluster;
+}
+
+impl Administration for DescribeSettings {
+    const WITHOUT_QUORUM: bool = true;
+
+    async fn perform(
+        _: Authorized<'_, ClusterWide>,
+        service: &Service,
+        _: &Principal,
+    ) -> Result<SettingsOverview, ApiError> {
+        Ok(service.settings_overview().await)
+    }
+}
+
+impl Service {
+    /// Collects and compares the members' reports.
+    pub(crate) async fn settings_overview(&self) -> SettingsOverview {
+        let reports = self.replica().settings_reports().await;
+        let state = &self.replica().local_state().state;
+        let revision = state.settings_revision();
+        // A node at another revision differs only until it catches up.
+        let current = reports.iter().filter_map(|(id, report)| match report {
+            Ok(Some(report)) if is_current(report, revision) => Some((*id, report)),
+            _ => None,
+        });
+        let differences = differences(&current.collect::<Vec<_>>());
+        let nodes = reports.into_iter().map(|(id, report)| NodeSettings::new(id, report, revision)).collect();
+        SettingsOverview { revision, settings: stored_settings(state, self.pipeline.barrier()), nodes, differences }
+    }
+}
+
+const fn is_current(report: &SettingsReport, revision: u64) -> bool {
+    report.settled && report.revision == revision
+}
+
+impl NodeSettings {
+    fn new(id: NodeId, report: Result<Option<SettingsReport>, PeerError>, revision: u64) -> Self {
+        let (status, report) = match report {
+            Ok(Some(report)) if is_current(&report, revision) => (Status::Current, report),
+            Ok(Some(report)) => (Status::Pending, report),
+            Ok(None) => (Status::Unsupported, SettingsReport::default()),
+            Err(error) => {
+                (Status::Unavailable, SettingsReport { problems: vec![error.to_string()], ..SettingsReport::default() })
+            }
+        };
+        let describe = |ReportedSetting { key, value, source, .. }| DescribedSetting { key, value, source };
+        let settings = report.settings.into_iter().map(describe).collect();
+        Self { id, status, settings, problems: report.problems, file_sections: report.file_sections }
+    }
+}
+
+fn stored_settings(state: &State, barrier: &Barrier) -> Vec<DescribedSetting> {
+    let describe = |key: SettingKey, value, source: SettingSource| DescribedSetting {
+        key: key.name.to_owned(),
+        value,
+        source: source.name().to_owned(),
+    };
+    let recorded = state.stored_regions().filter(|_| !state.regions_are_set());
+    let recorded =
+        recorded.map(|regions| describe(SettingKey::REGIONS, regions_as_toml(regions), SettingSource::Recorded));
+    let values = SettingValues::open(state, barrier);
+    let set = SettingKey::ALL.iter().filter_map(|key| {
+        let value = values.get(*key).transpose()?;
+        let value = value.map_or_else(|_| "(cannot be decrypted)".to_owned(), |value| display_setting(*key, value));
+        Some(describe(*key, value, SettingSource::Cluster))
+    });
+    recorded.into_iter().chain(set).collect()
+}

@@ -1,0 +1,28 @@
+//! Cluster settings: the sections of the configuration file that are stored in the replicated state.
+//!
+//! This module stores and compares them. The node parses and applies them, with the code that handles its file.
+
+mod compare;
+mod describe;
+mod regions;
+mod update;
+mod values;
+
+use std::sync::{Arc, OnceLock};
+
+pub(crate) use self::describe::DescribeSettings;
+pub(crate) use self::update::UpdateSettings;
+pub use self::values::{SettingSource, SettingValues, display_setting};
+use crate::service::Service;
+
+/// Checks that one section of the settings, such as `audit.file`, is valid. The error must not contain a secret.
+pub type SettingsValidator = Box<dyn Fn(&SettingValues, &str) -> Result<(), String> + Send + Sync>;
+
+impl Service {
+    /// Installs the validator for changes, and starts recording the regions whenever this node is the leader. Call this
+    /// once, before serving requests.
+    pub fn start_settings(&self, validator: SettingsValidator) {
+        self.pipeline.extension::<OnceLock<SettingsValidator>>().get_or_init(|| validator);
+        tasks::spawn(regions::record(Arc::downgrade(&self.pipeline)));
+    }
+}

@@ -1,0 +1,121 @@
+//! Cluster settings: the configuration that all nodes share.
+//!
+//! Except for the regions, the values are opaque here. They are validated before they are proposed, and each node
+//! applies them on its own.
+
+use std::sync::Arc;
+
+use types::Region;
+
+use crate::cluster::level::Level;
+use crate::outcome::{Applied, Outcome, Refusal};
+use crate::state::State;
+use crate::store::table::Stored;
+
+/// The settings record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// Incremented by each [`SetSettings`].
+    pub revision: u64,
+    pub values: Vec<Setting>,
+    pub secrets: Vec<SealedSetting>,
+    /// The regions, starting with the default one. Empty until they are set or recorded.
+    pub regions: Arc<Vec<Region>>,
+    /// True if an operator has set `regions`, and false if they were recorded from the nodes' configuration files.
+    pub regions_are_set: bool,
+    /// The log index of the last command that may have removed a region.
+    pub regions_narrowed_at: u64,
+}
+
+/// A setting that is not secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Setting {
+    /// The name of a [`SettingKey`](crate::SettingKey).
+    pub key: Arc<str>,
+    pub value: Arc<str>,
+}
+
+/// A setting that is encrypted under a barrier key term.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SealedSetting {
+    pub key: Arc<str>,
+    pub sealed: Arc<[u8]>,
+}
+
+debug_as_name!(SealedSetting);
+
+/// Replaces all settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetSettings {
+    /// Must be the current revision, or the command fails with `Conflict`.
+    pub revision: u64,
+    pub values: Vec<Setting>,
+    pub secrets: Vec<SealedSetting>,
+    /// If empty, the regions follow the nodes' configuration files.
+    pub regions: Vec<Region>,
+}
+
+impl Settings {
+    /// The level that introduced cluster settings.
+    pub const SINCE: Level = Level(3);
+}
+
+impl State {
+    pub const fn settings(&self) -> Option<&Arc<Settings>> {
+        self.settings.as_ref()
+    }
+
+    /// Returns the revision of the settings, which is 0 until they are first changed.
+    pub fn settings_revision(&self) -> u64 {
+        self.settings.as_ref().map_or(0, |settings| settings.revision)
+    }
+
+    pub(crate) fn settings_mut(&mut self) -> &mut Settings {
+        Arc::make_mut(self.settings.get_or_insert_default())
+    }
+
+    pub(crate) fn set_settings(&mut self, index: u64, command: SetSettings) -> Outcome {
+        let SetSettings { revision, values, secrets, regions } = command;
+        if self.cluster.is_none() || revision != self.settings_revision() {
+            return Err(Refusal::Conflict);
+        }
+        self.set_regions(index, regions)?;
+        let settings = self.settings_mut();
+        (settings.revision, settings.values, settings.secrets) = (revision.saturating_add(1), values, secrets);
+        Ok(Applied::BootNoted)
+    }
+
+    pub(crate) fn reseal_setting(&mut self, key: &str, from: &Arc<[u8]>, to: Arc<[u8]>) {
+        let Some(settings) = self.settings.as_mut().map(Arc::make_mut) else { return };
+        if let Some(secret) = settings.secrets.iter_mut().find(|it| *it.key == *key && it.sealed == *from) {
+            secret.sealed = to;
+        }
+    }
+
+    /// Drops the record if `level` cannot store it. By then it holds only regions that were recorded automatically.
+    pub(crate) fn downgrade_settings(&mut self, level: Level) {
+        if level < Settings::SINCE {
+            self.settings = None;
+        }
+    }
+
+    /// Drops the audit sinks and notification settings, so that a cloned cluster sends nothing to the original's
+    /// receivers. All secret settings belong to those sections.
+    pub(crate) fn clear_outbound_settings(&mut self) {
+        let Some(settings) = self.settings.as_mut().map(Arc::make_mut) else { return };
+        settings.values.retain(|setting| !setting.key.starts_with("audit.") && !setting.key.starts_with("notify."));
+        settings.secrets.clear();
+    }
+}
+
+impl Stored for Settings {
+    type Key = ();
+
+    fn key(&self) {}
+
+    /// Only the settings that an operator has set block a downgrade.
+    fn level(&self) -> Level {
+        let is_disposable = self.values.is_empty() && self.secrets.is_empty() && !self.regions_are_set;
+        if is_disposable { Level::FIRST } else { Self::SINCE }
+    }
+}
