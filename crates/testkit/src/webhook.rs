@@ -77,6 +77,11 @@ impl Webhook {
         Cluster::start_with(nodes, &settings)
     }
 
+    /// Returns the file with the CA that signed the receiver's certificate.
+    pub fn ca_file(&self) -> std::path::PathBuf {
+        self.directory.path().join("ca.pem")
+    }
+
     pub fn url(&self, path: &str) -> String {
         format!("https://127.0.0.1:{}{path}", self.port)
     }

@@ -12,5 +12,6 @@ mod quorum_loss;
 mod released_data;
 pub(crate) mod restore;
 mod secret_recovery;
+mod settings;
 mod startup_checks;
 mod upgrade;

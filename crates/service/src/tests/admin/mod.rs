@@ -3,3 +3,4 @@
 mod barrier_terms;
 mod certificates;
 mod recover_secret;
+mod settings;

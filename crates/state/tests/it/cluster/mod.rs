@@ -5,3 +5,4 @@ mod bootstrap;
 mod certificates;
 mod levels;
 mod quotas;
+mod settings;
