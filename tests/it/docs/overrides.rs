@@ -213,6 +213,7 @@ pub(super) const GUIDE: &[Page] = &[
         ..Page::new("deploy/docs/operations/certificates.md")
     },
     Page::new("deploy/docs/reference/limits.md"),
+    Page::new("deploy/docs/reference/configuration.md"),
     Page {
         left: &[
             Skipped {
