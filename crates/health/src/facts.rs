@@ -23,6 +23,16 @@ pub struct ClusterFacts {
     pub backups: Option<BackupFacts>,
     /// `None` if the cluster does not record the outcome of alarm notifications.
     pub alarms: Option<AlarmFacts>,
+    pub settings: SettingsFacts,
+}
+
+/// The result of comparing the nodes' settings. It omits nodes that report none.
+#[derive(Clone, Debug, Default)]
+pub struct SettingsFacts {
+    /// A description of each section that differs between nodes.
+    pub differences: Vec<String>,
+    /// The sections that a node cannot apply, each with the reason.
+    pub unapplied: Vec<(NodeId, String)>,
 }
 
 #[derive(Clone, Debug)]

@@ -47,6 +47,7 @@ checks! {
     ClientCertificate = "client-certificate",
     AuditTrail = "audit-trail",
     AuditSink = "audit-sink",
+    Settings = "settings",
     BackupSchedule = "backup-schedule",
     Backup = "backup",
     BackupDestination = "backup-destination",

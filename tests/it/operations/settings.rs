@@ -70,6 +70,8 @@ fn file_settings_are_compared_imported_and_inherited() {
     let difference = "[audit.file] is set on node 1 but not on nodes 2, 3";
     assert_eq!(settings_when(&cluster.conclave(GET), |_| true)["differences"][0]["description"], difference);
     assert!(succeed(&cluster.conclave(["cluster", "status"])).stderr.contains(difference));
+    let health = cluster.conclave(["cluster", "health"]).run().unwrap();
+    assert!(health.code == Some(1) && health.stdout.contains(difference), "{health:?}");
 
     let imported = succeed(&cluster.conclave(["cluster", "config", "import"]).args([&config]));
     assert!(imported.stderr.contains("overrides [audit.file] on node 1."), "{imported:?}");

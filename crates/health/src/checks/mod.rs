@@ -7,6 +7,7 @@ mod backups;
 mod certificates;
 mod replication;
 mod resources;
+mod settings;
 #[cfg(test)]
 mod testing;
 
@@ -37,6 +38,8 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     certificates::clients,
     audit::trails,
     audit::sinks,
+    settings::differences,
+    settings::unapplied,
     backups::schedule,
     backups::destination,
     alarms::undelivered,

@@ -102,7 +102,7 @@ fn expiring_clients(sources: &MetricSources) -> (Option<(String, u64)>, u64) {
 /// Returns a report in which only the sampled fields are set. Blocks.
 fn sample(sources: &MetricSources, history: &mut History) -> NodeReport {
     // Read the lags first, so that a record written in between does not count as overdue.
-    let lags: Vec<_> = sources.sinks.iter().map(|sink| (sink.clone(), sink.lag(&sources.trail))).collect();
+    let lags: Vec<_> = sources.sinks.progress().iter().map(|sink| (sink.clone(), sink.lag(&sources.trail))).collect();
     let (trail, committed) = (sources.trail.metrics(), sources.service.replica().status().committed);
     let now = Instant::now();
     let written = trail.written + trail.waiting;

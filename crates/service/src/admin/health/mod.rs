@@ -70,7 +70,8 @@ impl Service {
     /// ServiceUnavailable if this node is not a member of the cluster.
     pub async fn check_health(&self) -> Result<HealthOutput, ApiError> {
         let replica = self.replica();
-        let members = probe_members(replica).await?;
+        let (members, settings) = tokio::join!(probe_members(replica), self.settings_facts());
+        let members = members?;
         let (published, now) = (replica.local_state(), self.pipeline.clock.now());
         let state = published.state.clone();
         let alarms = tasks::blocking(move || alarms::undelivered(&state, now)).await;
@@ -86,6 +87,7 @@ impl Service {
                 is_overdue: status.overdue,
             }),
             alarms: alarms.map_err(|_| ErrorCode::InternalService)?,
+            settings,
         };
         let (quorum, findings) = (::health::has_quorum(&facts), ::health::evaluate(&facts));
         Ok(HealthOutput { node: replica.id(), checked: now, quorum, findings })

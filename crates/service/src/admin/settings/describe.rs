@@ -1,5 +1,6 @@
 //! DescribeSettings: the stored settings, each member's report, and the differences between members.
 
+use ::health::SettingsFacts;
 use api::responses;
 use api::settings::DescribeSettingsInput;
 use consensus::{PeerError, ReportedSetting, SettingsReport};
@@ -20,29 +21,29 @@ use crate::service::Service;
 pub(crate) struct SettingsOverview {
     revision: u64,
     settings: Vec<DescribedSetting>,
-    pub(crate) nodes: Vec<NodeSettings>,
-    pub(crate) differences: Vec<Difference>,
+    nodes: Vec<NodeSettings>,
+    differences: Vec<Difference>,
 }
 
 #[derive(Debug)]
-pub(crate) struct DescribedSetting {
+struct DescribedSetting {
     key: String,
     value: String,
     source: String,
 }
 
 #[derive(Debug)]
-pub(crate) struct NodeSettings {
-    pub(crate) id: NodeId,
-    pub(crate) status: Status,
+struct NodeSettings {
+    id: NodeId,
+    status: Status,
     settings: Vec<DescribedSetting>,
     /// The settings that the node cannot apply, or the reason why it is unavailable.
-    pub(crate) problems: Vec<String>,
+    problems: Vec<String>,
     file_sections: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Status {
+enum Status {
     Current,
     /// The node has not finished applying the current revision.
     Pending,
@@ -106,8 +107,20 @@ impl Administration for DescribeSettings {
 }
 
 impl Service {
+    /// Returns the facts for the health check.
+    pub(crate) async fn settings_facts(&self) -> SettingsFacts {
+        let SettingsOverview { nodes, differences, .. } = self.settings_overview().await;
+        let reachable = nodes.into_iter().filter(|node| node.status != Status::Unavailable);
+        let unapplied =
+            reachable.flat_map(|NodeSettings { id, problems, .. }| problems.into_iter().map(move |it| (id, it)));
+        SettingsFacts {
+            differences: differences.into_iter().map(|difference| difference.description).collect(),
+            unapplied: unapplied.collect(),
+        }
+    }
+
     /// Collects and compares the members' reports.
-    pub(crate) async fn settings_overview(&self) -> SettingsOverview {
+    async fn settings_overview(&self) -> SettingsOverview {
         let reports = self.replica().settings_reports().await;
         let state = &self.replica().local_state().state;
         let revision = state.settings_revision();
