@@ -273,6 +273,11 @@ pub(crate) fn go() -> Result<PathBuf> {
     on_path("go")
 }
 
+/// Ensures that Vim is installed.
+pub(crate) fn vim() -> Result<()> {
+    if exists("vim", "--version") { Ok(()) } else { debian_packages(&["vim"]) }
+}
+
 /// Ensures that jq is installed.
 pub(crate) fn jq() -> Result<()> {
     if exists("jq", "--version") { Ok(()) } else { debian_packages(&["jq"]) }

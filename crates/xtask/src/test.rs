@@ -15,6 +15,7 @@ use crate::step::{Step, exists, in_parallel, print_status, root, target};
 const CLUSTERS: &str = "tests/clusters";
 /// Name prefixes of the tests that need Python. The other `*_TESTS` lists work the same way.
 const PYTHON_TESTS: &[&str] = &[
+    "clients::dotenv::",
     "aws::cloudwatch::",
     "clients::ansible::",
     "audit::lookup::no_secret_",
@@ -42,6 +43,7 @@ const JAVASCRIPT_TESTS: &[&str] = &[
     "aws::cloudwatch::clients_",
     "audit::lookup::unmodified_",
     "clients::console::browser_",
+    "clients::dotenv::",
     "docs::programs_",
     "rotation::applications::",
     "aws::sdk_coverage::javascript_",
@@ -98,6 +100,7 @@ const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
 const FAKETIME_TESTS: &[&str] = &["operations::certificates::offline_cluster_", "operations::cluster_health::skewed_"];
 /// The tests whose documentation examples need jq.
 const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
+const VIM_TESTS: &[&str] = &["clients::edit::vim_"];
 /// The tests that need the binary of the previous release.
 const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::previous_release_"];
 /// The environment variable that points to the binary of the previous release.
@@ -202,6 +205,11 @@ impl TestDependencies {
             Ok(()) => {}
             Err(error) if skip_missing => provided.skipped.push((JQ_TESTS, error)),
             Err(error) => return Err(error.context("tests need jq; pass --skip-missing to skip them")),
+        }
+        match provision::vim() {
+            Ok(()) => {}
+            Err(error) if skip_missing => provided.skipped.push((VIM_TESTS, error)),
+            Err(error) => return Err(error.context("tests need Vim; pass --skip-missing to skip them")),
         }
         match provision::softhsm() {
             Ok(softhsm) => provided.softhsm = Some(softhsm),

@@ -4,6 +4,7 @@ mod ansible;
 mod cli_contract;
 mod cli_usability;
 mod console;
+mod dotenv;
 mod edit;
 mod failover;
 mod interop;
