@@ -5,5 +5,7 @@
 //! and nothing here needs root.
 
 pub mod cluster;
+pub mod history;
+pub mod linearizable;
 pub mod links;
 pub mod nemesis;

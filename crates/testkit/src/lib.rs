@@ -5,8 +5,6 @@
 //! from `DIR/env` and a search path, so the developer's own AWS or Conclave settings have no effect. Tests never sleep.
 //! They poll for a condition with [`until`] and fail on a timeout.
 //!
-//! The harness also records client histories, injects seeded faults, and checks the histories for linearizability.
-//!
 //! It makes no assertions itself; the tests do.
 
 pub mod aws_cli;
@@ -16,9 +14,7 @@ pub mod cluster;
 pub mod databases;
 pub mod expensive_requests;
 pub mod faults;
-pub mod history;
 pub mod interactive;
-pub mod linearizable;
 pub mod links;
 pub mod oracle;
 pub mod outcome;

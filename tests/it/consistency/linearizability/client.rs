@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use chaos::history::{Outcome, Recorder, Request};
 use fastrand::Rng;
 use proto::secrets::v1::UpdateSecretVersionStageRequest;
 use proto::secrets::v1::secrets_client::SecretsClient;
 use serde_json::{Value, json};
-use testkit::history::{Outcome, Recorder, Request};
 use testkit::{Cluster, SignedClient, SignedConnection, WriteFailure, classify_failure, requests};
 use tokio::net::TcpStream;
 use tonic::transport::Channel;

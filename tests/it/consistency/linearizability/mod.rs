@@ -13,11 +13,11 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
+use chaos::history::{History, Tally};
+use chaos::linearizable::{self, Failure};
 use fastrand::Rng;
 use proto::cluster::v1::CheckpointRequest;
 use testkit::faults::{self, Plan};
-use testkit::history::{History, Tally};
-use testkit::linearizable::{self, Failure};
 use testkit::settings::{self, SEED_VARIABLE};
 use testkit::{Cluster, Links, WAIT_TIMEOUT, scaled, until_async};
 use tokio::task::JoinSet;

@@ -6,10 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-
-use crate::oracle::Ticks;
 
 /// A request on one secret. Versions are identified by ID, and no two writes create the same version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,14 +76,14 @@ pub struct Invocation(usize);
 /// Records the operations of all clients in a run.
 #[derive(Clone, Debug)]
 pub struct Recorder {
-    ticks: Ticks,
+    ticks: Arc<AtomicU64>,
     began: Instant,
     operations: Arc<Mutex<Vec<Operation>>>,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
-        Self { ticks: Ticks::default(), began: Instant::now(), operations: Arc::default() }
+        Self { ticks: Arc::default(), began: Instant::now(), operations: Arc::default() }
     }
 }
 
@@ -114,7 +113,7 @@ impl Recorder {
     }
 
     fn now(&self) -> EventTime {
-        EventTime { tick: self.ticks.next(), at: self.began.elapsed() }
+        EventTime { tick: self.ticks.fetch_add(1, Ordering::SeqCst), at: self.began.elapsed() }
     }
 }
 
