@@ -9,3 +9,4 @@ pub mod history;
 pub mod linearizable;
 pub mod links;
 pub mod nemesis;
+pub mod report;

@@ -7,6 +7,7 @@
 //! | 3 | `secret diff --exit-code` found a difference, or `audit verify` found only known gaps |
 //! | 4 | the secret, key or other resource does not exist |
 //! | 5 | the node is sealed |
+//! | 6 | a `chaos` command is inconclusive |
 
 use std::fmt;
 use std::io;

@@ -1,8 +1,8 @@
 //! The command-line interface: argument parsing, client and operator commands, and output formatting.
 //!
 //! `commands` has one directory per command, with its arguments and its implementation, and `parser` combines the
-//! arguments into one command line. `conclave server`, `dev` and `restore` are implemented by the binary, which passes
-//! them to [`run`]. The public modules exist to support those three commands.
+//! arguments into one command line. `conclave server`, `dev`, `chaos` and `restore` are implemented by the binary, which
+//! passes them to [`run`]. The public modules exist to support those commands.
 
 mod commands;
 mod connection;
@@ -22,6 +22,7 @@ use crate::parser::{Command, aliases};
 
 pub use crate::commands::backup::rescue::ReadDataDir;
 pub use crate::commands::backup::{keyring, store};
+pub use crate::commands::chaos;
 pub use crate::commands::cluster::recover::{Recover, RecoverArgs};
 pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCommand, FaultGroup, FaultTarget};
 pub use crate::commands::operator;
@@ -40,6 +41,8 @@ pub struct Binary {
     pub server: fn(&ServerArgs, Output) -> anyhow::Result<()>,
     /// `conclave dev`.
     pub dev: fn(DevArgs, Output) -> anyhow::Result<()>,
+    /// `conclave chaos`, whose exit code is its verdict.
+    pub chaos: fn(chaos::ChaosCommand, Output) -> anyhow::Result<ExitCode>,
     /// `conclave restore`.
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
     /// `conclave cluster recover`.
@@ -68,6 +71,10 @@ pub fn run(binary: &Binary) -> ExitCode {
     let done = match cli.command {
         Command::Server(args) => (binary.server)(&args, output),
         Command::Dev(args) => (binary.dev)(args, output),
+        Command::Chaos(command) => match (binary.chaos)(*command, output) {
+            Ok(verdict) => return verdict,
+            Err(error) => Err(error),
+        },
         Command::Operator(command) => operator::run(command, output),
         Command::Restore(args) => (binary.restore)(&args, output),
         Command::Cluster(command) => commands::cluster::run(command, output, binary.recover),

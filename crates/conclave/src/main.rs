@@ -1,7 +1,8 @@
 //! The `conclave` binary: it connects the command line (`cli`) to the node (`server`).
 //!
-//! `conclave dev` and `conclave restore` live here because they need both crates.
+//! `conclave dev`, `chaos` and `restore` live here because they need both crates.
 
+mod chaos;
 mod dev;
 mod recover;
 mod restore;
@@ -21,6 +22,7 @@ fn main() -> ExitCode {
     cli::run(&Binary {
         server: run_server,
         dev: dev::run,
+        chaos: chaos::run,
         restore: restore::run,
         recover: |args, output| Box::pin(recover::run(args, output)),
         read_data_dir: recover::read_data_dir,

@@ -1,6 +1,7 @@
 //! Durability and availability during crashes, network partitions and disk failures.
 
 mod catch_up;
+mod chaos_check;
 mod crash;
 pub(crate) mod disk_full;
 mod durability;

@@ -1,180 +1,189 @@
-//! Records the history of client operations on secrets, as input for the linearizability checker.
+//! Histories of client operations on registers, and their JSON Lines format.
 //!
-//! All clients of a run share one [`Recorder`] in one process. An invocation is assigned its tick before anything is
-//! sent, and a completion after the whole response has arrived. Ticks come from one atomic counter, so they preserve
-//! the real-time order of operations. Durations are for display only.
+//! A secret is a register that holds its current version, or `null` if it does not exist. Creating a secret is a
+//! [`Request::Cas`] from `null`, and deleting one is a [`Request::Write`] of `null`, so that other checkers understand
+//! them.
+
+mod read;
+mod recorder;
+mod simulate;
+mod value;
+mod write;
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-/// A request on one secret. Versions are identified by ID, and no two writes create the same version.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Request {
-    /// Creates the secret with this current version.
-    Create(String),
-    /// Adds a version to an existing secret and makes it current.
-    Put(String),
-    /// Makes the older version `to` current, if `from` is current.
-    Swap { from: String, to: String },
-    /// Deletes the secret immediately, if it exists.
-    Delete,
-    /// Reads the current version.
-    Get,
-}
+use serde::Serialize;
 
-/// The result that the client received.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// A write was acknowledged.
-    Done,
-    /// A get returned this version.
-    Found(String),
-    /// The secret does not exist.
-    Absent,
-    /// A create found that the secret already exists.
-    Exists,
-    /// A swap found that another version is current.
-    NotCurrent,
-    /// The request was rejected for a reason unrelated to the secret's state. Nothing was changed.
-    Refused(String),
-    /// There was no response, or the server reported an unknown outcome. The request may have taken effect, or may do
-    /// so at any later time.
-    Unknown,
-}
-
-/// A point in time during a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EventTime {
-    /// The position in the total order of events.
-    pub tick: u64,
-    /// Time since the start of the run, for display only.
-    pub at: Duration,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Operation {
-    /// The client and the node that it contacted, for display only.
-    pub client: String,
-    /// The secret's name.
-    pub key: String,
-    pub request: Request,
-    /// A lower bound on when the request was sent.
-    pub invoked: EventTime,
-    /// When the client received the result or gave up. `None` if neither happened.
-    pub completed: Option<EventTime>,
-    pub outcome: Outcome,
-}
-
-/// A handle to an operation in flight. If it is dropped, the outcome stays unknown.
-#[derive(Debug)]
-#[must_use = "an operation that is not completed counts as unknown"]
-pub struct Invocation(usize);
-
-/// Records the operations of all clients in a run.
-#[derive(Clone, Debug)]
-pub struct Recorder {
-    ticks: Arc<AtomicU64>,
-    began: Instant,
-    operations: Arc<Mutex<Vec<Operation>>>,
-}
-
-impl Default for Recorder {
-    fn default() -> Self {
-        Self { ticks: Arc::default(), began: Instant::now(), operations: Arc::default() }
-    }
-}
-
-impl Recorder {
-    /// Records that a client is about to send a request.
-    pub fn invoke(&self, client: &str, key: &str, request: Request) -> Invocation {
-        let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
-        let invoked = self.now();
-        let (client, key) = (client.to_owned(), key.to_owned());
-        operations.push(Operation { client, key, request, invoked, completed: None, outcome: Outcome::Unknown });
-        Invocation(operations.len() - 1)
-    }
-
-    /// Records the outcome of an operation.
-    pub fn complete(&self, Invocation(position): Invocation, outcome: Outcome) {
-        let completed = Some(self.now());
-        let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(operation) = operations.get_mut(position) {
-            operation.completed = completed;
-            operation.outcome = outcome;
-        }
-    }
-
-    /// Returns all operations so far, in invocation order.
-    pub fn history(&self) -> History {
-        History { operations: self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone() }
-    }
-
-    fn now(&self) -> EventTime {
-        EventTime { tick: self.ticks.fetch_add(1, Ordering::SeqCst), at: self.began.elapsed() }
-    }
-}
+pub use read::{MAX_LINE_BYTES, MAX_OPERATIONS, MAX_TEXT_BYTES, ReadError};
+pub use recorder::{Client, Invocation, Recorder};
+pub use simulate::Simulation;
+pub use value::Value;
 
 /// The operations of a run, in invocation order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     pub operations: Vec<Operation>,
+    /// True if the source had no timestamps. [`EventTime::nanos`] then holds line numbers.
+    pub is_untimed: bool,
+}
+
+/// An invocation and its completion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Operation {
+    /// A sequential client: it has at most one operation in flight.
+    pub process: Value,
+    /// The register. It is `null` in histories of a single register.
+    pub key: Value,
+    pub request: Request,
+    pub outcome: Outcome,
+    /// A lower bound on when the request was sent.
+    pub invoked: EventTime,
+    /// When the client received the result or gave up. `None` if neither happened.
+    pub completed: Option<EventTime>,
+    /// The node and API that the client used, such as `node 2, gRPC`. For display only.
+    pub via: Option<Arc<str>>,
+}
+
+/// A request on one register.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    Read,
+    /// Sets the value unconditionally.
+    Write(Value),
+    /// Sets the value to `new` if it is `expected`.
+    Cas {
+        expected: Value,
+        new: Value,
+    },
+    /// Sets the value unless it is `null`, as `PutSecretValue` does on a secret that may have been deleted.
+    Update(Value),
+}
+
+/// The result that the client received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// A write, compare-and-set or update took effect.
+    Done,
+    /// A read returned this value.
+    Found(Value),
+    /// The condition of a compare-and-set or update did not hold. `exists` is set if the response also revealed whether
+    /// the value was other than `null`.
+    Mismatch { exists: Option<bool> },
+    /// The request had no effect, for a reason unrelated to the register. Holds an error code, or is empty.
+    Failed(Arc<str>),
+    /// The request may have taken effect, or may do so at any later time.
+    Unknown,
+}
+
+/// When an invocation or completion happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventTime {
+    /// The position in the order of events, which is all that the checker uses. No two events share a tick.
+    pub tick: u64,
+    /// Nanoseconds since the start of the run.
+    pub nanos: u64,
 }
 
 /// Operation counts by outcome.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
     pub operations: usize,
-    /// Acknowledged writes.
+    /// Writes of any kind that took effect.
     pub acknowledged: usize,
-    /// Get requests that returned a result.
+    /// Reads that returned a value.
     pub reads: usize,
-    /// Writes rejected because of the secret's state.
-    pub declined: usize,
-    /// Requests rejected for any other reason.
-    pub refused: usize,
-    /// Writes with an unknown outcome.
+    /// Conditional writes whose condition did not hold.
+    pub mismatched: usize,
+    /// Requests that failed without effect.
+    pub failed: usize,
+    /// Requests with an unknown outcome.
     pub unknown: usize,
-    /// Get requests that received no response.
-    pub unanswered: usize,
 }
 
 impl History {
-    /// Groups the operations by secret.
-    pub fn by_key(&self) -> BTreeMap<&str, Vec<Operation>> {
-        let mut keys: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
+    /// Groups the operations by register.
+    pub fn by_key(&self) -> BTreeMap<&Value, Vec<&Operation>> {
+        let mut keys: BTreeMap<&Value, Vec<&Operation>> = BTreeMap::new();
         for operation in &self.operations {
-            keys.entry(&operation.key).or_default().push(operation.clone());
+            keys.entry(&operation.key).or_default().push(operation);
         }
         keys
+    }
+
+    /// Returns the time of the last event, or zero if there are no timestamps.
+    pub fn duration(&self) -> Duration {
+        let ends = self.operations.iter().map(|operation| operation.completed.unwrap_or(operation.invoked).elapsed());
+        ends.max().filter(|_| !self.is_untimed).unwrap_or_default()
     }
 
     pub fn tally(&self) -> Tally {
         let mut tally = Tally { operations: self.operations.len(), ..Tally::default() };
         for operation in &self.operations {
-            *match (&operation.request, &operation.outcome) {
-                (_, Outcome::Refused(_)) => &mut tally.refused,
-                (Request::Get, Outcome::Unknown) => &mut tally.unanswered,
-                (Request::Get, _) => &mut tally.reads,
-                (_, Outcome::Unknown) => &mut tally.unknown,
-                (_, Outcome::Done) => &mut tally.acknowledged,
-                _ => &mut tally.declined,
+            *match operation.outcome {
+                Outcome::Done => &mut tally.acknowledged,
+                Outcome::Found(_) => &mut tally.reads,
+                Outcome::Mismatch { .. } => &mut tally.mismatched,
+                Outcome::Failed(_) => &mut tally.failed,
+                Outcome::Unknown => &mut tally.unknown,
             } += 1;
         }
         tally
     }
 }
 
+impl Tally {
+    /// Returns the number of operations whose result says something about a register.
+    pub fn definite(&self) -> usize {
+        self.acknowledged + self.reads + self.mismatched
+    }
+}
+
+impl Request {
+    /// Returns the `f` field of the history format.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write(_) => "write",
+            Self::Cas { .. } => "cas",
+            Self::Update(_) => "update",
+        }
+    }
+
+    /// Returns the value that the request stores if it takes effect.
+    pub fn written(&self) -> Option<&Value> {
+        match self {
+            Self::Read => None,
+            Self::Write(new) | Self::Update(new) | Self::Cas { new, .. } => Some(new),
+        }
+    }
+}
+
+impl Outcome {
+    /// Returns whether the result says something about the register.
+    pub fn is_definite(&self) -> bool {
+        !matches!(self, Self::Failed(_) | Self::Unknown)
+    }
+}
+
+impl EventTime {
+    /// Returns the time since the start of the run.
+    pub fn elapsed(self) -> Duration {
+        Duration::from_nanos(self.nanos)
+    }
+}
+
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Create(version) => write!(f, "create {version}"),
-            Self::Put(version) => write!(f, "put {version}"),
-            Self::Swap { from, to } => write!(f, "swap {from} for {to}"),
-            Self::Delete => write!(f, "delete"),
-            Self::Get => write!(f, "get"),
+            Self::Read => write!(f, "read"),
+            Self::Write(new) | Self::Update(new) => write!(f, "{} {new}", self.name()),
+            Self::Cas { expected, new } => write!(f, "cas {expected} to {new}"),
         }
     }
 }
@@ -182,52 +191,13 @@ impl fmt::Display for Request {
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Done => write!(f, "acknowledged"),
-            Self::Found(version) => write!(f, "{version}"),
-            Self::Absent => write!(f, "no such secret"),
-            Self::Exists => write!(f, "already exists"),
-            Self::NotCurrent => write!(f, "another version is current"),
-            Self::Refused(reason) => write!(f, "rejected: {reason}"),
+            Self::Done => write!(f, "ok"),
+            Self::Found(value) => write!(f, "{value}"),
+            Self::Mismatch { exists: Some(false) } => write!(f, "mismatch, found null"),
+            Self::Mismatch { exists: Some(true) } => write!(f, "mismatch, found another value"),
+            Self::Mismatch { exists: None } => write!(f, "mismatch"),
+            Self::Failed(_) => write!(f, "failed"),
             Self::Unknown => write!(f, "unknown"),
         }
-    }
-}
-
-impl fmt::Display for Operation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = |moment: EventTime| format!("{:.4}", moment.at.as_secs_f64());
-        let completed = match (&self.outcome, self.completed) {
-            (Outcome::Unknown, _) | (_, None) => "?".to_owned(),
-            (_, Some(moment)) => seconds(moment),
-        };
-        write!(
-            f,
-            "{:>9} - {completed:>9}  {}: {} -> {}",
-            seconds(self.invoked),
-            self.client,
-            self.request,
-            self.outcome
-        )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn history_keeps_order_and_marks_incomplete_unknown() {
-        let recorder = Recorder::default();
-        let first = recorder.invoke("a", "k", Request::Put("1".into()));
-        drop(recorder.invoke("b", "k", Request::Get));
-        let third = recorder.invoke("c", "other", Request::Get);
-        recorder.complete(third, Outcome::Absent);
-        recorder.complete(first, Outcome::Done);
-        let history = recorder.history();
-        let ticks: Vec<_> = history.operations.iter().map(|o| (o.invoked.tick, o.completed.map(|m| m.tick))).collect();
-        assert_eq!(ticks, [(0, Some(4)), (1, None), (2, Some(3))]);
-        assert_eq!(history.by_key().keys().copied().collect::<Vec<_>>(), ["k", "other"]);
-        let tally = history.tally();
-        assert_eq!((tally.operations, tally.acknowledged, tally.reads, tally.unanswered), (3, 1, 1, 1));
     }
 }

@@ -1,133 +1,138 @@
-//! A linearizability checker. It looks for a linearization point between each operation's invocation and completion,
-//! such that the resulting sequence behaves like a single copy of the secret.
+//! A linearizability checker. It looks for an instant between each operation's invocation and completion, such that the
+//! operations in that order behave like a single copy of the register.
 //!
-//! Secrets are independent objects and linearizability is compositional (Herlihy and Wing), so each secret's history is
-//! checked separately. The Wing and Gong search tries each operation that could come next and backtracks when none
-//! fits. Following Lowe, it skips combinations of linearized operations and state that it has already visited.
+//! Linearizability is compositional (Herlihy and Wing), so each key is checked separately. The search sweeps over a
+//! key's history once, and tracks the situations that the events so far allow. The problem is NP-complete when values
+//! repeat, so there can be too many of them. The search then approximates in two ways, and each can prove one verdict:
+//! if it succeeds although it discarded situations, the history is linearizable, and if it fails although it merged
+//! situations into more permissive ones, the history is not. Otherwise it tries again with a larger limit.
 //!
-//! An operation with an unknown outcome may take effect at any time after its invocation, or never. Many of these would
-//! make the search slow, so a preprocessing step drops the irrelevant ones and bounds the rest.
-//!
-//! Operations that span several secrets, such as ListSecrets, are out of scope.
+//! Operations that span several keys, such as `ListSecrets`, are out of scope.
 
+mod frontier;
 mod register;
 mod search;
 mod shrink;
+mod violation;
 
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 
-use crate::history::{History, Operation};
-use search::Search;
+use crate::history::{History, Operation, Value};
+use frontier::{Budget, Exhausted, Limit, Overflow};
+use register::Problem;
+use search::Sweep;
 
-/// The search budget for one secret's history. It amounts to a few seconds of CPU time.
-const MAX_STEPS: u64 = 4_000_000;
+pub use violation::{Role, Step, Violation};
+
+/// The limits on the number of tracked situations, in the order in which they are tried.
+const WIDTHS: [usize; 5] = [32, 128, 512, 4_096, 32_768];
+/// The search budget for a history of any length, in the units of [`Budget`].
+const BASE_BUDGET: u64 = 3_000_000_000;
+/// The additional budget for each operation.
+const BUDGET_PER_OPERATION: u64 = 8_000;
+/// The budget for shrinking violations.
+const SHRINK_BUDGET: u64 = 1_500_000_000;
+/// The number of violations that are shrunk in order to report the shortest.
+const SHRUNK_VIOLATIONS: usize = 8;
 
 /// Statistics of a successful check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CheckStats {
-    /// Number of secrets.
     pub keys: usize,
-    /// Total number of operations.
     pub operations: usize,
-    /// The largest number of operations on one secret.
-    pub most: usize,
 }
 
 /// Why a history did not pass.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// The history is not linearizable.
-    Violation(Violation),
+    #[error("{0}")]
+    Violation(Box<Violation>),
     /// The search exceeded its budget without a verdict.
-    Undecided {
-        key: String,
-        /// Number of operations on the secret.
-        operations: usize,
-    },
+    #[error(
+        "The search exceeded its budget on key {key}, which has {operations} operations. Record a history with fewer \
+         concurrent operations per key, or with unique values."
+    )]
+    Undecided { key: Value, operations: usize },
+    /// No operation has a definite result.
+    #[error("The history has no operation with a definite result, so there is nothing to check.")]
+    Empty,
 }
 
-/// A part of a secret's history that is not linearizable.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
-    pub key: String,
-    /// Number of operations in the secret's full history.
-    pub of: usize,
-    /// Number of other secrets with a violation.
-    pub others: usize,
-    /// The operations up to the first impossible completion, without irrelevant reads.
-    pub operations: Vec<Operation>,
-}
-
-/// Checks the history of every secret.
+/// Checks the history of every key.
 ///
 /// # Errors
-/// Returns the shortest violation or, if there is none, the first secret whose check was inconclusive.
+/// Returns the shortest violation or, if there is none, the reason why the check is inconclusive.
 pub fn check(history: &History) -> Result<CheckStats, Failure> {
-    let mut checked = CheckStats::default();
+    check_within(history, Budget::new(BASE_BUDGET + BUDGET_PER_OPERATION * history.operations.len() as u64))
+}
+
+fn check_within(history: &History, mut budget: Budget) -> Result<CheckStats, Failure> {
+    if history.tally().definite() == 0 {
+        return Err(Failure::Empty);
+    }
+    let mut undecided: Vec<Vec<&Operation>> = history.by_key().into_values().collect();
+    let stats = CheckStats { keys: undecided.len(), operations: history.operations.len() };
     let mut violated = Vec::new();
-    let mut undecided = None;
-    for (key, operations) in history.by_key() {
-        checked.keys += 1;
-        checked.operations += operations.len();
-        checked.most = checked.most.max(operations.len());
-        match decide(&operations) {
-            Verdict::Linearizable => {}
-            Verdict::Violated => violated.push((key, operations)),
-            Verdict::Undecided => {
-                let unknown = Failure::Undecided { key: key.to_owned(), operations: operations.len() };
-                undecided.get_or_insert(unknown);
+    // Every key gets a cheap attempt before a hard one can use up the budget.
+    for width in WIDTHS {
+        for operations in std::mem::take(&mut undecided) {
+            match decide(&Problem::of(&operations), width, &mut budget) {
+                Ok(Verdict::Linearizable) => {}
+                Ok(Verdict::Violated { tick }) => violated.push((tick, operations)),
+                Ok(Verdict::Undecided) | Err(Exhausted) => undecided.push(operations),
             }
         }
+        if !violated.is_empty() {
+            break;
+        }
     }
-    let others = violated.len().saturating_sub(1);
-    let shortest = violated.into_iter().map(|(key, operations)| {
-        let of = operations.len();
-        Violation { key: key.to_owned(), of, others, operations: shrink::shortest(operations) }
-    });
-    match shortest.min_by_key(|violation| violation.operations.len()) {
-        Some(violation) => Err(Failure::Violation(violation)),
-        None => undecided.map_or(Ok(checked), Err),
+    match (shortest_violation(violated, history.is_untimed), undecided.first()) {
+        (Some(violation), _) => Err(Failure::Violation(Box::new(violation))),
+        (None, Some(hard)) => Err(Failure::Undecided { key: hard[0].key.clone(), operations: hard.len() }),
+        (None, None) => Ok(stats),
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Linearizable,
-    Violated,
+    /// No order explains the history up to the completion at `tick`.
+    Violated {
+        tick: u64,
+    },
     Undecided,
 }
 
-/// Checks the history of one secret.
-fn decide(operations: &[Operation]) -> Verdict {
-    Search::new(register::events(operations)).run(MAX_STEPS)
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Violation(violation) => violation.fmt(f),
-            Self::Undecided { key, operations } => {
-                write!(f, "UNDECIDED: the search over {operations} operations on {key} exceeded its budget")
-            }
+fn decide(problem: &Problem, width: usize, budget: &mut Budget) -> Result<Verdict, Exhausted> {
+    for overflow in [Overflow::Discard, Overflow::Merge] {
+        let Sweep { failed_at, is_exact } = search::sweep(problem, Limit { width, overflow }, budget)?;
+        match failed_at {
+            None if is_exact || overflow == Overflow::Discard => return Ok(Verdict::Linearizable),
+            Some(tick) if is_exact || overflow == Overflow::Merge => return Ok(Verdict::Violated { tick }),
+            _ => {}
         }
     }
+    Ok(Verdict::Undecided)
 }
 
-impl fmt::Display for Violation {
+/// Shrinks the earliest violations, and returns the shortest result.
+fn shortest_violation(mut violated: Vec<(u64, Vec<&Operation>)>, is_untimed: bool) -> Option<Violation> {
+    let other_keys = violated.len().checked_sub(1)?;
+    violated.sort_by_key(|(tick, _)| *tick);
+    let mut budget = Budget::new(SHRINK_BUDGET);
+    let shrunk = violated.iter().take(SHRUNK_VIOLATIONS);
+    let shrunk = shrunk.filter_map(|(tick, operations)| Violation::find(operations, *tick, is_untimed, &mut budget));
+    shrunk.min_by_key(|violation| violation.steps.len()).map(|violation| Violation { other_keys, ..violation })
+}
+
+impl fmt::Display for CheckStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, of, others, operations } = self;
-        let shown = operations.len();
-        writeln!(
-            f,
-            "NOT LINEARIZABLE: {key}; {shown} of its {of} operations, with times in seconds since the start of the \
-             run"
-        )?;
-        operations.iter().try_for_each(|operation| writeln!(f, "{operation}"))?;
-        write!(f, "no ordering of these operations explains the results; {others} other secrets also have violations")
+        let keys = if self.keys == 1 { "key" } else { "keys" };
+        let operations = if self.operations == 1 { "operation" } else { "operations" };
+        write!(f, "A valid order exists for {} {operations} on {} {keys}.", self.operations, self.keys)
     }
 }
-
-impl std::error::Error for Failure {}

@@ -1,226 +1,285 @@
-//! The backtracking search for a linearization.
+//! The sweep over one key's invocations and completions.
+//!
+//! Writes are linearized as late as possible: only when some event completes, and only until that event has taken
+//! effect. Memory use therefore depends on the concurrency, and not on the length of the history.
 //!
 //! # Correctness
-//! These pruning rules skip some orders, but never all of the valid ones:
-//! * A read-only operation that is consistent with the current state can be linearized now, because any valid order
-//!   that places it later stays valid if it is moved here. No alternative is tried.
-//! * A version is not overwritten while a pending read must observe it and no swap can make it current again.
-//! * An open-ended operation that would change nothing can be treated as never taking effect.
+//! These rules skip some orders, but never all of the valid ones:
+//! * An event that changes nothing is linearized as soon as its guard holds. A later position is never better.
+//! * Of several identical writes, the one that completes first is used first, and open-ended ones are used last.
+//! * Of the open-ended writes of a value, the one with the strictest guard is used first.
+//! * An optional write is used only if some event needs it, because any order stays valid without it otherwise.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::Verdict;
-use super::register::{Event, State};
+use super::frontier::{Budget, Class, Debt, Exhausted, Frontier, Limit, Situation, keep_common};
+use super::register::{Event, Guard, NULL, Problem, State, UNMENTIONED};
 
-/// The sentinel node of the circular list.
-const HEAD: usize = 0;
+/// The cost of visiting an invocation or completion.
+const EVENT_COST: usize = 60;
+/// The cost of considering a write.
+const CANDIDATE_COST: usize = 10;
 
-/// An event's invocation or completion, in a doubly linked list ordered by time.
 #[derive(Clone, Copy, Debug)]
-struct Link {
-    event: usize,
-    is_completion: bool,
-    previous: usize,
-    next: usize,
+pub(super) struct Sweep {
+    /// The tick of the first completion that no situation could explain.
+    pub(super) failed_at: Option<u64>,
+    /// False if the limit was reached.
+    pub(super) is_exact: bool,
 }
 
-/// How many pending events require a version, and how many could make it current.
-#[derive(Clone, Copy, Debug, Default)]
-struct VersionDemand {
-    need: usize,
-    make: usize,
+pub(super) fn sweep(problem: &Problem, limit: Limit, budget: &mut Budget) -> Result<Sweep, Exhausted> {
+    let events = &problem.events;
+    let mut search = Search::new(problem, limit);
+    budget.spend(EVENT_COST * events.len() + search.last_mention.len())?;
+    let mut invocations: Vec<usize> = (0..events.len()).collect();
+    invocations.sort_by_key(|event| events[*event].invoked);
+    let mut invocations = invocations.into_iter().peekable();
+    for (event, tick) in events.iter().map_while(|event| event.completed).enumerate() {
+        search.now = tick;
+        while let Some(invoked) = invocations.next_if(|next| events[*next].invoked <= tick) {
+            budget.spend(search.situations.len() * (CANDIDATE_COST + search.writes.len()))?;
+            search.invoke(invoked);
+        }
+        search.complete(event, budget)?;
+        if search.situations.is_empty() {
+            return Ok(Sweep { failed_at: Some(tick), is_exact: search.is_exact });
+        }
+    }
+    Ok(Sweep { failed_at: None, is_exact: search.is_exact })
 }
 
-/// An entry of the backtracking stack.
+/// A write that could take effect next.
+#[derive(Clone, Copy, Debug)]
+struct Move {
+    guard: Guard,
+    value: State,
+    /// The debt that the write incurs.
+    debt: Debt,
+}
+
 #[derive(Debug)]
-struct Choice {
-    event: usize,
-    before: State,
-    /// The remaining candidates for this position, with the best one last.
-    others: Vec<usize>,
+struct Search<'a> {
+    events: &'a [Event],
+    limit: Limit,
+    is_exact: bool,
+    /// The tick of the completion that is being processed.
+    now: u64,
+    /// For each value, the last tick at which a guard can compare with it.
+    last_mention: Vec<u64>,
+    /// The writes in flight, with the earliest completion first. Open-ended events are in `open` instead.
+    writes: Vec<usize>,
+    /// The number of open-ended events of each class, without those that every situation has used.
+    open: BTreeMap<Class, usize>,
+    situations: Vec<Situation>,
 }
 
-#[derive(Debug)]
-pub(super) struct Search {
-    events: Vec<Event>,
-    /// The invocations and completions of all events that must still be linearized.
-    links: Vec<Link>,
-    /// The link indexes of each event's invocation and completion. Both are [`HEAD`] for an open-ended event.
-    ends: Vec<(usize, usize)>,
-    /// Events that may or may not take effect, in invocation order.
-    open: Vec<usize>,
-    /// A bit set of the linearized events.
-    placed: Vec<u64>,
-    choices: Vec<Choice>,
-    state: State,
-    wanted: BTreeMap<u32, VersionDemand>,
-    /// The visited configurations: a set of linearized events and the resulting state.
-    visited: HashSet<(Box<[u64]>, State)>,
-}
-
-impl Search {
-    pub(super) fn new(events: Vec<Event>) -> Self {
-        let mut moments: Vec<(u64, bool, usize)> = Vec::new();
-        let mut open = Vec::new();
-        let mut wanted: BTreeMap<u32, VersionDemand> = BTreeMap::new();
-        for (number, event) in events.iter().enumerate() {
-            match event.completed {
-                Some(completed) => moments.extend([(event.invoked, false, number), (completed, true, number)]),
-                None => open.push(number),
-            }
-            if let Some(version) = event.step.required_version() {
-                wanted.entry(version).or_default().need += 1;
-            }
-            if let Some(version) = event.step.written_version() {
-                wanted.entry(version).or_default().make += 1;
+impl<'a> Search<'a> {
+    fn new(problem: &'a Problem, limit: Limit) -> Self {
+        let mut last_mention = vec![u64::MAX];
+        for event in &problem.events {
+            for value in event.guard.values() {
+                last_mention.resize(last_mention.len().max(value as usize + 1), 0);
+                last_mention[value as usize] = event.deadline();
             }
         }
-        moments.sort_unstable();
-        open.sort_unstable_by_key(|number| events[*number].invoked);
-        let (links, ends) = build_list(&moments, events.len());
-        let placed = vec![0; events.len().div_ceil(64)];
-        let (choices, visited) = (Vec::new(), HashSet::new());
-        Self { events, links, ends, open, placed, choices, state: None, wanted, visited }
+        let situation = |state| Situation { state, debts: Vec::new(), idle_since: None };
+        let situations = initial_states(problem).into_iter().map(situation).collect();
+        let (writes, open) = (Vec::new(), BTreeMap::new());
+        Self { events: &problem.events, limit, is_exact: true, now: 0, last_mention, writes, open, situations }
     }
 
-    /// Searches for at most `steps` steps.
-    pub(super) fn run(mut self, steps: u64) -> Verdict {
-        if self.wanted.values().any(|wanted| wanted.need > 0 && wanted.make == 0) {
-            return Verdict::Violated;
+    /// Returns [`UNMENTIONED`] if no guard compares with `value` any more.
+    fn canonical(&self, value: State) -> State {
+        if self.last_mention.get(value as usize).is_some_and(|last| *last >= self.now) { value } else { UNMENTIONED }
+    }
+
+    fn effect(&self, event: usize) -> Option<State> {
+        self.events[event].effect.map(|value| self.canonical(value))
+    }
+
+    /// Returns whether `event` can be linearized in `state` without changing it.
+    fn fits(&self, event: usize, state: State) -> bool {
+        self.events[event].guard.accepts(state) && self.effect(event).is_none_or(|value| value == state)
+    }
+
+    fn invoke(&mut self, event: usize) {
+        let Event { guard, completed, is_required, .. } = self.events[event];
+        match (self.effect(event), completed) {
+            (Some(value), None) => *self.open.entry((guard, value)).or_default() += 1,
+            (Some(_), Some(_)) => self.writes.insert(self.writes.partition_point(|other| *other < event), event),
+            (None, _) => {}
         }
-        let mut candidates = self.candidates();
-        // Open-ended events are optional, so the order is complete once all other events are linearized.
-        for _ in 0..steps {
-            if self.links[HEAD].next == HEAD {
-                return Verdict::Linearizable;
+        for position in 0..self.situations.len() {
+            if is_required && !self.fits(event, self.situations[position].state) {
+                self.situations[position].add(Debt::Pending(event));
             }
-            if let Some(event) = candidates.pop() {
-                if self.place(event, &mut candidates) {
-                    candidates = self.candidates();
-                }
-            } else if let Some(choice) = self.choices.pop() {
-                candidates = self.backtrack(choice);
+        }
+    }
+
+    /// Replaces the situations with their continuations in which `event` is no longer pending.
+    fn complete(&mut self, event: usize, budget: &mut Budget) -> Result<(), Exhausted> {
+        let is_write = self.events[event].effect.is_some();
+        let (mut finished, mut level) = (Vec::new(), Vec::new());
+        for mut situation in std::mem::take(&mut self.situations) {
+            situation.idle_since = None;
+            if situation.has(Debt::Pending(event)) {
+                level.push(situation);
             } else {
-                return Verdict::Violated;
-            }
-        }
-        Verdict::Undecided
-    }
-
-    /// Returns the events that may come next, with the best one last. This is a single read-only event if one applies.
-    /// Otherwise it is the possible writes, and the write that completes earliest is the best.
-    fn candidates(&self) -> Vec<usize> {
-        let mut writes = Vec::new();
-        let mut link = self.links[HEAD].next;
-        // An operation invoked after the earliest pending completion must be ordered after the event with that
-        // completion.
-        while link != HEAD && !self.links[link].is_completion {
-            let event = self.links[link].event;
-            if self.events[event].step.apply(self.state).is_some() {
-                if self.events[event].step.is_read_only() {
-                    return vec![event];
+                // An optional write can still take effect now.
+                if is_write && !situation.remove(Debt::Spent(event)) {
+                    level.push(situation.clone());
                 }
-                writes.push(event);
+                finished.push(situation);
             }
-            link = self.links[link].next;
         }
-        let until = if link == HEAD { u64::MAX } else { self.completion_tick(self.links[link].event) };
-        writes.retain(|event| !self.is_current_version_needed(*event));
-        writes.sort_unstable_by_key(|event| std::cmp::Reverse(self.completion_tick(*event)));
-        let open = self.open.iter().copied().take_while(|event| self.events[*event].invoked < until);
-        let open = open
-            .filter(|event| !self.is_placed(*event) && self.events[*event].step.apply(self.state) != Some(self.state));
-        let mut candidates: Vec<usize> = open.filter(|event| !self.is_current_version_needed(*event)).collect();
-        candidates.reverse();
-        candidates.append(&mut writes);
-        candidates
-    }
-
-    fn completion_tick(&self, event: usize) -> u64 {
-        self.events[event].completed.unwrap_or(u64::MAX)
-    }
-
-    /// Returns whether an event other than `event` must still observe the current version, and no pending event can
-    /// make that version current again.
-    fn is_current_version_needed(&self, event: usize) -> bool {
-        let Some(current) = self.state else { return false };
-        let wanted = self.wanted.get(&current).copied().unwrap_or_default();
-        let by_itself = usize::from(self.events[event].step.required_version() == Some(current));
-        wanted.need > by_itself && wanted.make == 0
-    }
-
-    fn is_placed(&self, event: usize) -> bool {
-        self.placed[event / 64] & (1 << (event % 64)) != 0
-    }
-
-    /// Linearizes `event` next, unless that leads to a visited configuration.
-    fn place(&mut self, event: usize, others: &mut Vec<usize>) -> bool {
-        let Some(after) = self.events[event].step.apply(self.state) else { return false };
-        self.placed[event / 64] ^= 1 << (event % 64);
-        if !self.visited.insert((self.placed.clone().into(), after)) {
-            self.placed[event / 64] ^= 1 << (event % 64);
-            return false;
+        finished.append(&mut self.explore(event, level, budget)?);
+        self.writes.retain(|write| *write != event);
+        self.now += 1;
+        let mut frontier = Frontier::default();
+        for situation in finished {
+            frontier.insert(Situation { state: self.canonical(situation.state), ..situation }, budget)?;
         }
-        self.choices.push(Choice { event, before: self.state, others: std::mem::take(others) });
-        self.state = after;
-        self.update_demand(event, |count| *count -= 1);
-        let (invoked, completed) = self.ends[event];
-        if invoked != HEAD {
-            self.unlink(invoked);
-            self.unlink(completed);
-        }
-        true
+        self.situations = frontier.into_situations();
+        self.is_exact &= self.limit.apply(&mut self.situations);
+        self.events[event].guard.values().for_each(|value| self.retire(value));
+        self.commit_used();
+        Ok(())
     }
 
-    /// Undoes the last choice and returns the remaining candidates for its position.
-    fn backtrack(&mut self, Choice { event, before, others }: Choice) -> Vec<usize> {
-        self.state = before;
-        self.placed[event / 64] ^= 1 << (event % 64);
-        self.update_demand(event, |count| *count += 1);
-        let (invoked, completed) = self.ends[event];
-        if invoked != HEAD {
-            self.relink(completed);
-            self.relink(invoked);
+    /// Searches breadth-first for the sequences of writes after which `event` has taken effect.
+    fn explore(
+        &mut self,
+        event: usize,
+        mut level: Vec<Situation>,
+        budget: &mut Budget,
+    ) -> Result<Vec<Situation>, Exhausted> {
+        let is_write = self.events[event].effect.is_some();
+        let (mut finished, mut seen) = (Frontier::default(), Frontier::default());
+        for situation in &level {
+            seen.insert(situation.clone(), budget)?;
         }
-        others
+        while !level.is_empty() {
+            for situation in std::mem::take(&mut level) {
+                for write in self.moves(&situation, event, budget)? {
+                    let mut next = self.apply(&situation, write);
+                    if if is_write { next.remove(Debt::Spent(event)) } else { !next.has(Debt::Pending(event)) } {
+                        finished.insert(next, budget)?;
+                    } else if seen.insert(next.clone(), budget)? {
+                        level.push(next);
+                    }
+                }
+            }
+            self.is_exact &= self.limit.apply(&mut level);
+        }
+        Ok(finished.into_situations())
     }
 
-    fn update_demand(&mut self, event: usize, change: fn(&mut usize)) {
-        let step = self.events[event].step;
-        if let Some(wanted) = step.required_version().and_then(|version| self.wanted.get_mut(&version)) {
-            change(&mut wanted.need);
+    /// Returns the writes that are worth trying next while `target` completes.
+    fn moves(&self, situation: &Situation, target: usize, budget: &mut Budget) -> Result<Vec<Move>, Exhausted> {
+        let state = situation.state;
+        let mut moves: Vec<Move> = Vec::new();
+        let mut considered = self.writes.len();
+        // The guard and value of each move so far, and whether it is pending.
+        let mut tried: Vec<(Guard, State, bool)> = Vec::new();
+        for &event in &self.writes {
+            let (guard, debt) = (self.events[event].guard, Debt::Spent(event));
+            let Some(value) = self.effect(event).filter(|_| guard.accepts(state) && !situation.has(debt)) else {
+                continue;
+            };
+            let is_pending = situation.has(Debt::Pending(event));
+            if event == target && situation.pending().all(|pending| pending == target) {
+                return Ok(vec![Move { guard, value, debt }]);
+            }
+            if (event == target || is_pending || self.is_needed(situation, value))
+                && !tried.contains(&(guard, value, is_pending))
+            {
+                tried.push((guard, value, is_pending));
+                moves.push(Move { guard, value, debt });
+            }
         }
-        if let Some(wanted) = step.written_version().and_then(|version| self.wanted.get_mut(&version)) {
-            change(&mut wanted.make);
+        let in_flight = moves.len();
+        for guard in [Guard::Is(state), Guard::NOT_NULL, Guard::Any].into_iter().filter(|guard| guard.accepts(state)) {
+            for (&class, &count) in self.open.range((guard, 0)..=(guard, State::MAX)) {
+                considered += 1;
+                let (value, debt) = (self.canonical(class.1), Debt::Used(class));
+                if self.is_needed(situation, value)
+                    && situation.count(debt) < count
+                    && !moves[..in_flight].iter().any(|other| (other.guard, other.value) == (guard, value))
+                    && !moves[in_flight..].iter().any(|other| other.value == value)
+                {
+                    moves.push(Move { guard, value, debt });
+                }
+            }
+        }
+        budget.spend(considered * (CANDIDATE_COST + situation.debts.len() + self.writes.len() + moves.len()))?;
+        moves.retain(|write| situation.idle_since.is_none_or(|before| !write.guard.accepts(before)));
+        Ok(moves)
+    }
+
+    /// Returns whether changing the state to `value` could enable an event that cannot take effect now.
+    fn is_needed(&self, situation: &Situation, value: State) -> bool {
+        let enables = |guard: Guard| guard.accepts(value) && !guard.accepts(situation.state);
+        let has_open = |guard: Guard| self.open.range((guard, 0)..=(guard, State::MAX)).next().is_some();
+        situation.pending().chain(self.writes.iter().copied()).any(|event| enables(self.events[event].guard))
+            || [Guard::Is(value), Guard::NOT_NULL].into_iter().any(|guard| enables(guard) && has_open(guard))
+    }
+
+    /// Returns the situation after `write`.
+    fn apply(&self, before: &Situation, write: Move) -> Situation {
+        let is_settled = |event: usize| {
+            // Another write can be placed directly before this one, where nothing observes it.
+            let is_hidden = self.events[event].guard.accepts(before.state)
+                && self.effect(event).is_some_and(|value| write.guard.accepts(value));
+            Debt::Spent(event) == write.debt || is_hidden || self.fits(event, write.value)
+        };
+        let mut debts = Vec::with_capacity(before.debts.len() + 1);
+        debts.extend(before.debts.iter().filter(|debt| !debt.as_pending().is_some_and(is_settled)));
+        let idle_since = (debts.len() == before.debts.len()).then_some(before.state);
+        let mut after = Situation { state: write.value, debts, idle_since };
+        after.add(write.debt);
+        after
+    }
+
+    /// Pools the open-ended writes of `value` with other unmentioned ones, once no guard compares with it any more.
+    fn retire(&mut self, value: State) {
+        if self.canonical(value) == value {
+            return;
+        }
+        for guard in [Guard::Any, Guard::NOT_NULL] {
+            let Some(count) = self.open.remove(&(guard, value)) else { continue };
+            *self.open.entry((guard, UNMENTIONED)).or_default() += count;
+            for situation in &mut self.situations {
+                while situation.remove(Debt::Used((guard, value))) {
+                    situation.add(Debt::Used((guard, UNMENTIONED)));
+                }
+            }
         }
     }
 
-    fn unlink(&mut self, link: usize) {
-        let Link { previous, next, .. } = self.links[link];
-        self.links[previous].next = next;
-        self.links[next].previous = previous;
-    }
-
-    /// Reinserts a link. Links must be reinserted in the reverse order of their removal by [`Self::unlink`].
-    fn relink(&mut self, link: usize) {
-        let Link { previous, next, .. } = self.links[link];
-        self.links[previous].next = link;
-        self.links[next].previous = link;
+    /// Forgets the open-ended events that every situation has used, which keeps the situations small.
+    fn commit_used(&mut self) {
+        let Some((first, others)) = self.situations.split_first() else { return };
+        let mut common: Vec<Debt> = first.debts.iter().copied().filter(|debt| debt.as_used().is_some()).collect();
+        others.iter().for_each(|other| keep_common(&mut common, &other.debts));
+        for class in common.into_iter().filter_map(Debt::as_used) {
+            for situation in &mut self.situations {
+                situation.remove(Debt::Used(class));
+            }
+            if let Some(count) = self.open.remove(&class).filter(|count| *count > 1) {
+                self.open.insert(class, count - 1);
+            }
+        }
     }
 }
 
-/// Builds the time-ordered list of invocations and completions, and returns it with each event's two link indexes.
-fn build_list(moments: &[(u64, bool, usize)], events: usize) -> (Vec<Link>, Vec<(usize, usize)>) {
-    let count = moments.len() + 1;
-    let mut links = vec![Link { event: usize::MAX, is_completion: false, previous: count - 1, next: 1 % count }];
-    let mut ends = vec![(HEAD, HEAD); events];
-    for (position, (_, is_completion, event)) in moments.iter().copied().enumerate() {
-        let link = position + 1;
-        links.push(Link { event, is_completion, previous: position, next: (link + 1) % count });
-        match is_completion {
-            true => ends[event].1 = link,
-            false => ends[event].0 = link,
-        }
+/// Returns the values that the register can start with, as far as the events can tell them apart.
+fn initial_states(problem: &Problem) -> BTreeSet<State> {
+    if problem.starts_null {
+        return BTreeSet::from([NULL]);
     }
-    (links, ends)
+    let first_write = problem.events.iter().find(|event| event.is_required && event.effect.is_some());
+    let overwritten = first_write.map_or(u64::MAX, Event::deadline);
+    let early = problem.events.iter().filter(|event| event.invoked <= overwritten);
+    early.flat_map(|event| event.guard.values()).chain([NULL, UNMENTIONED]).collect()
 }

@@ -3,6 +3,7 @@
 pub(crate) mod account;
 pub(crate) mod audit;
 pub(crate) mod backup;
+pub mod chaos;
 pub(crate) mod cluster;
 pub(crate) mod completions;
 pub(crate) mod console;

@@ -209,6 +209,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave server --config /etc/conclave/conclave.toml --check",
         ],
     ),
+    ("chaos check", &["conclave chaos check history.jsonl", "conclave chaos check history.jsonl --report report"]),
     ("operator init", &["conclave operator init --dir operator --account-id 123456789012 --region eu-central-1"]),
     (
         "operator issue-node",

@@ -19,6 +19,7 @@ use version::VERSION;
 use crate::commands::account::args::AccountCommand;
 use crate::commands::audit::args::AuditCommand;
 use crate::commands::backup::args::BackupCommand;
+use crate::commands::chaos::ChaosCommand;
 use crate::commands::cluster::args::ClusterCommand;
 use crate::commands::dev::DevArgs;
 use crate::commands::export::ExportArgs;
@@ -55,6 +56,9 @@ pub(crate) enum Command {
     Server(ServerArgs),
     /// Run a local cluster for development and testing.
     Dev(DevArgs),
+    /// Test fault tolerance and check the cluster's guarantees.
+    #[command(subcommand)]
+    Chaos(Box<ChaosCommand>),
     /// Initialize, seal and unseal a cluster, and issue certificates.
     #[command(subcommand)]
     Operator(OperatorCommand),

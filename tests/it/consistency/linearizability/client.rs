@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use chaos::history::{Outcome, Recorder, Request};
+use chaos::history::{self, Recorder};
 use fastrand::Rng;
 use proto::secrets::v1::UpdateSecretVersionStageRequest;
 use proto::secrets::v1::secrets_client::SecretsClient;
@@ -32,6 +32,52 @@ const VERSIONS: usize = 70;
 const REMEMBERED: usize = 4;
 /// The error message for a compare-and-swap from a version that is not current.
 const NOT_CURRENT: &str = "must be set to the version that currently has the staging label";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Request {
+    Create(String),
+    Put(String),
+    Swap { from: String, to: String },
+    Delete,
+    Get,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Outcome {
+    Done,
+    Found(String),
+    Absent,
+    Exists,
+    NotCurrent,
+    Refused(String),
+    Unknown,
+}
+
+impl Request {
+    fn recorded(&self) -> history::Request {
+        match self.clone() {
+            Self::Create(new) => history::Request::Cas { expected: history::Value::null(), new: new.into() },
+            Self::Put(new) => history::Request::Update(new.into()),
+            Self::Swap { from, to } => history::Request::Cas { expected: from.into(), new: to.into() },
+            Self::Delete => history::Request::Write(history::Value::null()),
+            Self::Get => history::Request::Read,
+        }
+    }
+}
+
+impl Outcome {
+    fn recorded(&self, request: &Request) -> history::Outcome {
+        match self.clone() {
+            Self::Done => history::Outcome::Done,
+            Self::Found(version) => history::Outcome::Found(version.into()),
+            Self::Absent if *request == Request::Get => history::Outcome::Found(history::Value::null()),
+            Self::Absent => history::Outcome::Mismatch { exists: Some(false) },
+            Self::Exists | Self::NotCurrent => history::Outcome::Mismatch { exists: Some(true) },
+            Self::Refused(code) => history::Outcome::Failed(code.into()),
+            Self::Unknown => history::Outcome::Unknown,
+        }
+    }
+}
 
 /// State shared by the clients of a run.
 #[derive(Debug, Default)]
@@ -71,6 +117,7 @@ enum Transport {
 
 pub(super) struct Client {
     name: String,
+    log: history::Client,
     number: usize,
     node: u64,
     address: String,
@@ -99,6 +146,7 @@ impl Client {
         };
         Ok(Self {
             name: format!("client {number:2} at node {node} ({})", if speaks_aws { "AWS" } else { "gRPC" }),
+            log: shared.recorder.client(&format!("node {node}")),
             number,
             node,
             address: cluster.node(node)?.client_addr,
@@ -195,7 +243,7 @@ impl Client {
             Request::Create(_) | Request::Put(_) if self.asks_again && !is_deletable(key) => ATTEMPTS,
             _ => 1,
         };
-        let invocation = self.shared.recorder.invoke(&self.name, key, request.clone());
+        let invocation = self.log.invoke(key, request.recorded());
         let mut outcome = self.attempt(key, &request).await;
         for _ in 1..attempts {
             if outcome != Outcome::Unknown {
@@ -207,7 +255,7 @@ impl Client {
                 outcome = Outcome::Done;
             }
         }
-        self.shared.recorder.complete(invocation, outcome.clone());
+        self.log.complete(invocation, outcome.recorded(&request));
         self.learn(key, &request, &outcome);
         self.is_doubtful |= outcome == Outcome::Unknown;
         let is_definite = !matches!(outcome, Outcome::Unknown | Outcome::Refused(_));
@@ -265,7 +313,7 @@ impl Client {
             (Request::Create(_), "ResourceExistsException") => Outcome::Exists,
             (Request::Swap { .. }, "InvalidParameterException") if message.contains(NOT_CURRENT) => Outcome::NotCurrent,
             _ => {
-                let unexpected = format!("{}: {request} -> {code}: {message}", self.name);
+                let unexpected = format!("{}: {request:?} -> {code}: {message}", self.name);
                 self.shared.unexpected.lock().unwrap().push(unexpected);
                 Outcome::Unknown
             }

@@ -174,7 +174,5 @@ async fn check_convergence(cluster: &Cluster, shared: &Arc<Shared>, phases: usiz
 
 /// Saves the full history next to the logs, for debugging.
 fn save_history(cluster: &Cluster, seed: u64, history: &History) -> Result<()> {
-    let lines: Vec<String> =
-        history.operations.iter().map(|operation| format!("{} {operation}", operation.key)).collect();
-    Ok(fs::write(cluster.dir().join(format!("history-{seed}.txt")), lines.join("\n"))?)
+    Ok(history.write(&mut fs::File::create(cluster.dir().join(format!("history-{seed}.jsonl")))?)?)
 }

@@ -1,0 +1,86 @@
+use super::*;
+use crate::history::{Outcome, Simulation};
+
+const MARKUP: &str = "<script>alert(\"&\")</script>\u{1}";
+
+fn simulated(operations: usize) -> History {
+    Simulation { operations, clients: 4, keys: 2, values: None, unknown_percent: 2 }.run(1)
+}
+
+fn with_verdicts(verdicts: &[Verdict]) -> Report {
+    let guarantees = verdicts.iter().map(|verdict| Guarantee::new("name", "Title", *verdict, "Summary.")).collect();
+    Report { guarantees, ..Report::default() }
+}
+
+/// Returns `report.html`, `report.json` and `junit.xml`.
+fn files(report: &Report, history: &History) -> [String; 3] {
+    let directory = tempfile::tempdir().unwrap();
+    report.write(directory.path(), history).unwrap();
+    ["report.html", "report.json", "junit.xml"].map(|name| fs::read_to_string(directory.path().join(name)).unwrap())
+}
+
+#[test]
+fn only_a_complete_pass_exits_zero() {
+    use Verdict::{Held, Inconclusive, Violated};
+    for (verdicts, code, totals) in [
+        (&[Held, Held][..], 0, r#"failures="0" errors="0""#),
+        (&[Held, Inconclusive], EXIT_INCONCLUSIVE, r#"failures="0" errors="1""#),
+        (&[], EXIT_INCONCLUSIVE, r#"failures="0" errors="1""#),
+        (&[Violated, Inconclusive], 1, r#"failures="1" errors="1""#),
+    ] {
+        let [_, json, junit] = files(&with_verdicts(verdicts), &History::default());
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&json).unwrap()["exit_code"], code);
+        assert!(junit.contains(totals), "{junit}");
+    }
+    let command = CommandStatus { command: "false".into(), exit_code: Some(1), description: "failed".into() };
+    let report = Report { command: Some(command), ..with_verdicts(&[Held]) };
+    assert_eq!(report.exit_code(), 1);
+    assert!(files(&report, &History::default())[2].contains(r#"failures="1""#));
+}
+
+#[test]
+fn user_text_is_escaped() {
+    let mut history = simulated(100);
+    for operation in &mut history.operations {
+        (operation.key, operation.process, operation.via) = (MARKUP.into(), MARKUP.into(), Some(MARKUP.into()));
+        if let Outcome::Found(value) = &mut operation.outcome {
+            *value = MARKUP.into();
+        }
+    }
+    let text = || MARKUP.to_owned();
+    let report = Report {
+        run: Run { mode: text(), target: Some(text()), replay: Some(text()), ..Run::default() },
+        guarantees: vec![Guarantee::linearizability(&history), Guarantee::new(MARKUP, MARKUP, Verdict::Held, MARKUP)],
+        faults: vec![Fault { kind: text(), description: text(), end: history.duration(), ..Fault::default() }],
+        command: Some(CommandStatus { command: text(), exit_code: None, description: text() }),
+        leaders: Vec::new(),
+    };
+    let [html, _, junit] = files(&report, &history);
+    assert!(html.contains("Shortest failing history") && !html.contains("<script"));
+    assert!(!junit.contains("<script") && !junit.contains('\u{1}'));
+}
+
+#[test]
+fn page_size_is_bounded() {
+    let history = simulated(20_000);
+    let at = |number: u32| history.duration() / 20_000 * number;
+    let mut report = with_verdicts(&[Verdict::Violated]);
+    report.guarantees[0].evidence = vec!["x".repeat(2_000); 1_000];
+    report.faults = (0..20_000).map(|n| Fault { start: at(n), end: at(n + 1), ..Fault::default() }).collect();
+    report.leaders = (0..20_000).map(|n| LeaderChange { at: at(n), leader: Some(u64::from(n % 3)) }).collect();
+    let [html, ..] = files(&report, &history);
+    assert!(html.len() < 1 << 20, "{}", html.len());
+    assert!(!html.contains("NaN"));
+}
+
+#[test]
+fn downtime_is_the_longest_gap_between_acknowledged_writes() {
+    let second = Duration::from_secs;
+    let mut history = simulated(2_000);
+    history.operations.retain(|operation| !(second(2)..second(4)).contains(&operation.invoked.elapsed()));
+    let fault = |start, end| Fault { start: second(start), end: second(end), ..Fault::default() };
+    let mut report = Report { faults: vec![fault(2, 3), fault(5, 6)], ..Report::default() };
+    report.measure_downtime(&history);
+    let tenths: Vec<u128> = report.faults.iter().map(|fault| (fault.downtime.as_millis() + 50) / 100).collect();
+    assert!((20..=21).contains(&tenths[0]) && tenths[1] <= 2, "{tenths:?}");
+}

@@ -1,0 +1,32 @@
+//! `conclave chaos`: fault-tolerance testing. Each subcommand has its own file, and the `chaos` crate does the work.
+
+mod check;
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+use chaos::history::History;
+use chaos::report::Report;
+use cli::chaos::ChaosCommand;
+use cli::output::{Output, warn};
+
+/// Runs a subcommand, and returns the exit code of its verdict.
+pub(crate) fn run(command: ChaosCommand, output: Output) -> anyhow::Result<ExitCode> {
+    match command {
+        ChaosCommand::Check(args) => check::run(&args, output),
+    }
+}
+
+/// Prints a report as JSON or with `text`, and returns its exit code. A failure to print must not replace the verdict:
+/// other commands exit 0 when their output is closed.
+fn conclude(
+    report: &Report,
+    history: &History,
+    output: Output,
+    text: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> ExitCode {
+    if let Err(error) = output.print(&report.summary(history), text) {
+        warn(&format!("cannot print the result: {error:#}"));
+    }
+    ExitCode::from(report.exit_code())
+}
