@@ -228,9 +228,11 @@ impl<'a> Search<'a> {
     /// Returns the situation after `write`.
     fn apply(&self, before: &Situation, write: Move) -> Situation {
         let is_settled = |event: usize| {
-            // Another write can be placed directly before this one, where nothing observes it.
-            let is_hidden = self.events[event].guard.accepts(before.state)
-                && self.effect(event).is_some_and(|value| write.guard.accepts(value));
+            // Other writes can be placed directly before this one, where nothing observes them. They must not disable
+            // each other, so a write that falsifies its own guard does not qualify.
+            let guard = self.events[event].guard;
+            let is_hidden = guard.accepts(before.state)
+                && self.effect(event).is_some_and(|value| guard.accepts(value) && write.guard.accepts(value));
             Debt::Spent(event) == write.debt || is_hidden || self.fits(event, write.value)
         };
         let mut debts = Vec::with_capacity(before.debts.len() + 1);

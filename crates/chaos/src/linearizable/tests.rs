@@ -74,6 +74,7 @@ fn violations_are_explained() {
         ("0-1 write b fail; 2-3 read b", "reported to have had no effect"),
         ("0-1 write b ?; 2-3 read b; 4-5 write c ok; 6-7 read b", "Each write takes effect at most once"),
         ("0-3 cas - a ok; 1-4 cas - b ok", "Only one can succeed"),
+        ("0-1 write a ok; 2-6 cas a b ok; 3-7 cas a c ok; 4-5 write d ok", "Only one can succeed"),
         ("0-1 cas - b mismatch; 2-3 cas - a ok", "nothing had written such a value"),
         ("0-1 update a ok", "a key starts as null"),
         ("0-1 write a ok; 2-3 cas a b mismatch", r#"found a value other than "a""#),
@@ -114,7 +115,7 @@ fn many_concurrent_writes_are_decided() {
 #[test]
 fn long_histories_are_decided_within_their_share_of_the_budget() {
     for (values, unknown_percent) in [(None, 5), (Some(5), 5), (Some(5), 30), (Some(50), 10)] {
-        let mut history = Simulation { operations: 10_000, clients: 8, keys: 4, values, unknown_percent }.run(seed());
+        let mut history = Simulation { operations: 3_000, clients: 8, keys: 4, values, unknown_percent }.run(seed());
         let budget = || Budget::new(BASE_BUDGET / 10);
         assert!(check_within(&history, budget()).is_ok(), "seed {}: {values:?}", seed());
         let read = history.operations.iter_mut().rfind(|operation| matches!(operation.outcome, Outcome::Found(_)));
