@@ -29,7 +29,8 @@ pub(crate) enum ConfigCommand {
     /// Also reports settings that differ between nodes or that a node cannot apply. Secrets are never shown.
     Get {
         /// Show only this key or section, such as `audit.file.path` or `notify`.
-        key: Option<String>,
+        #[arg(value_name = "KEY")]
+        setting: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
@@ -76,8 +77,8 @@ pub(crate) struct ChangeOptions {
 
 pub(crate) async fn run(command: ConfigCommand, output: Output) -> anyhow::Result<()> {
     let (request, options) = match command {
-        ConfigCommand::Get { key, connection } => {
-            let keys = key.as_deref().map(change::matching_keys).transpose()?;
+        ConfigCommand::Get { setting, connection } => {
+            let keys = setting.as_deref().map(change::matching_keys).transpose()?;
             let described = describe(&connect(&connection)?).await?;
             return show::print(&described, keys.as_deref().unwrap_or(state::SettingKey::ALL), output);
         }
