@@ -74,6 +74,8 @@ mod link;
 mod listing;
 mod messages;
 mod preface;
+#[doc(hidden)]
+pub mod raw;
 mod recovery;
 mod replication;
 mod resource_policies;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use hmac::{Hmac, KeyInit, Mac};
+use http::HeaderValue;
 use jiff::Timestamp;
 use proto::prost::bytes::Bytes;
 use sha2::{Digest, Sha256};
@@ -50,7 +51,7 @@ impl Signer {
     /// far.
     pub(crate) fn sign(&self, request: &mut Request<Bytes>, authority: &str, path: &str, now: Timestamp) {
         let payload = payload_hash(request.get_ref());
-        let date = now.strftime("%Y%m%dT%H%M%SZ").to_string();
+        let date = amz_date(now);
         let metadata = request.metadata_mut();
         if let Ok(date) = date.parse() {
             metadata.insert("x-amz-date", date);
@@ -63,13 +64,37 @@ impl Signer {
             KeyAndValueRef::Ascii(name, value) => Some((name.as_str(), value.to_str().ok()?)),
             KeyAndValueRef::Binary(..) => None,
         }));
-        let authorization = self.authorization(path, &signed, &payload, &date);
+        let authorization = self.authorization(SCOPE, path, &signed, &payload, &date);
         if let Ok(authorization) = authorization.parse() {
             metadata.insert("authorization", authorization);
         }
     }
 
-    fn authorization(&self, path: &str, headers: &BTreeMap<&str, &str>, payload: &str, date: &str) -> String {
+    /// Signs a POST request to the AWS API. `scope` holds the region and the service. The signature covers the headers
+    /// set so far, which must include `host`.
+    pub(crate) fn sign_http(&self, request: &mut http::Request<Bytes>, scope: [&str; 2], now: Timestamp) -> Option<()> {
+        let (payload, date) = (hex::encode(Sha256::digest(request.body())), amz_date(now));
+        request.headers_mut().insert("x-amz-date", date.parse().ok()?);
+        if let Some(token) = &self.session_token {
+            let mut token = HeaderValue::from_bytes(token.as_encoded_bytes()).ok()?;
+            token.set_sensitive(true);
+            request.headers_mut().insert("x-amz-security-token", token);
+        }
+        let signed = request.headers().iter().map(|(name, value)| Some((name.as_str(), value.to_str().ok()?)));
+        let signed = signed.collect::<Option<_>>()?;
+        let authorization = self.authorization(scope, request.uri().path(), &signed, &payload, &date);
+        request.headers_mut().insert("authorization", authorization.parse().ok()?);
+        Some(())
+    }
+
+    fn authorization(
+        &self,
+        [region, service]: [&str; 2],
+        path: &str,
+        headers: &BTreeMap<&str, &str>,
+        payload: &str,
+        date: &str,
+    ) -> String {
         let names = headers.keys().copied().collect::<Vec<_>>().join(";");
         let mut canonical = format!("POST\n{path}\n\n");
         for (name, value) in headers {
@@ -79,7 +104,6 @@ impl Signer {
         let _infallible = write!(canonical, "\n{names}\n{payload}");
 
         let day = date.get(..8).unwrap_or_default();
-        let [region, service] = SCOPE;
         let scope = format!("{day}/{region}/{service}/{TERMINATOR}");
         let to_sign = format!("{ALGORITHM}\n{date}\n{scope}\n{}", hex::encode(Sha256::digest(&canonical)));
         let secret = Zeroizing::new(format!("AWS4{}", *self.secret_access_key));
@@ -90,6 +114,10 @@ impl Signer {
         let id = &self.access_key_id;
         format!("{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}")
     }
+}
+
+fn amz_date(now: Timestamp) -> String {
+    now.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 /// Hashes the message with its gRPC framing: a one-byte compression flag and a four-byte length.

@@ -1,0 +1,72 @@
+//! Single requests without retries or failover, for `conclave chaos`, which must know what happened to each attempt.
+//!
+//! This module is not part of the crate's stable API.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use proto::prost::Message;
+use proto::prost::bytes::Bytes;
+use proto::{Method, REQUEST_ID_METADATA};
+use tokio::time::{Instant, timeout_at};
+use zeroize::Zeroizing;
+
+use crate::caller::Credential;
+use crate::client::Client;
+use crate::error::{Error, Why};
+use crate::link::unary;
+use crate::retry::{AttemptOutcome, RetryPolicy, final_error};
+
+/// A successful response.
+#[derive(Debug)]
+pub struct Reply<T> {
+    /// The response message.
+    pub message: T,
+    /// The ID under which the node recorded the request.
+    pub request_id: Option<String>,
+}
+
+/// Sends `message` once to the client's first endpoint.
+///
+/// # Errors
+/// Returns [`Error::OutcomeUnknown`] if the node may have executed the request, even if it is a read.
+pub async fn call_once<M: Method>(client: &Client, message: M, timeout: Duration) -> Result<Reply<M::Response>, Error> {
+    let encoded = Bytes::from_owner(Zeroizing::new(message.encode_to_vec()));
+    let Reply { message, request_id } = send(client, M::PATH, encoded, Instant::now() + timeout).await?;
+    let message = M::Response::decode(message).map_err(|_| Error::Incomplete("a valid message"))?;
+    Ok(Reply { message, request_id })
+}
+
+/// Returns whether the client has an access key, which the AWS API requires.
+pub fn has_access_key(client: &Client) -> bool {
+    client.cluster.signs()
+}
+
+/// Signs a POST request to the AWS API with the client's access key. The request must have a `host` header.
+///
+/// Returns `None` if the client has no access key, or if a header is not ASCII.
+pub async fn sign_aws(
+    client: &Client,
+    mut request: http::Request<Bytes>,
+    region: &str,
+    service: &str,
+    timeout: Duration,
+) -> Option<http::Request<Bytes>> {
+    let held = client.cluster.credential(None, Instant::now() + timeout).await.ok()?;
+    let Credential::Signature(signer) = held.proof else { return None };
+    signer.sign_http(&mut request, [region, service], Timestamp::now())?;
+    Some(request)
+}
+
+async fn send(client: &Client, path: &'static str, message: Bytes, deadline: Instant) -> Result<Reply<Bytes>, Error> {
+    let (cluster, endpoint) = (&client.cluster, client.cluster.endpoints.at(0));
+    let held = cluster.credential(None, deadline).await?;
+    let request = cluster.request(endpoint, path, message, RetryPolicy::Never, &held);
+    let sent = timeout_at(deadline, unary(endpoint.link.clone(), path, request)).await;
+    let response = sent.map_err(|_| Error::OutcomeUnknown(endpoint.error(Why::NoAnswer)))?.map_err(|status| {
+        let outcome = AttemptOutcome::from_status(&status);
+        final_error(endpoint.status_error(&status), matches!(outcome, AttemptOutcome::Indeterminate { .. }), outcome)
+    })?;
+    let request_id = response.metadata().get(REQUEST_ID_METADATA).and_then(|id| id.to_str().ok()).map(str::to_owned);
+    Ok(Reply { message: response.into_inner(), request_id })
+}
