@@ -5,8 +5,12 @@
 //! and nothing here needs root.
 
 pub mod cluster;
+pub mod guarantees;
 pub mod history;
 pub mod linearizable;
 pub mod links;
 pub mod nemesis;
+pub mod progress;
 pub mod report;
+pub mod session;
+mod workload;

@@ -1,0 +1,117 @@
+//! Every value that a client received has an audit record with the same request ID.
+//!
+//! A node that was killed is no exception: it records its interrupted requests at its next start. The manual allows one
+//! gap, which is the end of the trail of a node whose disk was lost before the other nodes had copied it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use super::{Finding, count, node_list, time};
+
+const MIN_VALUES: usize = 20;
+/// How much the order of a node's records may differ from the order in which clients received the responses.
+const REORDERING: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Default)]
+pub(crate) struct Observed {
+    pub(crate) values: Vec<ReturnedValue>,
+    /// The node that wrote each record, by request ID.
+    pub(crate) records: HashMap<String, u64>,
+    /// Whether the search for the records was completed. `None` if there was none.
+    pub(crate) search: Option<Result<(), String>>,
+    /// Nodes that left the cluster, and whose disks may be gone.
+    pub(crate) lost_nodes: BTreeSet<u64>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ReturnedValue {
+    /// Empty if the response had none.
+    pub(crate) request_id: String,
+    pub(crate) node: u64,
+    pub(crate) at: Duration,
+}
+
+pub(super) fn check(observed: &Observed) -> Finding {
+    let (missing, values) = (observed.missing(), observed.values.len());
+    match &observed.search {
+        None => Finding::inconclusive("not checked: the audit trail was not searched"),
+        Some(Err(error)) => Finding::inconclusive(format!("not checked: cannot search the audit trail: {error}")),
+        Some(Ok(())) if !missing.is_empty() => {
+            let describe = |ReturnedValue { request_id, node, at }: &ReturnedValue| {
+                format!("node {node} returned a value at {} in request {request_id:?}", time(*at))
+            };
+            Finding::violated(format!("no node has a record of {} of {values} returned values", missing.len()))
+                .with(missing.into_iter().map(describe))
+        }
+        Some(Ok(())) if values < MIN_VALUES => {
+            Finding::inconclusive(format!("only {values} values were returned, and {MIN_VALUES} are needed"))
+        }
+        Some(Ok(())) => match observed.unrecorded().count() {
+            0 => Finding::held(format!("found the records of all {values} returned values")),
+            excused => Finding::held(format!(
+                "found the records of all {values} returned values, except for the last {} of the removed {}",
+                count(excused, "read"),
+                node_list(observed.lost_nodes.iter().copied()),
+            )),
+        },
+    }
+}
+
+impl Observed {
+    /// Returns the values that must have a record, but for which none has been found.
+    pub(crate) fn missing(&self) -> Vec<&ReturnedValue> {
+        let mut last_recorded = BTreeMap::<u64, Duration>::new();
+        for value in &self.values {
+            if let Some(node) = self.records.get(&value.request_id) {
+                let last = last_recorded.entry(*node).or_default();
+                *last = value.at.max(*last);
+            }
+        }
+        // A node's records are copied in order, so only the end of its trail can be lost.
+        let is_excused = |value: &ReturnedValue| {
+            self.lost_nodes.contains(&value.node)
+                && last_recorded.get(&value.node).is_none_or(|last| *last < value.at + REORDERING)
+        };
+        self.unrecorded().filter(|value| !is_excused(value)).collect()
+    }
+
+    fn unrecorded(&self) -> impl Iterator<Item = &ReturnedValue> {
+        self.values.iter().filter(|value| !self.records.contains_key(&value.request_id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::Verdict;
+
+    /// Node 1 returns one value per second for a minute, and all but those at the `unrecorded` times have records.
+    fn observed(unrecorded: &[u64]) -> Observed {
+        let value =
+            |second: u64| ReturnedValue { request_id: second.to_string(), node: 1, at: Duration::from_secs(second) };
+        let records = (0..60).filter(|second| !unrecorded.contains(second)).map(|second| (second.to_string(), 1));
+        let values = (0..60).map(value).collect();
+        Observed { values, records: records.collect(), search: Some(Ok(())), lost_nodes: BTreeSet::new() }
+    }
+
+    #[test]
+    fn one_missing_record_is_a_violation() {
+        assert_eq!(check(&observed(&[])).verdict, Verdict::Held);
+        let finding = check(&observed(&[59]));
+        assert_eq!(finding.verdict, Verdict::Violated);
+        assert_eq!(finding.evidence, [r#"node 1 returned a value at 59.000 s in request "59""#]);
+    }
+
+    #[test]
+    fn lost_node_may_lose_only_its_last_records() {
+        let verdict = |unrecorded: &[u64]| check(&Observed { lost_nodes: [1].into(), ..observed(unrecorded) }).verdict;
+        assert_eq!(verdict(&[57, 59]), Verdict::Held);
+        assert_eq!(verdict(&[30, 59]), Verdict::Violated);
+    }
+
+    #[test]
+    fn failed_search_is_inconclusive() {
+        let observed = Observed { search: Some(Err("denied".to_owned())), ..observed(&[5]) };
+        assert_eq!(check(&observed).verdict, Verdict::Inconclusive);
+    }
+}
