@@ -2,6 +2,8 @@
 
 mod catch_up;
 mod chaos_check;
+mod chaos_run;
+mod chaos_verify;
 mod crash;
 pub(crate) mod disk_full;
 mod durability;

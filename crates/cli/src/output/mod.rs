@@ -4,6 +4,7 @@
 //! table with headings or as a sentence.
 
 pub(crate) mod format;
+pub mod live;
 pub mod progress;
 pub(crate) mod stdio;
 pub(crate) mod value;

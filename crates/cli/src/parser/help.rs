@@ -209,6 +209,15 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave server --config /etc/conclave/conclave.toml --check",
         ],
     ),
+    (
+        "chaos run",
+        &[
+            "conclave chaos run --report report",
+            "conclave chaos run --nodes 5 --duration 30s --seed 7 --faults kill,partition",
+            "conclave chaos run -- pytest tests/integration",
+        ],
+    ),
+    ("chaos verify", &["conclave chaos verify --duration 10m --report report"]),
     ("chaos check", &["conclave chaos check history.jsonl", "conclave chaos check history.jsonl --report report"]),
     ("operator init", &["conclave operator init --dir operator --account-id 123456789012 --region eu-central-1"]),
     (

@@ -1,6 +1,10 @@
 //! `conclave chaos`: fault-tolerance testing. Each subcommand has its own file, and the `chaos` crate does the work.
 
 mod check;
+mod run;
+mod runner;
+mod summary;
+mod verify;
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -13,6 +17,8 @@ use cli::output::{Output, warn};
 /// Runs a subcommand, and returns the exit code of its verdict.
 pub(crate) fn run(command: ChaosCommand, output: Output) -> anyhow::Result<ExitCode> {
     match command {
+        ChaosCommand::Run(args) => run::run(&args, output),
+        ChaosCommand::Verify(args) => verify::run(&args, output),
         ChaosCommand::Check(args) => check::run(&args, output),
     }
 }

@@ -1,0 +1,37 @@
+//! The arguments of `conclave chaos run`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, value_parser};
+
+use crate::parser::values::parse_duration;
+
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// Number of nodes.
+    #[arg(long, value_name = "N", default_value = "3")]
+    #[arg(value_parser = PossibleValuesParser::new(["3", "5"]).try_map(|nodes| nodes.parse::<usize>()))]
+    pub nodes: usize,
+    /// How long to inject faults; they continue until COMMAND exits [default: 2m, or 10s with COMMAND].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    pub duration: Option<Duration>,
+    /// Seed that determines the sequence of faults [default: random].
+    #[arg(long, value_name = "N")]
+    pub seed: Option<u64>,
+    /// Comma-separated faults to inject: kill, kill-all, stop, pause, partition, one-way, bridge, delay, transfer,
+    /// snapshot, replace [default: all].
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
+    pub faults: Vec<String>,
+    /// Maximum number of requests per second [default: 200].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=10_000))]
+    pub rate: Option<u32>,
+    /// Write report.html, report.json, junit.xml, history.jsonl and the node logs to this directory.
+    #[arg(long, value_name = "DIR")]
+    pub report: Option<PathBuf>,
+    /// Your own test command. It runs with the cluster's environment instead of your AWS_* and CONCLAVE_* variables.
+    #[arg(last = true, value_name = "COMMAND")]
+    pub command: Vec<OsString>,
+}
