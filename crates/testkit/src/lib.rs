@@ -13,7 +13,6 @@ pub mod canary;
 pub mod cluster;
 pub mod databases;
 pub mod expensive_requests;
-pub mod faults;
 pub mod interactive;
 pub mod links;
 pub mod oracle;
