@@ -23,6 +23,12 @@ fn health_at(cluster: &Cluster, id: u64) -> Program {
     health(cluster).args(["--endpoints", &cluster.node(id).unwrap().client_addr])
 }
 
+/// Makes a command authenticate with an access key instead of root's certificate.
+fn signed_with(program: Program, id: &str, secret: &str) -> Program {
+    let program = program.envs([("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", "")]);
+    program.envs([("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret)])
+}
+
 /// Runs the command once, and checks that its exit code matches its findings.
 fn findings(health: &Program) -> Vec<Value> {
     let output = health.run().unwrap();
@@ -79,7 +85,7 @@ async fn until_metric(cluster: &Cluster, id: u64, line: &str) {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopped_and_sealed_nodes() {
-    let cluster = Cluster::start(3).unwrap();
+    let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let all = health(&cluster);
     succeed(all.clone());
 
@@ -292,6 +298,17 @@ async fn undelivered_alarm() {
     assert!(!finding.to_string().contains("private"), "{finding}");
     set_state("OK", "the receiver is repaired").await;
     tokio::task::block_in_place(|| until_healthy(&all));
+
+    // A tenant's failure is only a warning, and the tenant cannot run the checks.
+    let key = cluster.conclave(["account", "create", "tenant", "--output", "json"]).run().unwrap().json().unwrap();
+    let [id, secret] = ["access_key_id", "secret_access_key"].map(|field| key[field].as_str().unwrap());
+    let missing = format!("arn:aws:sns:us-east-1:{}:missing", key["account_id"].as_str().unwrap());
+    let alarm = [("AlarmName", "a"), ("AlarmRule", "TRUE"), ("AlarmActions.member.1", &missing)];
+    root.with_key(id, secret).cloudwatch("PutCompositeAlarm", &alarm).await.unwrap().success().unwrap();
+    let finding = wait_for("a warning", &all, |findings| findings.iter().find(|it| it["check"] == "alarms").cloned());
+    assert_eq!(finding["severity"], "warning");
+    let denied = signed_with(all, id, secret).run().unwrap();
+    assert!(denied.stdout.is_empty() && denied.stderr.contains("AccessDenied"), "{}", denied.stderr);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -352,10 +369,9 @@ async fn unauthorized_callers_learn_nothing() {
     root.iam("CreateUser", &[("UserName", "anna")]).await.unwrap();
     let key = root.iam("CreateAccessKey", &[("UserName", "anna")]).await.unwrap();
     let (id, secret) = (key.element("AccessKeyId").unwrap(), key.element("SecretAccessKey").unwrap());
-    let anna =
-        [("CONCLAVE_CERT", ""), ("CONCLAVE_KEY", ""), ("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret)];
     let at_first = || health_at(&cluster, 1);
-    let callers = [(at_first().envs(unbound), "UnrecognizedClient"), (at_first().envs(anna), "AccessDenied")];
+    let callers =
+        [(at_first().envs(unbound), "UnrecognizedClient"), (signed_with(at_first(), id, secret), "AccessDenied")];
     for has_quorum in [true, false] {
         if !has_quorum {
             cluster.kill_9(&[2]).unwrap();

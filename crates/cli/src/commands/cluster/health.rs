@@ -107,10 +107,6 @@ impl Survey {
                 Err(Err(refusal)) => self.refusal = Some(refusal),
             }
         }
-        // A node with a quorum has the last word on authorization, but the refusal may come from any node.
-        if self.refusal.is_some() {
-            self.best.take_if(|best| !best.has_quorum);
-        }
         Ok(())
     }
 }
