@@ -125,7 +125,7 @@ pub(super) fn voters(facts: &ClusterFacts) -> Vec<Finding> {
 /// Returns the findings of a client that got none from the cluster.
 pub fn no_response(endpoints: &[Endpoint]) -> Vec<Finding> {
     let action = "Repair the nodes listed below, and check that CONCLAVE_ENDPOINTS lists the current members";
-    let summary = Finding::problem(Check::Quorum, "no node can serve requests, so no other check could run", action);
+    let summary = Finding::problem(Check::Quorum, "none of the nodes that were asked can serve requests", action);
     let each = endpoints.iter().map(|Endpoint { address, node, failure }| {
         let name = node.map_or_else(|| format!("the node at {address}"), |id| format!("node {id} at {address}"));
         let finding = match failure {

@@ -182,6 +182,7 @@ run(async () => {
   assert((await page.getByRole("row").count()) > 2, "the reads in the console are in the trail");
   for (let tries = 0; !(await page.goto("/cluster").then(() => page.getByRole("figure").count())); tries += 1) assert(tries < 1000);
   await look(page, "cluster");
+  await at("/health", "health");
   assert.deepEqual(violations, []);
   return { pages: looks };
 });
