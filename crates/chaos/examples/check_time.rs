@@ -15,7 +15,7 @@ fn main() -> Result<()> {
     let operations = std::env::args().nth(1).map_or(Ok(1_000_000), |count| count.parse())?;
     let base = Simulation { operations, clients: 24, keys: 36, values: None, unknown_percent: 5 };
     let repeated = Simulation { values: Some(5), ..base };
-    let hot = Simulation { operations: operations / 10, clients: 10, keys: 1, ..repeated };
+    let hot = Simulation { operations: operations / 100, clients: 10, keys: 1, ..repeated };
     for (name, simulation) in [
         ("unique values", base),
         ("5 values", repeated),

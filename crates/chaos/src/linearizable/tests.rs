@@ -92,7 +92,7 @@ fn shrinking_keeps_only_the_contradiction() {
     let text = (0..500).map(pair).collect::<Vec<_>>().join(";") + "; 3000-3001 read v7; 3002-3003 read v7";
     let violation = violation(&history(&text));
     let steps: Vec<_> = violation.steps.iter().map(|step| (step.operation.invoked.tick, step.role)).collect();
-    assert_eq!(steps, [(28, Role::Context), (1998, Role::Conflict), (3000, Role::Impossible)], "{violation}");
+    assert_eq!(steps, [(28, Role::Context), (1996, Role::Conflict), (3000, Role::Impossible)], "{violation}");
     assert_eq!(violation.key_operations, 1002);
 }
 

@@ -59,7 +59,8 @@ impl Violation {
         let core = shrink::shrink(&problem, tick, budget);
         let culprit = *problem.events.iter().find(|event| event.completed == Some(core.tick))?;
         let case = Case { operations, problem: &problem, core: &core, culprit };
-        let (explanation, mut roles) = case.never_written().unwrap_or_else(|| case.contradiction());
+        let (explanation, mut roles) =
+            case.never_written().or_else(|| case.overwritten()).unwrap_or_else(|| case.contradiction());
         roles.push((culprit.operation, Role::Impossible));
         roles.sort_by_key(|(operation, _)| operations[*operation].invoked.tick);
         let steps = roles.into_iter().map(|(position, role)| Step { operation: operations[position].clone(), role });
@@ -158,15 +159,29 @@ impl Case<'_> {
         ))
     }
 
+    /// Explains a stale result. A write that replaced the value is the clearest evidence, and a later read the next best.
+    fn overwritten(&self) -> Option<Explained> {
+        // Events are ordered by completion, so this source can take effect last.
+        let origin = self.sources().last();
+        let after = origin.map_or(0, Event::deadline);
+        let between = self.problem.events.iter().filter(|event| event.invoked >= after && self.rules_out(event));
+        let conflict = between.max_by_key(|event| (event.effect.is_some(), event.invoked))?;
+        let observed = self.problem.events.iter().rfind(|event| {
+            conflict.effect.is_none()
+                && event.invoked < conflict.deadline()
+                && event.effect.is_some_and(|value| conflict.guard == Guard::Is(value))
+        });
+        let context = origin.into_iter().chain(observed).map(|event| (event.operation, Role::Context));
+        let (claim, fact) = (claim(self.operations[self.culprit.operation]), fact(self.operations[conflict.operation]));
+        let text = format!("{claim}, but before it began, {fact}, and no write could have changed that back.");
+        Some((text, context.chain([(conflict.operation, Role::Conflict)]).collect()))
+    }
+
     fn contradiction(&self) -> Explained {
         let others = self.core.problem.events.iter().filter(|event| event.operation != self.culprit.operation);
         let others: Vec<&Event> = others.collect();
         let claim = claim(self.operations[self.culprit.operation]);
-        let (conflict, explanation) = if let Some(event) = others.iter().rfind(|event| self.rules_out(event)) {
-            let fact = fact(self.operations[event.operation]);
-            let text = format!("{claim}, but before it began, {fact}, and no write could have changed that back.");
-            (Some(event.operation), text)
-        } else if let [rival] = others[..]
+        let (conflict, explanation) = if let [rival] = others[..]
             && self.is_rival(rival)
         {
             let fact = fact(self.operations[rival.operation]);
@@ -187,16 +202,14 @@ impl Case<'_> {
         (explanation, roles)
     }
 
-    /// Returns whether `event` left a value that the culprit does not accept, after all sources and before the culprit.
+    /// Returns whether `event` left a value that the culprit does not accept, before the culprit was invoked.
     fn rules_out(&self, event: &Event) -> bool {
         let is_rejected = match (event.effect, event.guard, self.culprit.guard) {
             (Some(value), _, needed) | (None, Guard::Is(value), needed) => !needed.accepts(value),
             (None, observed, Guard::Is(needed)) => !observed.accepts(needed),
             (None, ..) => false,
         };
-        is_rejected
-            && event.deadline() < self.culprit.invoked
-            && self.sources().all(|source| source.deadline() < event.invoked)
+        is_rejected && event.deadline() < self.culprit.invoked
     }
 
     /// Returns whether `event` and the culprit both replaced the same value.

@@ -87,8 +87,9 @@ fn bar(figure: &mut Figure, layout: &Layout<'_>, Step { operation, role }: &Step
     let right = end(operation).map_or(WIDTH - 4.0, |end| layout.x(end));
     let (class, note) = match role {
         Role::Impossible => ("impossible", "no order explains this result"),
-        Role::Conflict => ("conflict", "contradicts the impossible result"),
-        Role::Context => ("context", "last wrote the value"),
+        Role::Conflict => ("conflict", "rules out the result in red"),
+        Role::Context if end(operation).is_none() => ("open", "where the value came from"),
+        Role::Context => ("context", "where the value came from"),
         Role::Involved if end(operation).is_none() => ("open", "may take effect once, at any later time, or never"),
         Role::Involved => ("involved", ""),
     };

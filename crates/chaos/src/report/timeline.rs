@@ -138,13 +138,18 @@ impl Timeline {
         (top, top + height)
     }
 
-    /// Adds an interval to a row, with the first of `labels` that fits.
-    fn span(&mut self, class: &str, row: (f64, f64), times: (Duration, Duration), labels: &[String], tooltip: &str) {
-        let (left, right) = (self.x(times.0), self.x(times.1));
-        let tooltip = format!("{tooltip}, from {} to {}", figure::duration(times.0), figure::duration(times.1));
-        self.figure.rectangle(class, (left, right), row, &tooltip);
-        if let Some(label) = labels.iter().find(|label| text_width(label) <= right - left) {
-            self.figure.label("middle", left.midpoint(right), row.0 + 15.0, label);
+    /// Adds an interval to a row, and returns its left and right edge.
+    fn span(&mut self, class: &str, row: (f64, f64), (from, to): (Duration, Duration), tooltip: &str) -> (f64, f64) {
+        let edges = (self.x(from), self.x(to));
+        let tooltip = format!("{tooltip}, from {} to {}", figure::duration(from), figure::duration(to));
+        self.figure.rectangle(class, edges, row, &tooltip);
+        edges
+    }
+
+    /// Adds the first of `labels` that fits between `left` and `limit`.
+    fn caption(&mut self, row: (f64, f64), (left, limit): (f64, f64), labels: &[String]) {
+        if let Some(label) = labels.iter().find(|label| left + text_width(label) <= limit) {
+            self.figure.label("", left, row.0 + 15.0, label);
         }
     }
 
@@ -153,14 +158,11 @@ impl Timeline {
             return;
         }
         let row = self.row("Faults", STRIP_HEIGHT);
-        for (number, fault) in (1..).zip(faults.iter().take(MAX_MARKS)) {
-            let labels = [format!("{number} {}", fault.kind), format!("{number}")];
+        for (number, fault) in (1_usize..).zip(faults.iter().take(MAX_MARKS)) {
             let tooltip = format!("Fault {number}: {}", fault.description);
-            self.span("fault", row, (fault.start, fault.end), &labels, &tooltip);
-            let (left, right) = (self.x(fault.start), self.x(fault.end));
-            if text_width(&labels[1]) > right - left && faults.len() < 50 {
-                self.figure.label("muted", right.max(left + 1.5) + 2.0, row.0 + 15.0, &labels[1]);
-            }
+            let left = self.span("fault", row, (fault.start, fault.end), &tooltip).0 + 3.0;
+            let limit = faults.get(number).map_or(WIDTH, |next| self.x(next.start));
+            self.caption(row, (left, limit), &[format!("{number} {}", fault.kind), format!("{number}")]);
         }
     }
 
@@ -171,13 +173,13 @@ impl Timeline {
         let row = self.row("Leader", STRIP_HEIGHT);
         for (position, change) in report.leaders.iter().enumerate().take(MAX_MARKS) {
             let times = (change.at, report.leaders.get(position + 1).map_or(self.length, |next| next.at));
-            match change.leader {
-                Some(id) => {
-                    let labels = [format!("node {id}"), format!("{id}")];
-                    self.span(&format!("node{}", id % NODE_COLORS), row, times, &labels, &format!("Node {id} leads"));
-                }
-                None => self.span("plot", row, times, &["none".to_owned()], "No known leader"),
-            }
+            let Some(id) = change.leader else {
+                self.span("leaderless", row, times, "No known leader");
+                continue;
+            };
+            let (left, right) =
+                self.span(&format!("node{}", id % NODE_COLORS), row, times, &format!("Node {id} leads"));
+            self.caption(row, (left + 4.0, right), &[format!("node {id}"), format!("{id}")]);
         }
     }
 
@@ -188,10 +190,13 @@ impl Timeline {
         let threshold = MIN_OUTAGE.max(typical.saturating_mul(15));
         let start = writes.acknowledged.first().copied().unwrap_or_default();
         let outages = writes.gaps(start, writes.last_invoked).filter(|(from, to)| *to - *from >= threshold);
-        for (from, to) in outages.take(MAX_MARKS) {
+        let outages: Vec<(Duration, Duration)> = outages.take(MAX_MARKS).collect();
+        for (position, &(from, to)) in outages.iter().enumerate() {
             let label = figure::duration(to - from);
-            let tooltip = format!("No write was acknowledged for {label}");
-            self.span("outage", row, (from, to), &[label], &tooltip);
+            let (left, right) = self.span("outage", row, (from, to), &format!("No write was acknowledged for {label}"));
+            let start = if left + text_width(&label) + 3.0 <= right { left } else { right };
+            let limit = outages.get(position + 1).map_or(WIDTH, |(next, _)| self.x(*next));
+            self.caption(row, (start + 3.0, limit), &[label]);
         }
     }
 
@@ -267,10 +272,13 @@ impl Timeline {
         for fault in report.faults.iter().take(MAX_MARKS) {
             self.figure.rectangle("band", (self.x(fault.start), self.x(fault.end)), charts, "");
         }
+        // The bands go behind the charts.
+        self.figure.shapes.rotate_right(report.faults.len().min(MAX_MARKS));
         let steps = report.guarantees.iter().flat_map(|guarantee| &guarantee.counterexample).flat_map(|it| &it.steps);
         for time in steps.filter(|step| step.role == Role::Impossible).filter_map(|step| step.operation.completed) {
             let x = self.x(time.elapsed());
-            self.figure.line("marker", (x, 18.0), (x, charts.1));
+            self.figure.line("marker", (x, 17.0), (x, 24.0));
+            self.figure.line("marker", (x, charts.0), (x, charts.1));
             self.figure.label("bad middle", x.min(WIDTH - 32.0), 13.0, "violation");
         }
         for (position, bucket) in self.buckets.iter().enumerate() {
