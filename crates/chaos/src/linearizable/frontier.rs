@@ -31,6 +31,8 @@ pub(super) struct Limit {
 pub(super) enum Overflow {
     /// Keep the most promising situations. This can lose a valid order, but never invents one.
     Discard,
+    /// Like `Discard`, and also avoid chains of optional writes where a single write is enough.
+    Greedy,
     /// Keep only the debts that similar situations share. This can invent a valid order, but never loses one.
     Merge,
 }
@@ -156,6 +158,10 @@ impl Frontier {
             self.entries.push((signature, new));
         }
         budget.spend(cost).map(|()| is_useful)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
     }
 
     pub(super) fn into_situations(self) -> Vec<Situation> {

@@ -78,9 +78,9 @@ fn check_within(history: &History, mut budget: Budget) -> Result<CheckStats, Fai
     let stats = CheckStats { keys: undecided.len(), operations: history.operations.len() };
     let mut violated = Vec::new();
     // Every key gets a cheap attempt before a hard one can use up the budget.
-    for width in WIDTHS {
+    for limit in attempts() {
         for operations in std::mem::take(&mut undecided) {
-            match decide(&Problem::of(&operations), width, &mut budget) {
+            match decide(&Problem::of(&operations), limit, &mut budget) {
                 Ok(Verdict::Linearizable) => {}
                 Ok(Verdict::Violated { tick }) => violated.push((tick, operations)),
                 Ok(Verdict::Undecided) | Err(Exhausted) => undecided.push(operations),
@@ -107,16 +107,19 @@ enum Verdict {
     Undecided,
 }
 
-fn decide(problem: &Problem, width: usize, budget: &mut Budget) -> Result<Verdict, Exhausted> {
-    for overflow in [Overflow::Discard, Overflow::Merge] {
-        let Sweep { failed_at, is_exact } = search::sweep(problem, Limit { width, overflow }, budget)?;
-        match failed_at {
-            None if is_exact || overflow == Overflow::Discard => return Ok(Verdict::Linearizable),
-            Some(tick) if is_exact || overflow == Overflow::Merge => return Ok(Verdict::Violated { tick }),
-            _ => {}
-        }
-    }
-    Ok(Verdict::Undecided)
+/// Returns the searches to try, cheapest first.
+fn attempts() -> impl Iterator<Item = Limit> {
+    let both = |width| [Overflow::Discard, Overflow::Merge].map(|overflow| Limit { width, overflow });
+    [Limit { width: WIDTHS[0], overflow: Overflow::Greedy }].into_iter().chain(WIDTHS.into_iter().flat_map(both))
+}
+
+fn decide(problem: &Problem, limit: Limit, budget: &mut Budget) -> Result<Verdict, Exhausted> {
+    let Sweep { failed_at, is_exact } = search::sweep(problem, limit, budget)?;
+    Ok(match failed_at {
+        None if is_exact || limit.overflow != Overflow::Merge => Verdict::Linearizable,
+        Some(tick) if is_exact || limit.overflow == Overflow::Merge => Verdict::Violated { tick },
+        _ => Verdict::Undecided,
+    })
 }
 
 /// Shrinks the earliest violations, and returns the shortest result.

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::frontier::{Budget, Class, Debt, Exhausted, Frontier, Limit, Situation, keep_common};
+use super::frontier::{Budget, Class, Debt, Exhausted, Frontier, Limit, Overflow, Situation, keep_common};
 use super::register::{Event, Guard, NULL, Problem, State, UNMENTIONED};
 
 /// The cost of visiting an invocation or completion.
@@ -169,6 +169,10 @@ impl<'a> Search<'a> {
                         level.push(next);
                     }
                 }
+            }
+            if self.limit.overflow == Overflow::Greedy && !finished.is_empty() {
+                self.is_exact &= level.iter().all(|situation| situation.idle_since.is_none());
+                level.retain(|situation| situation.idle_since.is_none());
             }
             self.is_exact &= self.limit.apply(&mut level);
         }

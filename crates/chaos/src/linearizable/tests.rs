@@ -199,10 +199,11 @@ fn checker_agrees_with_brute_force() {
             Err(undecided) => panic!("CONCLAVE_TEST_SEED={seed}: {undecided}"),
         }
         // Small limits force the approximations, which may be undecided but never wrong.
-        for width in [1, 2, 4] {
-            let verdict = decide(&Problem::of(&operations), width, &mut Budget::new(u64::MAX)).unwrap();
+        let overflows = [Overflow::Greedy, Overflow::Discard, Overflow::Merge];
+        for limit in overflows.into_iter().flat_map(|overflow| [1, 3].map(|width| Limit { width, overflow })) {
+            let verdict = decide(&Problem::of(&operations), limit, &mut Budget::new(u64::MAX)).unwrap();
             let agrees = verdict == Verdict::Undecided || (verdict == Verdict::Linearizable) == expected;
-            assert!(agrees, "CONCLAVE_TEST_SEED={seed}: width {width}");
+            assert!(agrees, "CONCLAVE_TEST_SEED={seed}: {limit:?}");
         }
     }
     println!("{} violated, {} linearizable", verdicts[0], verdicts[1]);
@@ -221,7 +222,8 @@ fn shrunk_histories_are_impossible() {
 /// A step that deleted a needed write would make a correct history fail.
 #[test]
 fn shrinking_steps_never_create_a_violation() {
-    let passes = |problem: &Problem| decide(problem, 4_096, &mut Budget::new(u64::MAX)) == Ok(Verdict::Linearizable);
+    let limit = Limit { width: 4_096, overflow: Overflow::Discard };
+    let passes = |problem: &Problem| decide(problem, limit, &mut Budget::new(u64::MAX)) == Ok(Verdict::Linearizable);
     for (seed, history) in random_histories(2_000) {
         let mut problem = Problem::of(&history.operations.iter().collect::<Vec<_>>());
         let mut random = Rng::with_seed(seed);
