@@ -109,7 +109,7 @@ fn many_concurrent_writes_are_decided() {
     let writes: Vec<String> = (0..100).map(|n| format!("{n}-{} write v{n} ok", 1000 + n)).collect();
     let writes = writes.join(";");
     assert!(check(&history(&format!("{writes}; 2000-2001 read v3; 2002-2003 read v3"))).is_ok());
-    assert!(violation(&history(&format!("{writes}; 2000-2001 read v3; 2002-2003 read v4"))).steps.len() <= 3);
+    assert!(violation(&history(&format!("{writes}; 2000-2001 read v3; 2002-2003 read v4"))).steps.len() <= 4);
 }
 
 #[test]

@@ -63,7 +63,8 @@ fn user_text_is_escaped() {
 #[test]
 fn page_size_is_bounded() {
     let history = simulated(20_000);
-    let at = |number: u32| history.duration() / 20_000 * number;
+    let step = history.duration() / 20_000;
+    let at = |number: u32| step * number;
     let mut report = with_verdicts(&[Verdict::Violated]);
     report.guarantees[0].evidence = vec!["x".repeat(2_000); 1_000];
     report.faults = (0..20_000).map(|n| Fault { start: at(n), end: at(n + 1), ..Fault::default() }).collect();
