@@ -16,6 +16,7 @@ const FILES: &[&str] = &[
     "conclave/identity/v1/oidc_providers.proto",
     "conclave/cluster/v1/cluster.proto",
     "conclave/cluster/v1/accounts.proto",
+    "conclave/cluster/v1/join_tokens.proto",
     "conclave/cluster/v1/backups.proto",
     "conclave/cluster/v1/health.proto",
     "conclave/cluster/v1/settings.proto",
@@ -27,6 +28,7 @@ const FILES: &[&str] = &[
     "conclave/logs/v1/logs.proto",
     "conclave/identity/v1/login_profiles.proto",
     "conclave/console/v1/console.proto",
+    "conclave/raft/v1/join.proto",
     "conclave/raft/v1/raft.proto",
 ];
 
@@ -79,6 +81,9 @@ const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.cluster.v1.CreateBackupResponse", &[]),
     ("conclave.cluster.v1.RewrapBackupRequest", &[]),
     ("conclave.cluster.v1.RewrapBackupResponse", &[]),
+    ("conclave.cluster.v1.CreateJoinTokenResponse", &["token"]),
+    ("conclave.raft.v1.JoinToken", &[]),
+    ("conclave.raft.v1.JoinRequest", &[]),
     ("conclave.raft.v1.Entry", &[]),
     ("conclave.raft.v1.AppendRequest", &[]),
     ("conclave.raft.v1.SnapshotRequest", &[]),

@@ -10,6 +10,7 @@ pub(crate) const MODULES: &[(&str, &str)] = &[
     ("oidc_providers", "conclave/identity/v1/oidc_providers.proto"),
     ("cluster", "conclave/cluster/v1/cluster.proto"),
     ("accounts", "conclave/cluster/v1/accounts.proto"),
+    ("join_tokens", "conclave/cluster/v1/join_tokens.proto"),
     ("backups", "conclave/cluster/v1/backups.proto"),
     ("health", "conclave/cluster/v1/health.proto"),
     ("settings", "conclave/cluster/v1/settings.proto"),

@@ -25,10 +25,10 @@ pub use crate::commands::backup::{keyring, store};
 pub use crate::commands::chaos;
 pub use crate::commands::cluster::recover::{Recover, RecoverArgs};
 pub use crate::commands::dev::{DEV_SECRET_ACCESS_KEY, DevArgs, DevCommand, FaultCommand, FaultGroup, FaultTarget};
-pub use crate::commands::operator;
 pub use crate::commands::restore::{EnteredCredential, RestoreArgs};
 pub use crate::commands::run::is_run_command;
 pub use crate::commands::server::ServerArgs;
+pub use crate::commands::{install, operator};
 
 /// Unseals a node's barrier key terms, given the path of its configuration file. Uses only providers that need no
 /// operator input. Also returns the node's audit retention in days.
@@ -43,6 +43,10 @@ pub struct Binary {
     pub dev: fn(DevArgs, Output) -> anyhow::Result<()>,
     /// `conclave chaos`, whose exit code is its verdict.
     pub chaos: fn(chaos::ChaosCommand, Output) -> anyhow::Result<ExitCode>,
+    /// `conclave init`.
+    pub init: fn(&install::InitArgs, Output) -> anyhow::Result<()>,
+    /// `conclave join`.
+    pub join: fn(&install::JoinArgs, Output) -> anyhow::Result<()>,
     /// `conclave restore`.
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
     /// `conclave cluster recover`.
@@ -76,6 +80,8 @@ pub fn run(binary: &Binary) -> ExitCode {
             Err(error) => Err(error),
         },
         Command::Operator(command) => operator::run(command, output),
+        Command::Init(args) => (binary.init)(&args, output),
+        Command::Join(args) => (binary.join)(&args, output),
         Command::Restore(args) => (binary.restore)(&args, output),
         Command::Cluster(command) => commands::cluster::run(command, output, binary.recover),
         Command::Backup(command) => commands::backup::run(command, output, binary.read_data_dir),

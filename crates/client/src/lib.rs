@@ -69,6 +69,7 @@ mod error;
 mod failover;
 pub mod health;
 pub mod identity;
+pub mod join_tokens;
 pub mod keys;
 mod link;
 mod listing;

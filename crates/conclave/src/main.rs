@@ -1,9 +1,10 @@
 //! The `conclave` binary: it connects the command line (`cli`) to the node (`server`).
 //!
-//! `conclave dev`, `chaos` and `restore` live here because they need both crates.
+//! `conclave dev`, `chaos`, `init`, `join` and `restore` live here because they need both crates.
 
 mod chaos;
 mod dev;
+mod install;
 mod recover;
 mod restore;
 
@@ -23,6 +24,8 @@ fn main() -> ExitCode {
         server: run_server,
         dev: dev::run,
         chaos: chaos::run,
+        init: install::init::run,
+        join: install::join::run,
         restore: restore::run,
         recover: |args, output| Box::pin(recover::run(args, output)),
         read_data_dir: recover::read_data_dir,

@@ -31,7 +31,7 @@ mod tests;
 
 pub use config::{Clock, Custody, ReplicaConfig, Timeouts, Timing};
 pub use data_dir::level::LevelReport;
-pub use data_dir::node_file::{DataDirError, check_data_dir, level_of_data, set_aside};
+pub use data_dir::node_file::{DataDirError, check_data_dir, ensure_not_in_use, level_of_data, set_aside};
 pub use data_dir::tombstone::NextEpoch;
 pub use health::{ClockReading, MemberProbe};
 pub use maintenance::backup::{Backup, BackupBase, BackupError, Series};
@@ -41,6 +41,7 @@ pub use maintenance::state_digests::HourlyDigest;
 pub use maintenance::upgrade::{NodeLevels, UpgradeError, UpgradeStatus};
 pub use membership::change::MembershipError;
 pub use membership::eviction::EvictionReason;
+pub use membership::join::Roster;
 pub use membership::leader_transfer::TransferError;
 pub use peer::audit_replication::{TrailNote, TrailParcel, TrailSource};
 pub use peer::certificate_authority::{AuthorityError, OpenedAuthority, trusted_authorities};

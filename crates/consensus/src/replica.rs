@@ -22,8 +22,8 @@ use crate::health::ReportSource;
 use crate::maintenance::backup::RetainedBase;
 use crate::maintenance::{gc, purge, state_digests, upgrade};
 use crate::membership::change::MembershipError;
-use crate::membership::eviction;
 use crate::membership::leader_transfer::TransferError;
+use crate::membership::{eviction, join};
 use crate::peer::audit_replication::TrailSource;
 use crate::peer::client::{Network, PeerClient, Peers, Traffic};
 use crate::peer::latency::{self, RoundTrips};
@@ -252,6 +252,7 @@ impl Replica {
         tasks::spawn(status::log_changes(inner.server.clone()));
         tasks::spawn(checkpoint::run(Arc::downgrade(&inner)));
         tasks::spawn(eviction::run(Arc::downgrade(&inner)));
+        tasks::spawn(join::run(Arc::downgrade(&inner)));
         tasks::spawn(purge::run(Arc::downgrade(&inner)));
         tasks::spawn(gc::run(Arc::downgrade(&inner)));
         tasks::spawn(rollback_detection::run(Arc::downgrade(&inner)));

@@ -13,6 +13,8 @@ mod client_cert;
 pub mod connect;
 mod http_client;
 pub mod identity;
+pub mod join;
+mod leaf_key;
 pub mod peer_handshake;
 mod peer_tls;
 pub mod pki;
@@ -26,6 +28,7 @@ pub use http_client::buffered::{FetchError, FetchRequest, PostRequest, Trust, co
 pub use http_client::proxy::Proxies;
 pub use http_client::streaming::{Route, StreamingResponse, send_request, send_request_via};
 pub use identity::{ClientIdentity, PeerIdentity};
+pub use leaf_key::{LeafKey, LeafPublicKey};
 pub use serve::backpressure::{ExtraSendTime, ResponseBytes, UnboundedResponse};
 pub use serve::handler::{Handler, ResponseFuture};
 pub use serve::{

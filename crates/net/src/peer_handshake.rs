@@ -14,6 +14,7 @@ use rustls::ConnectionCommon;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::identity::PeerIdentity;
+use crate::join::JoinHandler;
 
 /// Maximum size of an exchange message.
 pub const EXCHANGE_MESSAGE_BYTES: usize = 512;
@@ -103,6 +104,11 @@ pub trait ServerExchange: Send + Sync {
     /// Returns whether a connection that presented `proven` may stay open. Polled every second; on `false`, the
     /// connection is drained as during a shutdown.
     fn may_stay_open(&self, proven: PeerAuthentication, age: Duration) -> bool;
+
+    /// Returns the handler for joining nodes. Without one, the port accepts only callers with a node certificate.
+    fn join_handler(&self) -> Option<&dyn JoinHandler> {
+        None
+    }
 }
 
 /// What a peer has proven in addition to its certificate. Stored in the extensions of each request on its connection.

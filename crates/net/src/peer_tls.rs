@@ -31,7 +31,9 @@ use crate::identity::{IdentityError, PeerIdentity};
 use crate::pki::{self, PrivateKeyPem};
 use crate::server_cert_error::UntrustedNodeCa;
 use crate::swappable::Current;
-use crate::tls::{H2, PROVIDER, Presence, ServerTls, TlsError, certified_key, client_verifier, refused, roots};
+use crate::tls::{
+    H2, PROVIDER, Presence, ServerTls, TlsError, certificates, certified_key, client_verifier, refused, roots,
+};
 
 /// Maximum length of an untrusted issuer's name in an error message.
 const ISSUER_CHARS: usize = 128;
@@ -56,6 +58,7 @@ pub(crate) struct Peering {
 #[derive(Clone)]
 struct Authorities {
     pem: Arc<str>,
+    certificates: Arc<[CertificateDer<'static>]>,
     roots: Arc<RootCertStore>,
     chain: Arc<dyn ClientCertVerifier>,
 }
@@ -63,7 +66,8 @@ struct Authorities {
 impl Authorities {
     fn read(node_ca: &str) -> Result<Self, TlsError> {
         let chain = client_verifier(node_ca, "node CA", Presence::Required)?;
-        Ok(Self { pem: node_ca.into(), roots: Arc::new(roots(node_ca, "node CA")?), chain })
+        let certificates = certificates(node_ca, "node CA")?.into();
+        Ok(Self { pem: node_ca.into(), certificates, roots: Arc::new(roots(node_ca, "node CA")?), chain })
     }
 }
 
@@ -122,6 +126,12 @@ impl Peering {
 
     pub(crate) fn chain(&self) -> Arc<dyn ClientCertVerifier> {
         self.authorities().chain.clone()
+    }
+
+    /// Returns this node's chain followed by the node CAs, for a caller that knows only the digest of a CA's key.
+    pub(crate) fn own_with_authorities(&self) -> SingleCertAndKey {
+        let chain = self.own.cert.iter().chain(self.authorities().certificates.iter()).cloned().collect();
+        SingleCertAndKey::from(CertifiedKey::new(chain, self.own.key.clone()))
     }
 
     pub(crate) fn own(&self) -> SingleCertAndKey {

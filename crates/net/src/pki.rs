@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use rcgen::string::Ia5String;
 use rcgen::{
     BasicConstraints, CertificateParams, CidrSubnet, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, NameConstraints, SanType, SerialNumber,
+    KeyPair, KeyUsagePurpose, NameConstraints, PublicKeyData, SanType, SerialNumber,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, DnsName};
@@ -306,26 +306,48 @@ impl CertificateAuthority {
         hosts: &[String],
         now: SystemTime,
     ) -> Result<CertificateAndKey, PkiError> {
+        with_new_key(|key| self.certify_node(cluster, node, hosts, key, now))
+    }
+
+    /// Like [`Self::issue_node`], but for an existing key. Returns the certificate chain in PEM.
+    pub fn certify_node(
+        &self,
+        cluster: ClusterId,
+        node: NodeId,
+        hosts: &[String],
+        key: &impl PublicKeyData,
+        now: SystemTime,
+    ) -> Result<String, PkiError> {
         let mut names = host_names(hosts)?;
         names.push(uri_name(&PeerIdentity { cluster, node }.uri())?);
         let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        self.issue(&format!("conclave node {node}"), names, usages, now)
+        self.issue(&format!("conclave node {node}"), names, usages, key, now)
     }
 
     /// Issues a server certificate for the client port. `hosts` are the names that clients connect to and must not be
     /// empty.
     pub fn issue_server(&self, hosts: &[String], now: SystemTime) -> Result<CertificateAndKey, PkiError> {
+        with_new_key(|key| self.certify_server(hosts, key, now))
+    }
+
+    /// Like [`Self::issue_server`], but for an existing key. Returns the certificate chain in PEM.
+    pub fn certify_server(
+        &self,
+        hosts: &[String],
+        key: &impl PublicKeyData,
+        now: SystemTime,
+    ) -> Result<String, PkiError> {
         if hosts.is_empty() {
             return Err(PkiError::NoHost);
         }
-        self.issue("conclave server", host_names(hosts)?, vec![ExtendedKeyUsagePurpose::ServerAuth], now)
+        self.issue("conclave server", host_names(hosts)?, vec![ExtendedKeyUsagePurpose::ServerAuth], key, now)
     }
 
     /// Issues a client certificate for `uri`, such as [`ClientIdentity::root`].
     pub fn issue_client(&self, uri: &str, common_name: &str, now: SystemTime) -> Result<CertificateAndKey, PkiError> {
         let identity = ClientIdentity::parse(uri).map_err(PkiError::ClientUri)?;
         let names = vec![uri_name(identity.uri())?];
-        self.issue(common_name, names, vec![ExtendedKeyUsagePurpose::ClientAuth], now)
+        with_new_key(|key| self.issue(common_name, names, vec![ExtendedKeyUsagePurpose::ClientAuth], key, now))
     }
 
     /// Cross-signs this CA's successor and returns the cross-certificate in PEM. With the cross-certificate in the
@@ -405,19 +427,23 @@ impl CertificateAuthority {
         common_name: &str,
         names: Vec<SanType>,
         usages: Vec<ExtendedKeyUsagePurpose>,
+        key: &impl PublicKeyData,
         now: SystemTime,
-    ) -> Result<CertificateAndKey, PkiError> {
+    ) -> Result<String, PkiError> {
         let mut params = params(common_name, now, self.leaf_validity)?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
         params.subject_alt_names = names;
         let issuer = Issuer::from_ca_cert_der(&self.certificate, &*self.key).map_err(PkiError::Issue)?;
-        let key = Zeroizing::new(KeyPair::generate().map_err(PkiError::Issue)?);
-        let certificate = params.signed_by(&*key, &issuer).map_err(PkiError::Issue)?;
-        let certificate = certificate.pem() + &self.vouchers;
-        Ok(CertificateAndKey { certificate, key: PrivateKeyPem::new(key.serialize_pem()) })
+        Ok(params.signed_by(key, &issuer).map_err(PkiError::Issue)?.pem() + &self.vouchers)
     }
+}
+
+/// Generates a key and pairs it with the certificate that `certify` issues for it.
+fn with_new_key(certify: impl FnOnce(&KeyPair) -> Result<String, PkiError>) -> Result<CertificateAndKey, PkiError> {
+    let key = Zeroizing::new(KeyPair::generate().map_err(PkiError::Issue)?);
+    Ok(CertificateAndKey { certificate: certify(&key)?, key: PrivateKeyPem::new(key.serialize_pem()) })
 }
 
 fn params(common_name: &str, now: SystemTime, validity: Duration) -> Result<CertificateParams, PkiError> {
@@ -437,6 +463,11 @@ fn params(common_name: &str, now: SystemTime, validity: Duration) -> Result<Cert
     params.distinguished_name.push(DnType::CommonName, common_name);
     params.use_authority_key_identifier_extension = true;
     Ok(params)
+}
+
+/// Checks that a certificate can be issued for each host.
+pub fn check_hosts(hosts: &[String]) -> Result<(), PkiError> {
+    host_names(hosts).map(drop)
 }
 
 fn host_names(hosts: &[String]) -> Result<Vec<SanType>, PkiError> {

@@ -8,6 +8,8 @@
 //! | resumption | disabled, so every connection is verified | while the client certificate is valid, on the node that created the session |
 //! | ALPN | `h2` | `h2`, `http/1.1` |
 //!
+//! The peer port also serves joining nodes, which have no certificate. See [`crate::join`].
+//!
 //! The console port is a client port that does not request a certificate, because browsers would prompt the user to
 //! choose one.
 
@@ -34,6 +36,7 @@ use crate::client_cert::expiry::{ExpiringSessionStore, SessionExpiry};
 use crate::client_cert::rejected::{nearest_valid, validate_client};
 use crate::http_client::thumbprints::ThumbprintVerifier;
 use crate::identity::IdentityError;
+use crate::join::JOIN;
 use crate::peer_tls::Peering;
 use crate::pki::PrivateKeyPem;
 use crate::swappable::Current;
@@ -179,6 +182,17 @@ impl ServerTls {
             }
         };
         Arc::new(config)
+    }
+
+    /// Returns a peer port's configuration for a joining node, which has no certificate. See [`crate::join`].
+    pub(crate) fn for_joining_node(&self) -> Option<Arc<ServerConfig>> {
+        let Side::Peer(_, current) = &self.side else { return None };
+        let own = Arc::new(current.get().own_with_authorities());
+        let mut config = self.builder.clone().with_no_client_auth().with_cert_resolver(own);
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        config.alpn_protocols = vec![JOIN.to_vec()];
+        Some(Arc::new(config))
     }
 
     fn configured(&self, verifier: IdentityVerifier, own: Arc<SingleCertAndKey>) -> ServerConfig {
@@ -328,7 +342,7 @@ pub(crate) fn roots(pem: &str, what: &'static str) -> Result<RootCertStore, TlsE
     Ok(roots)
 }
 
-fn certificates(text: &str, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn certificates(text: &str, what: &'static str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let blocks = pem::certificates(text.as_bytes()).map_err(|cause| TlsError::Pem { what, cause })?;
     let decode = |block: &String| CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| TlsError::Base64(what));
     blocks.iter().map(decode).collect()

@@ -26,6 +26,7 @@ pub use crate::clock::SystemClock;
 pub use crate::config::Config;
 pub use crate::node::{Outcome, run};
 pub use crate::options::Options;
+pub use crate::seal::keyring::store_first_keyring;
 pub use crate::seal::known_peers::record_epoch;
 pub use crate::seal::providers::{AvailableProviders, barrier};
 pub use crate::startup::check::CheckReport;

@@ -31,6 +31,7 @@ use crate::hardening;
 use crate::health::{Readiness, report};
 use crate::listeners::console::ConsolePort;
 use crate::listeners::non_member::Unjoined;
+use crate::listeners::peer::PeerExchange;
 use crate::listeners::{
     CLIENT_PORT, PEER_PORT, Port, bind, client, client_limits, serve_peers_on, stop_serving, unavailable,
 };
@@ -281,7 +282,8 @@ async fn serve(
     let peer_service = replica.peer_service();
     let peer_app = peer_service.clone().into_routes().into_axum_router();
     let peer_listener = peer_port.into_listener().context(PEER_PORT)?;
-    let peers = serve_peers_on(peer_listener, tls.peer, peer_app, peer_service, &stop_peers);
+    let exchange = PeerExchange { members: peer_service, joins: service.clone() };
+    let peers = serve_peers_on(peer_listener, tls.peer, peer_app, exchange, &stop_peers);
     let retired = CancellationToken::new();
     tokio::spawn(unavailable::retire(replica.clone(), retired.clone()));
     let clients = net::serve_until_retired(

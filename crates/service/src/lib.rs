@@ -57,6 +57,7 @@ pub use admin::cluster::{
     TransferLeaderOutput, VotersOutput,
 };
 pub use admin::health::HealthOutput;
+pub use admin::join::token::{JoinProof, JoinToken};
 pub use admin::quotas::{ListQuotasOutput, QuotaValue, SetQuotaOutput};
 pub use admin::restore::{DueDeletion, FailedTrial, HoldOutput, TryRotationsOutput};
 pub use admin::seal::{

@@ -22,6 +22,7 @@ use crate::cluster::backup_schedule::{NoteBackup, SetBackupSchedule};
 use crate::cluster::boots::{MarkReverted, RegisterBoot};
 use crate::cluster::certificate_authority::{DropAuthority, SetAuthorities};
 use crate::cluster::certificates::{ChangeClientAuthority, NoteCertificates};
+use crate::cluster::joins::{AdvanceJoin, CreateJoin, RedeemJoin, RevokeJoin};
 use crate::cluster::keyring::{Reseal, SetKeyring};
 use crate::cluster::level::{Level, SetLevel};
 use crate::cluster::quotas::SetQuota;
@@ -253,6 +254,12 @@ commands! {
         NoteCertificates from 2: |state, _, command| state.note_certificates(command);
         /// Adds or removes a client CA.
         ChangeClientAuthority from 2: |state, _, command| state.change_client_authority(command);
+        /// Creates a join token.
+        CreateJoin from 3: |state, _, command| state.create_join(command);
+        RedeemJoin from 3: |state, _, command| state.redeem_join(command);
+        RevokeJoin from 3: |state, _, command| state.revoke_join(command);
+        /// Records the leader's progress on a join.
+        AdvanceJoin from 3: |state, _, command| state.advance_join(command);
         /// Resumes rotations and scheduled deletions after a restore.
         Resume from 2: |state, _, command| state.resume_after_restore(&command);
         /// Sets or removes the backup schedule.

@@ -96,6 +96,7 @@ pub use cluster::certificate_authority::{
 pub use cluster::certificates::{
     CertificateNote, ChangeClientAuthority, ClientAuthorities, EndingClient, NodeCertificates, NoteCertificates,
 };
+pub use cluster::joins::{AdvanceJoin, CreateJoin, Join, JoinStage, JoiningMember, RedeemJoin, RevokeJoin};
 pub use cluster::keyring::{Keyring, Reseal, Resealed, SealedKey, SetKeyring};
 pub use cluster::level::{Level, Levels, SetLevel, UnknownLevel, Upgrade};
 pub use cluster::quotas::{Quota, Quotas, SetQuota};

@@ -15,6 +15,7 @@ use crate::cluster::backup_schedule::{BackupProgress, BackupSchedule};
 use crate::cluster::boots::NodeBoot;
 use crate::cluster::certificate_authority::Authority;
 use crate::cluster::certificates::{ClientAuthorities, NodeCertificates};
+use crate::cluster::joins::Join;
 use crate::cluster::keyring::Keyring;
 use crate::cluster::level::Upgrade;
 use crate::cluster::quotas::Quotas;
@@ -92,6 +93,7 @@ pub struct State {
     /// CAs for the node certificates and for the client-facing ports.
     pub(crate) authorities: Table<Authority>,
     pub(crate) certificates: Table<NodeCertificates>,
+    pub(crate) joins: Table<Join>,
     /// `None` while the client CAs are defined only by the members' local files.
     pub(crate) client_authorities: Option<Arc<ClientAuthorities>>,
     /// `None` if the cluster has never been restored from a backup.
@@ -202,6 +204,7 @@ impl State {
             upgrade: _,
             authorities: _,
             certificates: _,
+            joins: _,
             founding: _,
             backup_schedule: _,
             backup_progress: _,

@@ -11,6 +11,7 @@ mod authorities;
 mod backups;
 mod history;
 mod identity;
+mod joins;
 mod keys;
 mod levels;
 mod monitoring;

@@ -262,6 +262,14 @@ pub const TRAIL_ANCHORS: usize = 400;
 pub const CLIENT_CAS: usize = 16;
 /// Size of a PEM-encoded CA certificate.
 pub const CA_CERTIFICATE_BYTES: usize = 16 << 10;
+/// Number of join tokens that the cluster stores. Finished joins and expired tokens are dropped to make room.
+pub const JOIN_TOKENS: usize = 100;
+/// Number of host names in a join token.
+pub const JOIN_HOSTS: usize = 16;
+/// Default lifetime of a join token.
+pub const JOIN_TOKEN_TTL: Duration = Duration::from_hours(1);
+/// Maximum lifetime of a join token.
+pub const MAX_JOIN_TOKEN_TTL: Duration = Duration::from_hours(24);
 /// Expiring client certificates that one node reports.
 pub const EXPIRING_CLIENT_CERTIFICATES: usize = 64;
 

@@ -4,6 +4,7 @@ pub(crate) mod backup;
 mod certificates;
 mod cluster_health;
 mod health;
+mod join;
 mod operator_errors;
 mod package;
 mod progress;

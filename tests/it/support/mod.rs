@@ -2,6 +2,7 @@
 
 pub(crate) mod bulk;
 pub(crate) mod frontends;
+pub(crate) mod joined_cluster;
 pub(crate) mod languages;
 pub(crate) mod load;
 pub(crate) mod manual_cluster;

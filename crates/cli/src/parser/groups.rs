@@ -9,7 +9,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Everyday commands", &["secret", "run", "render", "export", "key", "login", "logout", "whoami", "console"]),
     ("Access control", &["iam", "policy", "sts", "audit"]),
     ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),
-    ("Running nodes", &["dev", "server", "chaos"]),
+    ("Running nodes", &["init", "join", "dev", "server", "chaos"]),
     ("Other commands", &["completions"]),
 ];
 

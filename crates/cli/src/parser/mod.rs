@@ -25,6 +25,7 @@ use crate::commands::dev::DevArgs;
 use crate::commands::export::ExportArgs;
 use crate::commands::iam::args::IamCommand;
 use crate::commands::iam::sessions::args::StsCommand;
+use crate::commands::install::{InitArgs, JoinArgs};
 use crate::commands::key::args::KeyCommand;
 use crate::commands::login::args::LoginArgs;
 use crate::commands::operator::args::OperatorCommand;
@@ -62,9 +63,18 @@ pub(crate) enum Command {
     /// Initialize, seal and unseal a cluster, and issue certificates.
     #[command(subcommand)]
     Operator(OperatorCommand),
+    /// Create a cluster and its first node on this machine.
+    ///
+    /// Starts the systemd unit if there is one. Add the other nodes with `cluster join-token create` and `join`.
+    Init(Box<InitArgs>),
+    /// Add this machine to a cluster, using a join token.
+    ///
+    /// Besides the token, the machine needs the cluster's keyfile, passphrase, shares or PKCS#11 token. The data of a
+    /// former node is moved aside. If the command is interrupted, run it again with the same token.
+    Join(Box<JoinArgs>),
     /// Restore a cluster from a backup.
     ///
-    /// Creates the cluster's first node. Add the other nodes with `cluster add-node`.
+    /// Creates the cluster's first node. Add the other nodes with `join`.
     Restore(Box<RestoreArgs>),
     /// Inspect the cluster and manage membership, upgrades and CAs.
     #[command(subcommand)]

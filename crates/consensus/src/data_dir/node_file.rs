@@ -409,6 +409,11 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
     Ok(Some(aside))
 }
 
+/// Fails if a running server is using `dir`.
+pub fn ensure_not_in_use(dir: &Path) -> Result<(), DataDirError> {
+    lock(dir).map(drop)
+}
+
 /// Lists the directories that were set aside earlier.
 pub(crate) fn set_aside_dirs(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
     let mut found = Vec::new();

@@ -176,6 +176,7 @@ impl ReplicaCore {
         if self.removed().contains(&id) {
             return Err(MembershipError::NotAllowed(id_reuse_message(id)));
         }
+        self.ensure_not_reserved(id)?;
         self.ensure_same_address(id, &member)?;
         if self.voters().contains(&id) {
             self.ensure_data_intact(id).await?;
@@ -194,20 +195,34 @@ impl ReplicaCore {
         member: Member,
         newcomer: JoiningNode,
     ) -> Result<BTreeSet<NodeId>, MembershipError> {
-        if self.node(id).is_none() {
-            let _turn = self.changing.lock().await;
-            self.ensure_node_supports_level(id, newcomer.known)?;
-            let removed = Arc::new(self.removed());
-            let node = || Node { member: member.clone(), data: Some(newcomer.data), removed: removed.clone() };
-            change_with_retry(|| self.raft.add_learner(id, node(), false)).await?;
-        }
-        self.ensure_same_address(id, &member)?;
+        self.add_learner(id, &member, newcomer).await?;
         if !self.voters().contains(&id) {
             self.wait_for_learner(id).await?;
             let voter = || ChangeMembers::AddVoterIds(BTreeSet::from([id]));
             change_with_retry(|| self.raft.change_membership(voter(), true)).await?;
         }
         Ok(self.voters())
+    }
+
+    /// Adds a successfully probed node as a learner, unless it is a member already.
+    pub(super) async fn add_learner(
+        &self,
+        id: NodeId,
+        member: &Member,
+        newcomer: JoiningNode,
+    ) -> Result<(), MembershipError> {
+        if self.node(id).is_none() {
+            let _turn = self.changing.lock().await;
+            self.ensure_node_supports_level(id, newcomer.known)?;
+            let removed = Arc::new(self.removed());
+            // The node may have been removed since it was probed.
+            if removed.contains(&id) {
+                return Err(MembershipError::NotAllowed(id_reuse_message(id)));
+            }
+            let node = || Node { member: member.clone(), data: Some(newcomer.data), removed: removed.clone() };
+            change_with_retry(|| self.raft.add_learner(id, node(), false)).await?;
+        }
+        self.ensure_same_address(id, member)
     }
 
     /// Rejects a node whose binary does not support the cluster's level.
@@ -224,7 +239,7 @@ impl ReplicaCore {
 
     /// Checks the requested address against the membership. The recorded address takes precedence over an address from
     /// a concurrent request.
-    fn ensure_same_address(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
+    pub(super) fn ensure_same_address(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
         match self.node(id) {
             Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
             _ => Ok(()),
@@ -277,7 +292,7 @@ impl ReplicaCore {
                 "{cas}. The certificate was issued from an operator directory with a different node certificate \
                  authority. Run `conclave operator issue-node --reissue` with the current directory and replace the \
                  node's tls/ directory. If no operator directory has the cluster's CA, run `conclave cluster \
-                 authority rotate node` first"
+                 authority rotate node` first. A node that joins with a new token always gets the current CA"
             ),
             Some(WrongServer::OtherNode) => {
                 let members = self.members();
@@ -293,11 +308,24 @@ impl ReplicaCore {
     /// The node is authenticated by its certificate. Retries for a while if there is no response, because the node may
     /// still be starting.
     pub(crate) async fn probe_joining_node(&self, id: NodeId, member: &Member) -> Result<JoiningNode, MembershipError> {
+        let newcomer = self.probe(id, member).await.map_err(|error| match error {
+            MembershipError::NotAllowed(reason) => {
+                MembershipError::NotAllowed(format!("{reason}. Nothing was changed"))
+            }
+            error => error,
+        })?;
+        self.ensure_node_supports_level(id, newcomer.known)?;
+        Ok(newcomer)
+    }
+
+    /// The part of [`Self::probe_joining_node`] that contacts the node.
+    pub(super) async fn probe(&self, id: NodeId, member: &Member) -> Result<JoiningNode, MembershipError> {
         let refused = |reason: &str| {
             let address = &member.peer_address;
-            MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {reason}. Nothing was changed"))
+            MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {reason}"))
         };
-        let node = Node { member: member.clone(), ..Node::default() };
+        // A learner that has lost its data directory rejects a request that names the directory.
+        let node = Node { member: member.clone(), data: self.node(id).and_then(|known| known.data), ..Node::default() };
         let mut client = self.peers.client(id, &node, Traffic::Command).map_err(|error| refused(&error.to_string()))?;
         let deadline = Instant::now() + self.timeouts.newcomer;
         loop {
@@ -311,7 +339,6 @@ impl ReplicaCore {
                     let response = response.into_inner();
                     let data = DataId::from_bytes(&response.data).ok_or_else(|| refused("it has no data directory"))?;
                     let known = LevelReport::read(&response).known;
-                    self.ensure_node_supports_level(id, known)?;
                     return Ok(JoiningNode { data, known });
                 }
                 Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
@@ -414,7 +441,7 @@ impl ReplicaCore {
     }
 
     /// Waits until the learner has replicated the leader's log as of this call.
-    async fn wait_for_learner(&self, id: NodeId) -> Result<(), MembershipError> {
+    pub(super) async fn wait_for_learner(&self, id: NodeId) -> Result<(), MembershipError> {
         let mut metrics = self.raft.metrics();
         let target = metrics.borrow_watched().last_log_index;
         loop {
@@ -448,7 +475,7 @@ impl ReplicaCore {
         server.committed_membership_config.nodes().any(|(_, node)| node.removed.contains(&id))
     }
 
-    fn removed(&self) -> BTreeSet<NodeId> {
+    pub(super) fn removed(&self) -> BTreeSet<NodeId> {
         wire::removed_ids(self.server.borrow_watched().membership_config.membership())
     }
 
@@ -481,7 +508,9 @@ fn last_voter(id: NodeId) -> MembershipError {
 
 /// Applies a membership change, retrying while another is in progress, and returns its log index. The caller must apply
 /// a timeout.
-async fn change_with_retry<F: Future<Output = ChangeResult>>(attempt: impl Fn() -> F) -> Result<u64, MembershipError> {
+pub(super) async fn change_with_retry<F: Future<Output = ChangeResult>>(
+    attempt: impl Fn() -> F,
+) -> Result<u64, MembershipError> {
     loop {
         let error = match Box::pin(attempt()).await {
             Ok(changed) => return Ok(changed.log_id.index),

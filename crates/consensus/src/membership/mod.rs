@@ -5,4 +5,5 @@ pub(crate) mod acked_index;
 pub(crate) mod change;
 pub(crate) mod codec;
 pub(crate) mod eviction;
+pub(crate) mod join;
 pub(crate) mod leader_transfer;

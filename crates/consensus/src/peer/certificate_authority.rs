@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
+use net::LeafPublicKey;
 use net::pki::{CertificateAndKey, CertificateAuthority, PkiError, PrivateKeyPem};
 use state::{Authority, AuthorityRole, State};
 use storage::{Barrier, OpenError, SealedKind};
@@ -73,6 +74,30 @@ impl OpenedAuthority {
     ) -> Result<CertificateAndKey, AuthorityError> {
         let issued = self.authority.with_leaf_validity(lifetime).issue_node(cluster, node, hosts, now)?;
         Ok(CertificateAndKey { certificate: issued.certificate + &self.by_former, ..issued })
+    }
+
+    /// Like [`Self::issue_node`], but for a joining node's key. Returns the certificate chain in PEM.
+    pub fn certify_node(
+        self,
+        cluster: ClusterId,
+        node: NodeId,
+        hosts: &[String],
+        key: &LeafPublicKey,
+        lifetime: Duration,
+        now: SystemTime,
+    ) -> Result<String, AuthorityError> {
+        Ok(self.authority.with_leaf_validity(lifetime).certify_node(cluster, node, hosts, key, now)? + &self.by_former)
+    }
+
+    /// Like [`Self::issue_server`], but for a joining node's key. Returns the certificate chain in PEM.
+    pub fn certify_server(
+        self,
+        hosts: &[String],
+        key: &LeafPublicKey,
+        lifetime: Duration,
+        now: SystemTime,
+    ) -> Result<String, AuthorityError> {
+        Ok(self.authority.with_leaf_validity(lifetime).certify_server(hosts, key, now)? + &self.by_former)
     }
 
     /// Like [`Self::issue_node`], but issues a server certificate for the client port.

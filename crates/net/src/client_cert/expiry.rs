@@ -26,10 +26,12 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::StoresServerSessions;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
-use tokio_rustls::{Accept, TlsAcceptor};
+use tokio_rustls::server::TlsStream;
+use tokio_rustls::{Accept, LazyConfigAcceptor, TlsAcceptor};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
 use crate::client_cert::rejected::CertificateRejection;
+use crate::join::JOIN;
 use crate::tls::{CONCLAVE_H2, ClientTrust, HTTP_1_1, Port, ServerTls};
 
 /// Maximum sleep between checks of the wall clock, which may be adjusted in the meantime.
@@ -152,6 +154,14 @@ impl Acceptor {
             config.alpn_protocols = vec![CONCLAVE_H2.to_vec(), HTTP_1_1.to_vec()];
         }
         TlsAcceptor::from(config).accept(stream)
+    }
+
+    /// Accepts a connection on a peer port that also serves joining nodes.
+    pub(crate) async fn accept_peer_or_joining(&self, stream: TcpStream) -> std::io::Result<TlsStream<TcpStream>> {
+        let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
+        let is_joining = start.client_hello().alpn().is_some_and(|mut offered| offered.any(|name| name == JOIN));
+        let joining = is_joining.then(|| self.tls.for_joining_node()).flatten();
+        start.into_stream(joining.unwrap_or_else(|| self.tls.for_connection(self.notice))).await
     }
 }
 

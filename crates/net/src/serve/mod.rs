@@ -53,6 +53,7 @@ use crate::client_cert::rejected::{
     CertificateRejection, ClientCertificateError, LogThrottle, display_name, validate_client,
 };
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
+use crate::join::{self, JOIN, JoinHandler};
 use crate::peer_handshake::{self, ExchangeError, PeerAuthentication, PeerLink, ServerExchange};
 use crate::serve::backpressure::SendQueue;
 use crate::serve::coalesce::CoalescingStream;
@@ -338,6 +339,13 @@ struct Listener {
     retired: CancellationToken,
 }
 
+/// The result of a handshake.
+enum Accepted {
+    Http(Box<Established>),
+    /// A joining node on the peer port.
+    Joining(Box<TlsStream<TcpStream>>),
+}
+
 /// A connection that has completed its handshake.
 struct Established {
     stream: TlsStream<TcpStream>,
@@ -421,7 +429,14 @@ impl Listener {
             handshake = handshake => handshake,
         };
         match handshake.map_err(HandshakeError::from).flatten() {
-            Ok(greeted) => self.serve_requests(greeted, retired, trust).await,
+            Ok(Accepted::Http(greeted)) => self.serve_requests(*greeted, retired, trust).await,
+            Ok(Accepted::Joining(mut stream)) => {
+                if let Some(handler) = self.join_handler()
+                    && let Err(error) = Box::pin(join::serve(&mut stream, peer_addr, handler)).await
+                {
+                    tracing::debug!(%peer_addr, %error, "join request failed");
+                }
+            }
             Err(error) => {
                 self.stats.failed_handshakes.fetch_add(1, Ordering::Relaxed);
                 tracing::debug!(%peer_addr, %error, "handshake failed");
@@ -429,18 +444,28 @@ impl Listener {
         }
     }
 
+    fn join_handler(&self) -> Option<&dyn JoinHandler> {
+        self.exchange.as_ref()?.join_handler()
+    }
+
     async fn handshake(
         &self,
         mut stream: TcpStream,
         peer_addr: SocketAddr,
         retired: bool,
-    ) -> Result<Established, HandshakeError> {
+    ) -> Result<Accepted, HandshakeError> {
         stream.set_nodelay(true)?;
         if tls_required::reject(&mut stream).await? {
             lingering_close(stream).await;
             return Err(HandshakeError::PlainHttp);
         }
-        let mut stream = self.acceptor.accept(stream, retired).await?;
+        let mut stream = match self.join_handler() {
+            Some(_) => Box::pin(self.acceptor.accept_peer_or_joining(stream)).await?,
+            None => self.acceptor.accept(stream, retired).await?,
+        };
+        if stream.get_ref().1.alpn_protocol() == Some(JOIN) {
+            return Ok(Accepted::Joining(Box::new(stream)));
+        }
         let session = stream.get_ref().1;
         let chain = session.peer_certificates().map(<[_]>::to_vec).unwrap_or_default();
         let leaf = chain.first().cloned().map(Arc::new);
@@ -478,7 +503,7 @@ impl Listener {
             }
             _ => None,
         };
-        Ok(Established { stream, info, proven, refused, chain })
+        Ok(Accepted::Http(Box::new(Established { stream, info, proven, refused, chain })))
     }
 
     /// Builds the rejection for an unusable client certificate, and counts and logs it.

@@ -25,9 +25,9 @@ impl Unjoined {
         let is_first = config.cluster.bootstrap_file.as_ref().is_some_and(|file| file.exists());
         let (id, peer, client) = (config.node.id, &config.peer.advertise, &config.client.advertise);
         let advice = format!(
-            "node {id} is not in a cluster yet: run `conclave cluster add-node {id} --peer-addr {peer} \
-             --client-addr {client}`. A former member that has lost its data needs a new ID instead: see the manual \
-             on replacing a node"
+            "node {id} is not in a cluster yet. After `conclave join`, the leader adds it automatically. Otherwise run \
+             `conclave cluster add-node {id} --peer-addr {peer} --client-addr {client}`. A former member that has \
+             lost its data needs a new ID instead: see the manual on replacing a node"
         );
         Self { advice, replica: replica.clone(), has_joined: AtomicBool::new(is_first) }
     }

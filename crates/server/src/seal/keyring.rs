@@ -415,6 +415,18 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
     Ok(new)
 }
 
+/// Writes the first keyring of a joining node. Recording the revision keeps the node from reverting to an older keyring
+/// while it replays the log. Revision 0 is a keyring that has never been replaced.
+pub fn store_first_keyring(path: &Path, keyring: &Keyring, revision: u64) -> io::Result<()> {
+    if revision == 0 {
+        return keyring.store(path).map_err(io::Error::other);
+    }
+    Revision::record(path, None, keyring, revision)?;
+    keyring.store(path).map_err(io::Error::other)?;
+    Revision::finalize(path, keyring, revision);
+    Ok(())
+}
+
 /// Returns the reason, if any, for the node to fetch its keyring from its peers. Applies only if peer unseal is enabled
 /// and the file is either unreadable or not the one that the node last wrote (for example, a stale copy).
 pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {

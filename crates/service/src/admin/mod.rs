@@ -6,6 +6,7 @@ pub(crate) mod barrier_terms;
 pub(crate) mod certificates;
 pub(crate) mod cluster;
 pub(crate) mod health;
+pub(crate) mod join;
 pub(crate) mod quotas;
 pub(crate) mod restore;
 pub(crate) mod seal;

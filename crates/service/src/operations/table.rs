@@ -14,6 +14,7 @@ use crate::admin::backups::{DescribeBackups, ListBackups, PutBackupSchedule, Rem
 use crate::admin::certificates::{DropAuthority, ListCertificates, SetAuthority, SetClientAuthority};
 use crate::admin::cluster::{AddNode, CheckpointCluster, DescribeCluster, DigestCluster, RemoveNode, TransferLeader};
 use crate::admin::health::CheckHealth;
+use crate::admin::join::use_cases::{CreateJoinToken, ListJoinTokens, RevokeJoinToken};
 use crate::admin::quotas::{ListQuotas, SetQuota};
 use crate::admin::restore::{DescribeHold, ResumeCluster, TryRotations};
 use crate::admin::seal::{ChangeKeyring, SealCluster, VerifyProviders, already_unsealed};
@@ -466,6 +467,9 @@ operations! {
     administer DigestCluster;
     administer AddNode;
     administer RemoveNode;
+    write CreateJoinToken;
+    read ListJoinTokens;
+    write RevokeJoinToken;
     administer TransferLeader;
     administer DescribeUpgrade;
     administer HoldUpgrade;

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, Role, StaleState};
+use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, Role, Roster, StaleState};
 use futures_util::future::BoxFuture;
 use types::{NodeId, Timestamp};
 
@@ -17,6 +17,16 @@ pub(crate) trait Replicated: Send + Sync {
     /// state.
     fn member_ids(&self) -> Vec<NodeId> {
         self.local_state().state.nodes().collect()
+    }
+
+    /// Returns the membership. The default implementation treats every member as a voter without addresses.
+    fn member_roster(&self) -> Roster {
+        let ids = self.member_ids();
+        Roster {
+            members: ids.iter().map(|id| (*id, consensus::Member::default())).collect(),
+            highest_id: ids.iter().max().map_or(0, |id| id.0),
+            voters: ids.into_iter().collect(),
+        }
     }
 
     /// Returns the Raft term if this node believes that it is the leader.
@@ -44,14 +54,19 @@ pub(crate) trait Replicated: Send + Sync {
     ) -> impl Future<Output = Result<Receipt, ProposeError>> + Send;
 }
 
-/// [`Replicated::member_ids`] as a trait object.
+/// The membership methods of [`Replicated`] as a trait object.
 pub(crate) trait Members: Sync {
     fn ids(&self) -> Vec<NodeId>;
+    fn roster(&self) -> Roster;
 }
 
 impl<R: Replicated> Members for R {
     fn ids(&self) -> Vec<NodeId> {
         self.member_ids()
+    }
+
+    fn roster(&self) -> Roster {
+        self.member_roster()
     }
 }
 
@@ -72,6 +87,10 @@ impl Replicated for Replica {
 
     fn member_ids(&self) -> Vec<NodeId> {
         self.members().into_keys().collect()
+    }
+
+    fn member_roster(&self) -> Roster {
+        Self::roster(self)
     }
 
     fn leading_term(&self) -> Option<u64> {

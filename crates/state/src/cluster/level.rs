@@ -229,6 +229,9 @@ impl State {
             RecordKind::Authority => {
                 find(&self.authorities, key.id).map(|it| format!("the rotated {} CA", it.role.name()))
             }
+            RecordKind::Join => {
+                Some(format!("the join of node {0} (cancel it with `conclave cluster join-token revoke {0}`)", key.id))
+            }
             RecordKind::ClientAuthorities => Some("the client CAs that were added or removed".to_owned()),
             RecordKind::BackupSchedule => Some("the backup schedule".to_owned()),
             RecordKind::Settings => Some("the cluster settings (see `conclave cluster config unset`)".to_owned()),
@@ -252,6 +255,7 @@ impl State {
             }
             // Stored outcomes may have variants that the lower level cannot represent.
             self.proposals.evict_all();
+            self.downgrade_joins(to);
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
             self.downgrade_settings(to);

@@ -5,6 +5,7 @@ pub(crate) mod backup_schedule;
 pub(crate) mod boots;
 pub(crate) mod certificate_authority;
 pub(crate) mod certificates;
+pub(crate) mod joins;
 pub(crate) mod keyring;
 pub(crate) mod level;
 pub(crate) mod quotas;

@@ -173,6 +173,8 @@ impl State {
         let index = (last_index | (INDEXES_PER_EPOCH - 1)).saturating_add(1);
         self.proposals = Proposals { forgotten_through: index, ..Proposals::default() };
         (self.boots, self.certificates) = (Table::default(), Table::default());
+        // A token may have been revoked or used after the state was saved.
+        self.joins = Table::default();
         self.changes = ChangeHistory::default();
         self.store_level(level.max(self.level()).max(SINCE), false);
         self.keyring = keyring.map(|(sealed, terms)| {

@@ -144,9 +144,11 @@ impl<'a> RestoreMerge<'a> {
                 (RecordKey::numbered(kind, secret.0), Record::ResourcePolicy(Arc::new(policy.clone())))
             })),
             // These only have meaning within the previous epoch.
-            RecordKind::Proposal | RecordKind::NodeBoot | RecordKind::History | RecordKind::GoneSecret => {
-                Box::new(iter::empty())
-            }
+            RecordKind::Proposal
+            | RecordKind::NodeBoot
+            | RecordKind::Join
+            | RecordKind::History
+            | RecordKind::GoneSecret => Box::new(iter::empty()),
             // Every kind is listed, so that a new one cannot silently be taken from the wrong state.
             RecordKind::Cluster
             | RecordKind::AccessKey

@@ -13,6 +13,7 @@ use crate::cluster::backup_schedule::{BackupProgress, BackupSchedule};
 use crate::cluster::boots::NodeBoot;
 use crate::cluster::certificate_authority::Authority;
 use crate::cluster::certificates::{ClientAuthorities, NodeCertificates};
+use crate::cluster::joins::Join;
 use crate::cluster::keyring::Keyring;
 use crate::cluster::level::{Level, Upgrade};
 use crate::cluster::quotas::Quotas;
@@ -186,6 +187,8 @@ records! {
         NodeCertificates(NodeCertificates) = 71 in certificates;
         /// Client CAs that were added or removed. At most one exists.
         ClientAuthorities(ClientAuthorities) = 72 in client_authorities;
+        /// A join token and the progress of its node.
+        Join(Join) = 75 in joins;
         /// The most recent bootstrap from a backup. At most one exists.
         Founding(Founding) = 60 in founding;
         /// The backup schedule. At most one exists.
@@ -253,6 +256,7 @@ impl RecordKind {
                 | Self::Upgrade
                 | Self::Authority
                 | Self::NodeCertificates
+                | Self::Join
                 | Self::ClientAuthorities
                 | Self::Founding
                 | Self::BackupSchedule

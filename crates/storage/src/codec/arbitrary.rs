@@ -6,6 +6,7 @@ mod authorities;
 mod backups;
 mod history;
 mod identity;
+mod joins;
 mod levels;
 mod restore;
 mod rotations;
@@ -500,6 +501,7 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
         8 => key_command(),
         8 => identity::command(),
         1 => history::command(),
+        1 => joins::command(),
         1 => levels::command(),
         2 => authorities::command(),
         1 => restore::command(),
@@ -767,6 +769,7 @@ pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
         rotations::records(),
         audit_anchors::records(),
         history::records(),
+        joins::record(),
         levels::record(),
         authorities::record(),
         restore::record(),

@@ -40,7 +40,7 @@ impl BackupUnsealArgs {
         Ok(unseal(backup, &refs)?.barrier)
     }
 
-    fn providers(&self, keyring: &Keyring) -> anyhow::Result<Vec<Box<dyn RootKeyProvider>>> {
+    pub(crate) fn providers(&self, keyring: &Keyring) -> anyhow::Result<Vec<Box<dyn RootKeyProvider>>> {
         let mut providers: Vec<Box<dyn RootKeyProvider>> = Vec::new();
         if let Some(path) = &self.keyfile {
             providers.push(Box::new(keyfile(path)?));
@@ -145,7 +145,7 @@ fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
     }
     anyhow::ensure!(
         !shares.is_empty(),
-        "no shares were provided. The backup can be unsealed with {}",
+        "no shares were provided. The keyring can be unsealed with {}",
         describe_providers(keyring)
     );
     Ok(Shamir::from_shares(shares, None)?)

@@ -4,6 +4,7 @@ use clap::Subcommand;
 
 use super::certificates::{AuthorityCommand, ClientCaCommand};
 use super::config::ConfigCommand;
+use super::join_tokens::{CreateArgs, JoinTokenCommand};
 use super::recover::RecoverArgs;
 use super::upgrade::UpgradeCommand;
 use crate::connection::Connection;
@@ -33,7 +34,21 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Add a node to the cluster.
+    /// Create, list and revoke the tokens that let machines join the cluster.
+    #[command(subcommand)]
+    JoinToken(JoinTokenCommand),
+    /// Replace a node, whether it has failed or is still running.
+    ///
+    /// Prints a token for `conclave join`. Once the new node has caught up, the leader swaps the two nodes in one
+    /// membership change.
+    ReplaceNode {
+        /// ID of the node to replace.
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        id: u64,
+        #[command(flatten)]
+        token: CreateArgs,
+    },
+    /// Add a node that was created with `operator issue-node`.
     ///
     /// The node becomes a voter once it has caught up. The command is idempotent.
     AddNode {

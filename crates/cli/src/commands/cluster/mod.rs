@@ -4,6 +4,7 @@ pub(crate) mod args;
 mod certificates;
 mod config;
 mod health;
+mod join_tokens;
 pub(crate) mod recover;
 pub(crate) mod resume;
 mod upgrade;
@@ -31,15 +32,26 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// TLS error reported when a certificate was not issued by the server CA.
 const UNKNOWN_ISSUER: &str = "UnknownIssuer";
 const SINGLE_NODE_WARNING: &str =
-    "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster add-node`.";
+    "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster join-token create`.";
 
 pub(crate) fn run(command: ClusterCommand, output: Output, recover: recover::Recover) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
-            ClusterCommand::Status { connection } => status(&connect(&connection)?, output).await,
-            ClusterCommand::Health { connection } => health::run(&connection, output).await,
+            ClusterCommand::Health { connection } => {
+                health::run(&connection, output).await?;
+                join_tokens::refresh_env(&connect(&connection)?, &connection, output).await;
+                Ok(())
+            }
+            ClusterCommand::Status { connection } => {
+                let client = connect(&connection)?;
+                status(&client, output).await?;
+                join_tokens::refresh_env(&client, &connection, output).await;
+                Ok(())
+            }
             ClusterCommand::Snapshot { connection } => snapshot(&connect(&connection)?, output).await,
             ClusterCommand::Digest { connection } => digest(&connect(&connection)?, output).await,
+            ClusterCommand::JoinToken(command) => join_tokens::run(command, output).await,
+            ClusterCommand::ReplaceNode { id, token } => join_tokens::create(token, Some(id), output).await,
             ClusterCommand::AddNode { id, peer_addr, client_addr, connection } => {
                 check_client_address(id, &client_addr, &connection).await?;
                 let client = connect(&connection)?;

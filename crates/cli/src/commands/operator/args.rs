@@ -33,6 +33,13 @@ pub(crate) struct InitArgs {
     /// ID of the first account.
     #[arg(long, value_name = "ID")]
     pub(crate) account_id: String,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+}
+
+/// The regions and the root key provider of a new cluster.
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArgs {
     /// Region to serve (repeatable); the first is the default region.
     #[arg(long = "region", value_name = "R", default_value = "us-east-1")]
     pub(crate) regions: Vec<String>,

@@ -1,7 +1,7 @@
 //! Shell environment files that point the `conclave` command and the AWS tools at a cluster.
 //!
 //! `init` writes `operator/env`. Each `issue-node` adds a node to it, and `cluster remove-node` removes one if the
-//! operator directory is available.
+//! operator directory is available. Nodes that join with a token are added by [`super::members`].
 
 use files::Access;
 use types::AccessKeyId;
@@ -37,7 +37,7 @@ unset _conclave
 ///
 /// `credentials` is set for a new cluster; otherwise the file keeps its existing access key. An AWS endpoint URL that
 /// does not belong to a node, such as a load balancer's, is also kept.
-pub(super) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -> anyhow::Result<()> {
+pub(crate) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -> anyhow::Result<()> {
     let (cluster, _) = operator.read_cluster()?;
     let operator = OperatorDir(std::path::absolute(&operator.0)?);
     let old = Zeroizing::new(std::fs::read_to_string(operator.env()).unwrap_or_default());

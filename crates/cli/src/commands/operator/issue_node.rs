@@ -22,6 +22,8 @@ use crate::input;
 
 /// The file in a node directory that holds the PKCS#11 token's PIN.
 const PIN_FILE: &str = "token.pin";
+/// The entries that belong to one node in its configuration directory. The configuration file is last.
+pub const NODE_FILES: [&str; 6] = ["tls", "root.keyfile", PIN_FILE, "bootstrap", AUTHORITIES_FILE, "conclave.toml"];
 /// The log segment size for nodes that share a machine.
 const SHARED_SEGMENT_BYTES: u64 = 4 << 20;
 
@@ -71,17 +73,20 @@ pub struct IssuedNode {
 }
 
 /// The operator directory's record of a node ID.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct IssuedNodeRecord {
-    hosts: Vec<String>,
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct IssuedNodeRecord {
+    pub(super) hosts: Vec<String>,
     /// When the ID was issued. For an ID that was removed without ever being issued, the time of removal.
-    at: String,
+    pub(super) at: String,
     /// The client port's `host:port`. Missing from older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    client_address: Option<String>,
+    pub(super) client_address: Option<String>,
     /// Whether the node has been removed from the cluster.
     #[serde(default)]
-    removed: bool,
+    pub(super) removed: bool,
+    /// Whether the cluster has known the ID, as a member or in a join token. Such a record follows the membership.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) tracked: bool,
 }
 
 /// The PKCS#11 token settings stored in the operator directory, excluding the PIN.
@@ -118,15 +123,29 @@ impl IssuedToken {
 /// Fails on I/O errors, if `out` is not empty, if the ID was issued before, or if a first node is requested twice.
 pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> anyhow::Result<IssuedNode> {
     ensure_empty_dir(out)?;
+    let was_there = out.exists();
+    issue_into(operator, (out, &out.join("data")), options).inspect_err(|_| discard(out, was_there))
+}
+
+/// Writes the first node directly into its install and data directories, which must be empty.
+pub(crate) fn install_first_node(
+    operator: &OperatorDir,
+    options: &NodeOptions,
+    token: Option<&Token>,
+) -> anyhow::Result<()> {
+    issue_into(operator, (&options.install_dir, &options.data_dir), options)?;
+    token.map_or(Ok(()), |token| copy_secret(&token.pin_file, &options.install_dir.join(PIN_FILE)))
+}
+
+/// Writes a node's files to a configuration directory and a data directory.
+fn issue_into(operator: &OperatorDir, dirs: (&Path, &Path), options: &NodeOptions) -> anyhow::Result<IssuedNode> {
     let (cluster_file, cluster) = operator.read_cluster()?;
     let beginnings = if options.first { read_bootstrap_files(operator)? } else { Vec::new() };
     let certificates = Certificates::issue(operator, cluster, options.id, &options.hosts)?;
     reserve_node_id(operator, options)?;
-    let was_there = out.exists();
-    let created = write_node_files(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice()))
+    let created = write_node_files(operator, dirs, options, (&cluster_file, &certificates, beginnings.as_slice()))
         .inspect_err(|_| {
             // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
-            discard(out, was_there);
             let _kept = files::remove(&operator.issued().join(options.id.to_string()));
         })?;
     // The bootstrap files must be used only once.
@@ -136,12 +155,11 @@ pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> 
 
 fn write_node_files(
     operator: &OperatorDir,
-    out: &Path,
+    (out, data): (&Path, &Path),
     options: &NodeOptions,
     (cluster_file, certificates, beginnings): (&super::ClusterFile, &Certificates, &[BootstrapFile]),
 ) -> anyhow::Result<IssuedNode> {
-    let data = out.join("data");
-    for dir in [out, &data] {
+    for dir in [out, data] {
         files::private_dir(dir)?;
     }
     certificates.write(&out.join("tls"))?;
@@ -161,7 +179,7 @@ fn write_node_files(
     Ok(IssuedNode { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
 }
 
-/// The files that the first node of a restored cluster needs in addition to its data.
+/// The files that a restored or joining node needs in addition to its data.
 #[derive(Debug)]
 pub struct RestoredFiles<'a> {
     pub cluster: ClusterId,
@@ -181,7 +199,7 @@ pub struct RestoredFiles<'a> {
     pub token: Option<&'a Token>,
 }
 
-/// Writes a restored node's files to its install directory. The configuration is written last. Never overwrites a file.
+/// Writes a restored or joining node's files to its install directory. The configuration is written last. Never overwrites a file.
 pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> anyhow::Result<()> {
     let out = &options.install_dir;
     let tls = out.join("tls");
@@ -193,8 +211,7 @@ pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> any
     let pin_file = created.token.map(|token| token.pin_file.as_path());
     for (name, from) in [("root.keyfile", created.keyfile), (PIN_FILE, pin_file)] {
         let Some(from) = from else { continue };
-        let secret = std::fs::read(from).with_context(|| format!("cannot read {}", from.display()))?;
-        files::create(&out.join(name), Access::Private, &zeroize::Zeroizing::new(secret))?;
+        copy_secret(from, &out.join(name))?;
     }
     let cluster = super::ClusterFile {
         cluster_id: created.cluster.to_string(),
@@ -203,7 +220,43 @@ pub fn write_restored(options: &NodeOptions, created: &RestoredFiles<'_>) -> any
     };
     let token = created.token.map(IssuedToken::of);
     let text = render_config(&cluster, options, created.keyfile.is_some(), token.as_ref())?;
-    files::create(&out.join("conclave.toml"), Access::Private, text.as_bytes())
+    let config = out.join("conclave.toml");
+    anyhow::ensure!(!config.exists(), "{} already exists", config.display());
+    // A partial configuration would hide which node the directory belongs to.
+    files::replace(&config, Access::Private, text.as_bytes())
+}
+
+/// Copies a keyfile or PIN file, unless the operator has already put it in place.
+fn copy_secret(from: &Path, to: &Path) -> anyhow::Result<()> {
+    let context = || format!("cannot read {}", from.display());
+    if to.canonicalize().ok() == Some(from.canonicalize().with_context(context)?) {
+        return Ok(());
+    }
+    files::create(to, Access::Private, &zeroize::Zeroizing::new(std::fs::read(from).with_context(context)?))
+}
+
+/// The node that a configuration file describes.
+#[derive(Clone, Debug)]
+pub struct ConfiguredNode {
+    pub cluster: ClusterId,
+    pub id: NodeId,
+    pub data_dir: PathBuf,
+}
+
+impl ConfiguredNode {
+    /// Reads the node's identity. The rest of the file is not validated, and environment variables are ignored.
+    pub fn read(config: &Path) -> anyhow::Result<Self> {
+        let table: toml::Table = read_text(config)?.parse().unwrap_or_default();
+        let value = |section: &str, key: &str| table.get(section)?.get(key);
+        let node = || {
+            Some(Self {
+                cluster: value("cluster", "id")?.as_str()?.parse().ok()?,
+                id: NodeId(value("node", "id")?.as_integer()?.try_into().ok()?),
+                data_dir: value("node", "data_dir")?.as_str()?.into(),
+            })
+        };
+        node().with_context(|| format!("cannot tell which node {} belongs to; move the file away", config.display()))
+    }
 }
 
 /// Issues new certificates for an existing node, writing only `tls/`. The node's own copies of the other files are
@@ -303,6 +356,7 @@ fn reserve_node_id(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Res
         at: jiff::Timestamp::now().to_string(),
         client_address: Some(options.addresses.client_advertise.clone()),
         removed: false,
+        tracked: false,
     };
     files::create(&file, Access::Public, &serde_json::to_vec(&given)?)
 }
@@ -328,7 +382,7 @@ pub(crate) fn mark_node_removed(client_ca: &Path, id: NodeId) -> anyhow::Result<
     if !file.exists() {
         files::private_dir(&operator.issued())?;
         let at = jiff::Timestamp::now().to_string();
-        let used_up = IssuedNodeRecord { hosts: Vec::new(), at, client_address: None, removed: true };
+        let used_up = IssuedNodeRecord { hosts: Vec::new(), at, client_address: None, removed: true, tracked: false };
         files::create(&file, Access::Public, &serde_json::to_vec(&used_up)?)?;
         return Ok(None);
     }
@@ -343,15 +397,20 @@ pub(crate) fn mark_node_removed(client_ca: &Path, id: NodeId) -> anyhow::Result<
 /// Returns the client addresses of issued nodes that have not been removed, ordered by ID. Duplicates are dropped,
 /// since a replacement node may reuse an address.
 pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<String>> {
+    let current = issued_records(operator)?.into_values().filter(|record| !record.removed);
+    let mut seen = BTreeSet::new();
+    Ok(current.filter_map(|record| record.client_address).filter(|address| seen.insert(address.clone())).collect())
+}
+
+/// Returns the record of every node ID that the operator directory knows.
+pub(super) fn issued_records(operator: &OperatorDir) -> anyhow::Result<BTreeMap<u64, IssuedNodeRecord>> {
     let mut issued = BTreeMap::new();
     for entry in std::fs::read_dir(operator.issued()).into_iter().flatten() {
         let entry = entry?;
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u64>().ok()) else { continue };
-        let remembered: IssuedNodeRecord = serde_json::from_str(&read_text(&entry.path())?)?;
-        issued.extend(remembered.client_address.filter(|_| !remembered.removed).map(|address| (id, address)));
+        issued.insert(id, serde_json::from_str(&read_text(&entry.path())?)?);
     }
-    let mut seen = BTreeSet::new();
-    Ok(issued.into_values().filter(|address| seen.insert(address.clone())).collect())
+    Ok(issued)
 }
 
 /// The name and contents of a file that only the first node receives.

@@ -10,6 +10,7 @@ pub mod env;
 mod init;
 mod issue_client;
 mod issue_node;
+pub(crate) mod members;
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +20,7 @@ use types::edit_distance::edit_distance;
 use types::report::Usage;
 use types::{AccountId, ClusterId, shell};
 
-use self::args::OperatorCommand;
+use self::args::{ClusterArgs, OperatorCommand};
 use super::seal::args::ProviderChoice;
 use super::seal::write_shares;
 use crate::output::Output;
@@ -27,10 +28,11 @@ use crate::prompt;
 
 pub(crate) use self::authorities::Authorities;
 pub use self::init::{Credentials, InitOptions, InitProvider, InitializedCluster, init};
-pub(crate) use self::issue_node::mark_node_removed;
 pub use self::issue_node::{
-    IssuedNode, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
+    ConfiguredNode, IssuedNode, NODE_FILES, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root,
+    reissue_node, write_restored,
 };
+pub(crate) use self::issue_node::{install_first_node, mark_node_removed};
 
 /// The default data directory under systemd, inside the unit's `StateDirectory`.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
@@ -97,25 +99,30 @@ impl OperatorDir {
     }
 }
 
+impl ClusterArgs {
+    /// Validates the options, prompting for a passphrase if they select one.
+    pub(crate) fn init_options(&self, account: AccountId) -> anyhow::Result<InitOptions> {
+        let regions = regions(&self.regions)?;
+        let provider = match self.provider {
+            ProviderChoice::Keyfile => InitProvider::Keyfile,
+            ProviderChoice::Passphrase => {
+                let cost = passphrase_cost(self.passphrase.passphrase_memory_mib).map_err(Usage)?;
+                InitProvider::Passphrase(prompt::new_passphrase()?, cost)
+            }
+            ProviderChoice::Pkcs11 => {
+                let token = self.token.token()?.ok_or_else(|| Usage(MISSING_TOKEN_OPTIONS.to_owned()))?;
+                InitProvider::Pkcs11 { token, create_key: self.pkcs11_create_key }
+            }
+            ProviderChoice::Shamir => InitProvider::Shamir { shares: self.shares, threshold: self.threshold },
+        };
+        Ok(InitOptions { account, regions, credentials: Credentials::generate(), provider })
+    }
+}
+
 pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
     match command {
         OperatorCommand::Init(args) => {
-            let account = account(&args.account_id)?;
-            let regions = regions(&args.regions)?;
-            let provider = match args.provider {
-                ProviderChoice::Keyfile => InitProvider::Keyfile,
-                ProviderChoice::Passphrase => {
-                    let cost = passphrase_cost(args.passphrase.passphrase_memory_mib).map_err(Usage)?;
-                    InitProvider::Passphrase(prompt::new_passphrase()?, cost)
-                }
-                ProviderChoice::Pkcs11 => {
-                    let token = args.token.token()?;
-                    let token = token.ok_or_else(|| Usage(MISSING_TOKEN_OPTIONS.to_owned()))?;
-                    InitProvider::Pkcs11 { token, create_key: args.pkcs11_create_key }
-                }
-                ProviderChoice::Shamir => InitProvider::Shamir { shares: args.shares, threshold: args.threshold },
-            };
-            let options = InitOptions { account, regions, credentials: Credentials::generate(), provider };
+            let options = args.cluster.init_options(account(&args.account_id)?)?;
             let operator = OperatorDir(args.dir);
             let created = init(&operator, options)?;
             env::write(&operator, Some(&created.credentials))?;
@@ -226,16 +233,21 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
     }
 }
 
+/// Lists a directory without `lost+found`, which is present at the root of a new file system.
+fn entries(dir: &Path) -> impl Iterator<Item = std::fs::DirEntry> {
+    std::fs::read_dir(dir).into_iter().flatten().flatten().filter(|entry| entry.file_name() != "lost+found")
+}
+
 /// Fails if `dir` already contains files.
-fn ensure_empty_dir(dir: &Path) -> anyhow::Result<()> {
-    let is_empty = std::fs::read_dir(dir).map_or(true, |mut entries| entries.next().is_none());
+pub(crate) fn ensure_empty_dir(dir: &Path) -> anyhow::Result<()> {
+    let is_empty = entries(dir).next().is_none();
     if is_empty { Ok(()) } else { Err(Usage(format!("{} is not empty; nothing was written", dir.display())).into()) }
 }
 
 /// Removes everything written to a directory that passed [`ensure_empty_dir`], and the directory itself unless it
 /// existed before.
-fn discard(dir: &Path, was_there: bool) {
-    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
+pub(crate) fn discard(dir: &Path, was_there: bool) {
+    for entry in entries(dir) {
         let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
         // Best effort: the next attempt reports any leftover file.
         let _left = if is_dir { std::fs::remove_dir_all(entry.path()) } else { std::fs::remove_file(entry.path()) };

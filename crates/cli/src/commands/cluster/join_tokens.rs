@@ -1,0 +1,168 @@
+//! `conclave cluster join-token` and `conclave cluster replace-node`.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use client::Client;
+use client::join_tokens::{
+    CreateJoinTokenRequest, JoinTokenStatus, ListJoinTokensRequest, ListJoinTokensResponse, RevokeJoinTokenRequest,
+};
+use proto::{from_wire_time, prost_types};
+use serde_json::{Value, json};
+
+use crate::commands::connect;
+use crate::commands::operator::OperatorDir;
+use crate::connection::Connection;
+use crate::output::format::format_timestamp;
+use crate::output::{Output, Table, note, warn};
+use crate::parser::values::parse_duration;
+
+/// Timeout for fetching the members on behalf of another command.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum JoinTokenCommand {
+    /// Create a token that lets one machine join the cluster.
+    ///
+    /// The token is shown only once. It is valid for one host and one use. The machine also needs the keyfile or another
+    /// unseal provider: see `conclave join`.
+    Create(CreateArgs),
+    /// List join tokens and the progress of their nodes.
+    List {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Revoke a join token.
+    ///
+    /// If its node has started to join but has not caught up, the node is removed.
+    Revoke {
+        /// Token ID, which is also the ID of its node.
+        id: u64,
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Host name or IP address of the new node (repeatable); the first is its advertised address.
+    #[arg(long = "host", value_name = "H", required = true)]
+    hosts: Vec<String>,
+    /// How long the token is valid, at most 24h [default: 1h].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    ttl: Option<Duration>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub(super) async fn run(command: JoinTokenCommand, output: Output) -> anyhow::Result<()> {
+    match command {
+        JoinTokenCommand::Create(args) => create(args, None, output).await,
+        JoinTokenCommand::List { connection } => list(&connection, output).await,
+        JoinTokenCommand::Revoke { id, connection } => {
+            let client = connect(&connection)?;
+            client.join_tokens().revoke_join_token(RevokeJoinTokenRequest { id }).await?;
+            refresh_env(&client, &connection, output).await;
+            output.print(&json!({ "id": id, "revoked": true }), |out| writeln!(out, "revoked join token {id}"))
+        }
+    }
+}
+
+/// Creates a token. In text mode, stdout contains only the token, so that it can be piped to `conclave join -`.
+pub(super) async fn create(args: CreateArgs, replaces: Option<u64>, output: Output) -> anyhow::Result<()> {
+    let CreateArgs { hosts, ttl, connection } = args;
+    let (client, operator) = (connect(&connection)?, OperatorDir::containing(connection.ca.as_deref()));
+    let highest_issued_id = operator.as_ref().map(OperatorDir::highest_issued_id).transpose()?.flatten();
+    let ttl_seconds = ttl.map(|ttl| ttl.as_secs());
+    let request = CreateJoinTokenRequest { hosts: hosts.clone(), ttl_seconds, replaces, highest_issued_id };
+    let created = client.join_tokens().create_join_token(request).await?;
+
+    let (id, expires) = (created.id, time(created.expiration.as_ref()));
+    let json = json!({ "id": id, "token": created.token, "hosts": hosts, "replaces": replaces, "expires": expires });
+    output.print(&json, |out| writeln!(out, "{}", created.token))?;
+    if output != Output::Json {
+        let (host, expires) = (&hosts[0], expires.unwrap_or_default());
+        note(&format!("This token admits {host} as node {id}. It is shown only once and expires at {expires}."));
+        note(&format!("On {host}, run `conclave join - --keyfile root.keyfile` and paste the token."));
+        if let Some(old) = replaces {
+            note(&format!("Node {old} remains a member until node {id} has caught up, and is then removed."));
+        }
+    }
+    if let Some(operator) = operator {
+        fetch_and_sync(&client, &operator, output).await;
+    }
+    Ok(())
+}
+
+async fn list(connection: &Connection, output: Output) -> anyhow::Result<()> {
+    let listed = connect(connection)?.join_tokens().list_join_tokens(ListJoinTokensRequest {}).await?;
+    let json = json!({ "tokens": listed.tokens.iter().map(token_json).collect::<Vec<_>>() });
+    let rows = listed.tokens.iter().map(row);
+    let table = Table::new(["ID", "HOST", "STATUS", "EXPIRES", "REPLACES", "PROBLEM"]).with(rows);
+    output.print(&json, |out| table.write(out))?;
+    if let Some(operator) = tracking_operator(connection) {
+        sync(&operator, &listed, output);
+    }
+    Ok(())
+}
+
+fn token_json(token: &JoinTokenStatus) -> Value {
+    json!({
+        "id": token.id,
+        "hosts": token.hosts,
+        "status": token.status,
+        "replaces": token.replaces,
+        "expires": time(token.expiration.as_ref()),
+        "used": time(token.used_date.as_ref()),
+        "used_from": token.used_from,
+        "problem": token.problem,
+    })
+}
+
+fn row(token: &JoinTokenStatus) -> [String; 6] {
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    [
+        token.id.to_string(),
+        token.hosts.join(","),
+        token.status.clone(),
+        or_dash(time(token.expiration.as_ref()).filter(|_| token.used_date.is_none())),
+        or_dash(token.replaces.map(|old| old.to_string())),
+        or_dash(token.problem.clone()),
+    ]
+}
+
+fn time(time: Option<&prost_types::Timestamp>) -> Option<String> {
+    time.and_then(from_wire_time).map(format_timestamp)
+}
+
+/// Updates the members in `env`, if the connection uses an operator directory that tracks them.
+pub(super) async fn refresh_env(client: &Client, connection: &Connection, output: Output) {
+    if let Some(operator) = tracking_operator(connection) {
+        fetch_and_sync(client, &operator, output).await;
+    }
+}
+
+fn tracking_operator(connection: &Connection) -> Option<OperatorDir> {
+    OperatorDir::containing(connection.ca.as_deref()).filter(OperatorDir::tracks_members)
+}
+
+async fn fetch_and_sync(client: &Client, operator: &OperatorDir, output: Output) {
+    // The caller's own result does not depend on this, and the next command tries again.
+    let listed = client.with_deadline(REFRESH_TIMEOUT).join_tokens().list_join_tokens(ListJoinTokensRequest {}).await;
+    if let Ok(listed) = listed {
+        sync(operator, &listed, output);
+    }
+}
+
+fn sync(operator: &OperatorDir, listed: &ListJoinTokensResponse, output: Output) {
+    match operator.sync_members(listed) {
+        Ok(true) if output != Output::Json => {
+            note(&format!(
+                "Updated the endpoints in {}. They apply the next time you source it.",
+                operator.env().display()
+            ));
+        }
+        Ok(_) => {}
+        Err(error) => warn(&format!("cannot record the members in {}: {error:#}", operator.0.display())),
+    }
+}

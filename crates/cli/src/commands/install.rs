@@ -1,0 +1,272 @@
+//! Arguments and prompts of `conclave init` and `conclave join`, which install a node on this machine.
+
+use std::io::{self, Write};
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use backup_store::describe_providers;
+use clap::Args;
+use key_service::pkcs11::Token;
+use key_service::{Barrier, Keyring, RootKeyProvider};
+use types::report::{Usage, with_causes};
+use types::{AccountId, NodeId};
+use zeroize::Zeroizing;
+
+use super::backup::keyring::BackupUnsealArgs;
+use super::operator::args::ClusterArgs;
+use super::operator::{self, InitializedCluster, NodeAddresses, NodeOptions, OperatorDir, Tuning, bracketed};
+use super::seal::args::{AttendedArgs, TokenArgs};
+use super::seal::write_shares;
+use crate::input::read_token;
+use crate::output::{Output, note};
+use crate::prompt;
+
+/// The number of blank lines that may precede a token on stdin.
+const MAX_BLANK_LINES: usize = 8;
+const TOKEN_IN_ARGUMENTS: &str = "a join token on the command line is visible to other users of this machine. Run \
+                                  `conclave join -` and paste the token, or pipe it to stdin";
+
+/// Where a node is installed and which ports it uses.
+#[derive(Clone, Debug, Args)]
+pub struct NodeArgs {
+    /// Directory for the node's configuration and certificates.
+    #[arg(long, value_name = "DIR", default_value = "/etc/conclave")]
+    pub dir: PathBuf,
+    /// Directory for the log, state and keyring.
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/conclave/data")]
+    pub data_dir: PathBuf,
+    /// Client port.
+    #[arg(long, value_name = "P", default_value_t = 7400, value_parser = clap::value_parser!(u16).range(1..))]
+    pub client_port: u16,
+    /// Peer port.
+    #[arg(long, value_name = "P", default_value_t = 7401, value_parser = clap::value_parser!(u16).range(1..))]
+    pub peer_port: u16,
+    /// Address to listen on.
+    #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
+    pub bind: IpAddr,
+    /// Allow this node and its peers to unseal each other. Anyone who steals the node's disk and can reach the
+    /// cluster's network can then read the secrets.
+    #[arg(long)]
+    pub peer_unseal: bool,
+    /// Do not start the systemd unit.
+    #[arg(long)]
+    pub no_start: bool,
+}
+
+impl NodeArgs {
+    /// Validates the options and makes the paths absolute.
+    pub fn resolve(&self) -> anyhow::Result<Self> {
+        if self.client_port == self.peer_port {
+            return Err(
+                Usage(format!("--client-port and --peer-port must differ, but both are {}", self.peer_port)).into()
+            );
+        }
+        let (dir, data_dir) = (std::path::absolute(&self.dir)?, std::path::absolute(&self.data_dir)?);
+        if dir.starts_with(&data_dir) {
+            return Err(Usage("--dir must be outside --data-dir".to_owned()).into());
+        }
+        Ok(Self { dir, data_dir, ..self.clone() })
+    }
+
+    pub fn config(&self) -> PathBuf {
+        self.dir.join("conclave.toml")
+    }
+
+    /// Describes the node. The first host is its advertised address.
+    pub fn options(&self, id: NodeId, hosts: &[String]) -> anyhow::Result<NodeOptions> {
+        let host = bracketed(hosts.first().context("the node has no host")?);
+        let addresses = NodeAddresses {
+            client_listen: SocketAddr::new(self.bind, self.client_port),
+            client_advertise: format!("{host}:{}", self.client_port),
+            peer_listen: SocketAddr::new(self.bind, self.peer_port),
+            peer_advertise: format!("{host}:{}", self.peer_port),
+        };
+        Ok(NodeOptions {
+            id,
+            hosts: hosts.to_vec(),
+            addresses,
+            first: false,
+            install_dir: self.dir.clone(),
+            data_dir: self.data_dir.clone(),
+            tuning: Tuning::Default,
+            peer_unseal: self.peer_unseal,
+        })
+    }
+}
+
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// Host name or IP address of this machine (repeatable); the first is the node's advertised address.
+    #[arg(long = "host", value_name = "H", required = true)]
+    pub hosts: Vec<String>,
+    /// Operator directory to create, for the keyfile, the CAs and root's credentials; must be empty if it exists.
+    #[arg(long, value_name = "DIR")]
+    pub out: PathBuf,
+    /// ID of the first account [default: 12 random digits].
+    #[arg(long, value_name = "ID")]
+    account_id: Option<String>,
+    #[command(flatten)]
+    pub node: NodeArgs,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+/// A new cluster whose operator directory has been written.
+#[derive(Debug)]
+pub struct NewCluster {
+    pub operator: OperatorDir,
+    pub account: AccountId,
+    pub created: InitializedCluster,
+    /// Whether the operator directory existed before.
+    existed: bool,
+    token: Option<Token>,
+}
+
+impl InitArgs {
+    /// Writes the operator directory, prompting for a passphrase if the options select one.
+    pub fn create_cluster(&self) -> anyhow::Result<NewCluster> {
+        net::pki::check_hosts(&self.hosts).map_err(|error| Usage(format!("--host: {error}")))?;
+        let account = operator::account(&self.account_id.clone().unwrap_or_else(random_account_id))?;
+        let operator = OperatorDir(std::path::absolute(&self.out)?);
+        operator::ensure_empty_dir(&operator.0)?;
+        let (existed, options) = (operator.0.exists(), self.cluster.init_options(account)?);
+        let token = match &options.provider {
+            operator::InitProvider::Pkcs11 { token, .. } => Some(token.clone()),
+            _ => None,
+        };
+        Ok(NewCluster { created: operator::init(&operator, options)?, operator, account, existed, token })
+    }
+}
+
+impl NewCluster {
+    /// Writes the first node into its empty directories, and `env` into the operator directory.
+    pub fn install_first_node(&self, options: &NodeOptions) -> anyhow::Result<()> {
+        let options = NodeOptions { first: true, ..options.clone() };
+        operator::install_first_node(&self.operator, &options, self.token.as_ref())?;
+        self.operator.track(options.id)?;
+        operator::env::write(&self.operator, Some(&self.created.credentials))
+    }
+
+    /// Removes the operator directory again.
+    pub fn discard(self) {
+        operator::discard(&self.operator.0, self.existed);
+    }
+
+    /// Returns the options with which `conclave join` unseals this cluster's keyring.
+    pub fn join_options(&self) -> &'static str {
+        match self.unseal_option() {
+            Some(option) => option,
+            None if self.token.is_some() => "--pkcs11-module FILE --pkcs11-token LABEL --pkcs11-pin-file FILE",
+            None => "--keyfile root.keyfile",
+        }
+    }
+
+    /// Returns the option for `operator unseal`, or `None` if nodes unseal automatically.
+    pub fn unseal_option(&self) -> Option<&'static str> {
+        let option = if self.created.shares.is_empty() { "--with-passphrase" } else { "--with-shares" };
+        (self.token.is_none() && !self.operator.keyfile().exists()).then_some(option)
+    }
+
+    pub fn shares(&self) -> Vec<&str> {
+        self.created.shares.iter().map(|share| share.as_str()).collect()
+    }
+
+    pub fn write_shares(&self, out: &mut dyn Write) -> io::Result<()> {
+        write_shares(out, &self.shares())
+    }
+}
+
+/// Generates twelve digits without a leading zero, which spreadsheets and YAML would drop.
+fn random_account_id() -> String {
+    const LOWEST: u64 = 100_000_000_000;
+    (LOWEST + u64::from_le_bytes(key_service::random()) % (9 * LOWEST)).to_string()
+}
+
+#[derive(Args)]
+pub struct JoinArgs {
+    /// File that contains the join token, or `-` to read it from stdin.
+    #[arg(value_name = "FILE|-")]
+    from: PathBuf,
+    /// Fail unless the token was created for this host.
+    #[arg(long, value_name = "H")]
+    pub host: Option<String>,
+    /// The cluster's keyfile. It is copied to the node's directory.
+    #[arg(long, value_name = "FILE")]
+    pub keyfile: Option<PathBuf>,
+    #[command(flatten)]
+    attended: AttendedArgs,
+    #[command(flatten)]
+    pkcs11: TokenArgs,
+    #[command(flatten)]
+    pub node: NodeArgs,
+}
+
+/// Omits the arguments, because a user may pass the token in place of a file name.
+impl std::fmt::Debug for JoinArgs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("JoinArgs")
+    }
+}
+
+impl JoinArgs {
+    /// Reads the token's text. On a terminal, prompts for it without echo.
+    pub fn read_token(&self) -> anyhow::Result<Zeroizing<String>> {
+        if self.from != Path::new("-") {
+            if self.from.to_string_lossy().contains("cj1.") && !self.from.exists() {
+                return Err(Usage(TOKEN_IN_ARGUMENTS.to_owned()).into());
+            }
+            return read_token(&self.from).map(Zeroizing::new);
+        }
+        for _ in 0..=MAX_BLANK_LINES {
+            let Some(line) = prompt::line("Join token (not shown): ")? else { break };
+            let token = line.trim_start_matches('\u{feff}').trim();
+            if !token.is_empty() {
+                return Ok(Zeroizing::new(token.to_owned()));
+            }
+        }
+        anyhow::bail!("no join token on stdin. Create one with `conclave cluster join-token create`")
+    }
+
+    /// Returns the PKCS#11 token that unwraps the root key, if the options specify one.
+    pub fn pkcs11(&self) -> anyhow::Result<Option<Token>> {
+        self.pkcs11.token()
+    }
+
+    /// Returns the option for `operator unseal`, or `None` if the node will unseal automatically.
+    pub fn unseal_option(&self) -> anyhow::Result<Option<&'static str>> {
+        let option = if self.attended.with_shares { "--with-shares" } else { "--with-passphrase" };
+        let is_attended = self.attended.with_shares || self.attended.with_passphrase > 0;
+        Ok((is_attended && self.keyfile.is_none() && self.pkcs11()?.is_none()).then_some(option))
+    }
+
+    /// Unseals the cluster's keyring, prompting for passphrases and shares.
+    pub fn unseal(&self, keyring: &Keyring) -> anyhow::Result<Barrier> {
+        let given = BackupUnsealArgs { keyfile: self.keyfile.clone(), attended: self.attended };
+        let mut providers = given.providers(keyring)?;
+        if let Some(token) = self.pkcs11()? {
+            providers.push(Box::new(token.provider()?));
+        }
+        let accepted = describe_providers(keyring);
+        anyhow::ensure!(
+            !providers.is_empty(),
+            "a token alone cannot join: this cluster is unsealed with {accepted}. Pass --keyfile, --with-passphrase, \
+             --with-shares or --pkcs11-module. The token was not used"
+        );
+        let providers: Vec<&dyn RootKeyProvider> = providers.iter().map(|provider| &**provider).collect();
+        let unsealed = keyring.unseal(&providers).map_err(|error| {
+            let cause = with_causes(&error);
+            anyhow::anyhow!(
+                "cannot unseal the cluster's keyring: {cause}. It accepts {accepted}. The token was not used"
+            )
+        });
+        Ok(unsealed?.barrier)
+    }
+}
+
+/// Reports progress on stderr. In JSON mode, stderr is reserved for the error.
+pub fn report_progress(output: Output, text: &str) {
+    if output != Output::Json {
+        note(text);
+    }
+}

@@ -1,0 +1,99 @@
+//! Keeps an operator directory in step with nodes that join with a token.
+//!
+//! The directory records their IDs, so that `issue-node` does not reuse them, and their addresses, so that `env` lists
+//! every member.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use client::join_tokens::{JoinTokenStatus, ListJoinTokensResponse};
+use files::Access;
+use types::NodeId;
+
+use super::issue_node::{IssuedNodeRecord, issued_addresses, issued_records};
+use super::{OperatorDir, bracketed, env};
+
+/// The statuses of a token whose node may still become a member.
+const PENDING: [&str; 4] = ["unused", "starting", "catching-up", "promoting"];
+
+impl OperatorDir {
+    /// Returns the operator directory that contains the trusted CA file, if there is one.
+    pub(crate) fn containing(ca: Option<&Path>) -> Option<Self> {
+        let operator = Self(ca?.parent()?.to_owned());
+        (Some(&*operator.client_ca()) == ca && operator.cluster().exists()).then_some(operator)
+    }
+
+    pub(crate) fn highest_issued_id(&self) -> anyhow::Result<Option<u64>> {
+        Ok(issued_records(self)?.into_keys().max())
+    }
+
+    /// Returns whether the directory was created by `conclave init` or has been used with join tokens.
+    pub(crate) fn tracks_members(&self) -> bool {
+        issued_records(self).is_ok_and(|records| records.values().any(|record| record.tracked))
+    }
+
+    /// Makes the record of an issued node follow the membership.
+    pub(crate) fn track(&self, id: NodeId) -> anyhow::Result<()> {
+        let record = issued_records(self)?.remove(&id.0);
+        record.map_or(Ok(()), |record| self.write_record(id.0, &IssuedNodeRecord { tracked: true, ..record }))
+    }
+
+    /// Records the cluster's members and pending joins. Returns whether the endpoints in `env` have changed.
+    pub(crate) fn sync_members(&self, cluster: &ListJoinTokensResponse) -> anyhow::Result<bool> {
+        // A cluster that was restored with `--as-new-cluster` accepts the same credentials.
+        if self.read_cluster()?.0.cluster_id != cluster.cluster_id {
+            return Ok(false);
+        }
+        let (before, known) = (issued_addresses(self)?, issued_records(self)?);
+        files::private_dir(&self.issued())?;
+        for (id, record) in updated_records(&known, cluster) {
+            if known.get(&id) != Some(&record) {
+                self.write_record(id, &record)?;
+            }
+        }
+        let has_changed = self.env().exists() && issued_addresses(self)? != before;
+        if has_changed {
+            env::write(self, None)?;
+        }
+        Ok(has_changed)
+    }
+
+    fn write_record(&self, id: u64, record: &IssuedNodeRecord) -> anyhow::Result<()> {
+        files::replace(&self.issued().join(id.to_string()), Access::Public, &serde_json::to_vec(record)?)
+    }
+}
+
+fn updated_records(
+    known: &BTreeMap<u64, IssuedNodeRecord>,
+    cluster: &ListJoinTokensResponse,
+) -> BTreeMap<u64, IssuedNodeRecord> {
+    let mut records = known.clone();
+    records.values_mut().for_each(|record| record.removed |= record.tracked);
+    let pending = cluster.tokens.iter().filter(|token| PENDING.contains(&token.status.as_str()));
+    let pending = pending.filter_map(|token| Some((token.id, expected_address(token, cluster)?, token.hosts.clone())));
+    let members = cluster.members.iter().map(|member| {
+        let host = member.client_address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
+        (member.id, member.client_address.clone(), Vec::from_iter(host))
+    });
+    for (id, address, hosts) in pending.chain(members) {
+        let at = jiff::Timestamp::now().to_string();
+        let new = IssuedNodeRecord { hosts, at, client_address: None, removed: false, tracked: true };
+        let record = records.entry(id).or_insert(new);
+        // The operator may have renamed an issued node with `--reissue`.
+        if record.tracked && record.hosts.first().is_none_or(|host| address.starts_with(&bracketed(host))) {
+            record.client_address = Some(address);
+        }
+        record.tracked = true;
+        record.removed = false;
+    }
+    records
+}
+
+/// Returns a joining node's client address. Until the token is redeemed, assumes the port of an existing member, so that
+/// `env` lists the node even if no later command updates it.
+fn expected_address(token: &JoinTokenStatus, cluster: &ListJoinTokensResponse) -> Option<String> {
+    token.client_address.clone().or_else(|| {
+        let (_, port) = cluster.members.first()?.client_address.rsplit_once(':')?;
+        Some(format!("{}:{port}", bracketed(token.hosts.first()?)))
+    })
+}

@@ -1,0 +1,92 @@
+//! Creation and ownership of a node's configuration and data directories.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::Path;
+
+use anyhow::Context;
+use consensus::IncompleteDirs;
+use files::ownership::effective_uid;
+use rustix::fs::{Access, access};
+
+/// The example configuration that the package installs.
+const EXAMPLE: &[u8] = include_bytes!("../../../../deploy/conclave.toml");
+
+/// Checks that both directories are empty and writable, as [`create`] requires, without changing them.
+pub(crate) fn check_empty(dir: &Path, data_dir: &Path) -> anyhow::Result<()> {
+    IncompleteDirs::check(data_dir, &[dir], is_example)?;
+    [dir, data_dir].into_iter().try_for_each(check_writable)
+}
+
+/// Runs `write` on two empty directories. If the process is interrupted, they stay marked as incomplete, so that no node
+/// starts from them. If `write` fails, they are emptied again.
+pub(crate) fn create<T>(dir: &Path, data_dir: &Path, write: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let owners = [dir, data_dir].map(|path| (path, Owner::of(path)));
+    let incomplete = IncompleteDirs::begin(data_dir, &[dir], is_example)?;
+    let written = write().and_then(|written| {
+        owners.into_iter().try_for_each(|(path, owner)| owner.take_recursively(path))?;
+        Ok(written)
+    });
+    match written {
+        Ok(written) => {
+            incomplete.finish()?;
+            Ok(written)
+        }
+        Err(error) => {
+            // Report the original error. Anything left behind is still marked as incomplete.
+            let _cleared = incomplete.abort();
+            Err(error)
+        }
+    }
+}
+
+/// Checks that a directory can be written to or created.
+pub(super) fn check_writable(dir: &Path) -> anyhow::Result<()> {
+    let existing = dir.ancestors().find(|path| fs::symlink_metadata(path).is_ok()).unwrap_or(dir);
+    access(existing, Access::WRITE_OK | Access::EXEC_OK)
+        .with_context(|| format!("cannot write to {}", existing.display()))
+}
+
+pub(super) fn is_example(path: &Path) -> bool {
+    fs::read(path).is_ok_and(|content| content == EXAMPLE)
+}
+
+/// The user and group that a node runs as.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Owner {
+    pub(super) user: u32,
+    group: u32,
+}
+
+impl Owner {
+    /// Returns the owner of a directory or of its nearest existing ancestor.
+    pub(crate) fn of(dir: &Path) -> Self {
+        let metadata = dir.ancestors().find_map(|dir| fs::metadata(dir).ok());
+        metadata.map_or(Self { user: 0, group: 0 }, |metadata| Self { user: metadata.uid(), group: metadata.gid() })
+    }
+
+    /// Returns whether the files that this process creates must be handed over to the owner.
+    pub(super) fn is_other_user(self) -> bool {
+        effective_uid() == 0 && self.user != 0
+    }
+
+    /// When running as root, gives one file or directory to this owner.
+    pub(super) fn take(self, path: &Path) -> anyhow::Result<()> {
+        if !self.is_other_user() {
+            return Ok(());
+        }
+        lchown(path, Some(self.user), Some(self.group))
+            .with_context(|| format!("cannot change the owner of {}", path.display()))
+    }
+
+    /// Like [`Self::take`], including the contents of a directory.
+    pub(crate) fn take_recursively(self, path: &Path) -> anyhow::Result<()> {
+        self.take(path)?;
+        if self.is_other_user() && fs::symlink_metadata(path)?.is_dir() {
+            for entry in fs::read_dir(path)? {
+                self.take_recursively(&entry?.path())?;
+            }
+        }
+        Ok(())
+    }
+}

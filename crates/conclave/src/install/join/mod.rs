@@ -1,0 +1,255 @@
+//! `conclave join`: turns this machine into a node of an existing cluster.
+//!
+//! 1. Check the directories and ports, fetch the keyring, and unseal it. Nothing has changed up to this point.
+//! 2. Save a new node key, then redeem the token for that key. If the command is interrupted after this, the saved key
+//!    lets it redeem the token again.
+//! 3. Move a former node's files aside and write the new ones.
+//! 4. Start the node, and wait until the leader has promoted it.
+
+mod attempt;
+mod machine;
+mod protocol;
+
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use cli::install::{JoinArgs, NodeArgs, report_progress};
+use cli::operator::{RestoredFiles, bracketed, write_restored};
+use cli::output::Output;
+use key_service::Keyring;
+use net::LeafKey;
+use net::pki::CertificateAndKey;
+use proto::raft::v1 as pb;
+use serde_json::json;
+use service::JoinToken;
+use state::{JoinStage, Level, Levels};
+use types::shell::quoted;
+
+use self::attempt::Attempt;
+use self::machine::Machine;
+use self::protocol::{Cluster, Redemption};
+use super::bind_ports;
+use super::systemd::Launcher;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often to report that the join is still in the same stage.
+const REPORT_INTERVAL: Duration = Duration::from_secs(15);
+/// How long the leader may keep reporting a problem before the command stops waiting.
+const PROBLEM_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) fn run(args: &JoinArgs, output: Output) -> anyhow::Result<()> {
+    let node = args.node.resolve()?;
+    let token = JoinToken::parse(&args.read_token()?).map_err(anyhow::Error::msg)?;
+    let joiner = Joiner { args, node: &node, token: &token, cluster: Cluster::new(&token), output };
+    tokio::runtime::Runtime::new()?.block_on(Box::pin(joiner.join()))
+}
+
+struct Joiner<'a> {
+    args: &'a JoinArgs,
+    node: &'a NodeArgs,
+    token: &'a JoinToken,
+    cluster: Cluster<'a>,
+    output: Output,
+}
+
+/// The node that the token admits.
+struct Admitted {
+    hosts: Vec<String>,
+    replaces: Option<u64>,
+    has_joined: bool,
+}
+
+impl Joiner<'_> {
+    async fn join(&self) -> anyhow::Result<()> {
+        let pkcs11 = self.args.pkcs11()?;
+        let secrets = [self.args.keyfile.as_deref(), pkcs11.as_ref().map(|token| token.pin_file.as_path())];
+        let machine = Machine::inspect(self.node, self.token.cluster, secrets.into_iter().flatten())?;
+        let mut admitted = match self.already_installed(&machine).await? {
+            Some(admitted) => admitted,
+            None => Box::pin(self.install(&machine)).await?,
+        };
+        machine.set_ownership()?;
+        Attempt::remove(&self.node.dir)?;
+
+        let launcher = Launcher::of(self.node);
+        let is_running = launcher.start(self.node)? || machine.is_running();
+        let unseal_option = self.args.unseal_option()?.filter(|_| !admitted.has_joined);
+        if is_running && !self.node.no_start && unseal_option.is_none() {
+            self.wait_until_joined(&launcher).await?;
+            admitted.has_joined = true;
+        }
+        self.print_result(&admitted, (!is_running).then(|| launcher.command()), unseal_option)
+    }
+
+    /// Recognizes a repeated command whose earlier run has written the node.
+    async fn already_installed(&self, machine: &Machine<'_>) -> anyhow::Result<Option<Admitted>> {
+        if machine.configured_id() != Some(self.token.node) {
+            return Ok(None);
+        }
+        let pb::JoinProgress { status, hosts, replaces, .. } = self.cluster.progress().await?;
+        // A node that was issued offline and never added can have the same ID.
+        let is_redeemed = status != JoinStage::Unused.name() && status != "expired";
+        Ok(is_redeemed.then(|| Admitted { hosts, replaces, has_joined: status == JoinStage::Joined.name() }))
+    }
+
+    async fn install(&self, machine: &Machine<'_>) -> anyhow::Result<Admitted> {
+        machine.ensure_stopped()?;
+        let listener = bind_ports(self.node)?;
+        let mut attempt = Attempt::resume_or_begin(&self.node.dir, self.token)?;
+        let offer = self.cluster.offer(&attempt.key).await?;
+        self.check_offer(&offer)?;
+        machine.ensure_no_member(&offer)?;
+        let keyring = Keyring::decode(&offer.keyring).context("the cluster sent an unreadable keyring")?;
+        anyhow::ensure!(keyring.cluster() == self.token.cluster, "the keyring belongs to another cluster");
+        let server_key = LeafKey::generate()?;
+        let grant = self.redeem(machine, &attempt, &keyring, &server_key, listener).await?;
+        self.report(&format!("redeemed the token for node {} of cluster {}", self.token.node, self.token.cluster));
+
+        if attempt.has_cleared {
+            machine.remove_partial_files()?;
+        }
+        for aside in machine.set_former_node_aside()? {
+            self.report(&format!("moved the former node's files to {}", aside.display()));
+        }
+        attempt.mark_cleared()?;
+        machine.create_dir(&self.node.data_dir)?;
+        server::store_first_keyring(&self.node.data_dir.join("keyring"), &keyring, offer.keyring_revision)
+            .context("cannot write the keyring")?;
+        self.write_node(&offer.hosts, grant, &attempt.key, &server_key)?;
+        Ok(Admitted { hosts: offer.hosts, replaces: offer.replaces, has_joined: false })
+    }
+
+    fn check_offer(&self, offer: &pb::JoinOffer) -> anyhow::Result<()> {
+        if let Some(host) = self.args.host.as_ref().filter(|host| !offer.hosts.contains(host)) {
+            anyhow::bail!("the token is for {}, not {host}. Nothing was changed", offer.hosts.join(", "));
+        }
+        anyhow::ensure!(
+            Levels::SUPPORTED.contains(Level(offer.level)),
+            "this binary does not support cluster version {}. Install the release that the other nodes run",
+            offer.level
+        );
+        Ok(())
+    }
+
+    /// Unseals the keyring and redeems the token. A definite rejection leaves nothing behind on this machine.
+    async fn redeem(
+        &self,
+        machine: &Machine<'_>,
+        attempt: &Attempt,
+        keyring: &Keyring,
+        server_key: &LeafKey,
+        listener: TcpListener,
+    ) -> anyhow::Result<pb::JoinGrant> {
+        let barrier = self.args.unseal(keyring)?;
+        self.report("verified the cluster's CA and unsealed its keyring");
+        let is_new_dir = machine.create_dir(&self.node.dir)?;
+        attempt.save()?;
+        let redemption = Redemption { node: self.node, node_key: &attempt.key, server_key, barrier: &barrier };
+        let failure = match self.cluster.redeem(&redemption, listener).await {
+            Ok(grant) => return Ok(grant),
+            Err(failure) => failure,
+        };
+        if failure.may_have_succeeded || attempt.is_resumed {
+            anyhow::bail!("{failure}\nThe token may have been redeemed. To continue, run the same command again");
+        }
+        Attempt::remove(&self.node.dir)?;
+        if is_new_dir {
+            std::fs::remove_dir(&self.node.dir)?;
+        }
+        Err(failure.into())
+    }
+
+    fn write_node(
+        &self,
+        hosts: &[String],
+        grant: pb::JoinGrant,
+        node_key: &LeafKey,
+        server_key: &LeafKey,
+    ) -> anyhow::Result<()> {
+        let files = RestoredFiles {
+            cluster: self.token.cluster,
+            regions: grant.regions,
+            node: &CertificateAndKey { certificate: grant.node_certificate, key: node_key.to_pem() },
+            server: &CertificateAndKey { certificate: grant.server_certificate, key: server_key.to_pem() },
+            node_ca: &grant.node_ca,
+            client_ca: &grant.client_ca,
+            keyfile: self.args.keyfile.as_deref(),
+            token: None,
+        };
+        let pkcs11 = self.args.pkcs11()?;
+        write_restored(&self.node.options(self.token.node, hosts)?, &RestoredFiles { token: pkcs11.as_ref(), ..files })
+    }
+
+    /// Reports the leader's progress until the node is a voter. The join continues if this command is interrupted.
+    async fn wait_until_joined(&self, launcher: &Launcher) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let (mut last_report, mut last_healthy) = (None, began);
+        loop {
+            let pb::JoinProgress { status, problem, .. } = self.cluster.progress().await?;
+            if status == JoinStage::Joined.name() {
+                return Ok(());
+            }
+            launcher.ensure_not_failed()?;
+            match &problem {
+                Some(problem) if last_healthy.elapsed() > PROBLEM_TIMEOUT => anyhow::bail!(
+                    "the join is stuck: {problem}. The leader keeps trying; see `conclave cluster join-token list`"
+                ),
+                Some(_) => {}
+                None => last_healthy = Instant::now(),
+            }
+            let is_fresh = |(shown, at): &(String, Instant)| *shown == status && at.elapsed() < REPORT_INTERVAL;
+            if !last_report.as_ref().is_some_and(is_fresh) {
+                let (node, seconds) = (self.token.node, began.elapsed().as_secs());
+                self.report(&format!("node {node}: {} ({seconds} s)", status.replace('-', " ")));
+                last_report = Some((status, Instant::now()));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn report(&self, text: &str) {
+        report_progress(self.output, text);
+    }
+
+    fn print_result(
+        &self,
+        admitted: &Admitted,
+        start_command: Option<String>,
+        unseal_option: Option<&str>,
+    ) -> anyhow::Result<()> {
+        let (id, cluster, config) = (self.token.node, self.token.cluster, self.node.config());
+        let endpoint =
+            format!("{}:{}", bracketed(admitted.hosts.first().map_or("", String::as_str)), self.node.client_port);
+        let unseal_command =
+            unseal_option.map(|option| format!("conclave operator unseal {option} --endpoints {}", quoted(&endpoint)));
+        let json = json!({
+            "cluster_id": cluster.to_string(),
+            "node": id.0,
+            "hosts": admitted.hosts,
+            "replaces": admitted.replaces,
+            "config": config,
+            "data_dir": self.node.data_dir,
+            "started": start_command.is_none(),
+            "start_command": start_command,
+            "unseal_command": unseal_command,
+            "voter": admitted.has_joined,
+        });
+        self.output.print(&json, |out| {
+            if admitted.has_joined {
+                let replaced = admitted.replaces.map(|old| format!(" in place of node {old}")).unwrap_or_default();
+                writeln!(out, "Node {id} is a voter of cluster {cluster}{replaced}.")?;
+            } else {
+                writeln!(out, "Node {id} of cluster {cluster} is configured in {}.", config.display())?;
+                writeln!(out, "The leader will promote it to voter once it is running and has caught up.")?;
+            }
+            if let Some(command) = &start_command {
+                writeln!(out, "Start it with: {command}")?;
+            }
+            if let Some(command) = &unseal_command {
+                writeln!(out, "It starts sealed. On a machine that has the operator's `env`, run: {command}")?;
+            }
+            Ok(())
+        })
+    }
+}
