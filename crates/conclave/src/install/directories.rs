@@ -81,12 +81,12 @@ impl Owner {
 
     /// Like [`Self::take`], including the contents of a directory.
     pub(crate) fn take_recursively(self, path: &Path) -> anyhow::Result<()> {
-        self.take(path)?;
         if self.is_other_user() && fs::symlink_metadata(path)?.is_dir() {
             for entry in fs::read_dir(path)? {
                 self.take_recursively(&entry?.path())?;
             }
         }
-        Ok(())
+        // A directory comes last, so that its new owner cannot swap the entries for links in the meantime.
+        self.take(path)
     }
 }

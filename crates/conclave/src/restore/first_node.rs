@@ -1,8 +1,6 @@
 //! Writes the first node of a restored cluster: its configuration, certificates, keyring and data.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -10,14 +8,10 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use cli::RestoreArgs;
 use cli::operator::{NodeAddresses, NodeOptions, RestoredFiles, Tuning, bracketed, regions, write_restored};
-use consensus::{
-    Clock, IncompleteDirs, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities,
-};
-use files::ownership::effective_uid;
+use consensus::{Clock, Member, OpenedAuthority, PriorMembership, create_first_node, trusted_authorities};
 use key_service::pkcs11::Token;
 use key_service::{Barrier, Keyring, SealedKind};
 use net::pki::{CertificateAndKey, CertificateAuthority};
-use rustix::fs::{Access, access};
 use server::SystemClock;
 use state::{Authority, AuthorityRole, Level, Lineage, RestoreParams, State};
 use types::{ClusterId, NodeId};
@@ -25,11 +19,10 @@ use types::{ClusterId, NodeId};
 use super::audit_trail::AuditRestore;
 use super::client_cas::{ClientCas, has_rotated_server_ca};
 use super::decrypt::RestoreInputs;
+use crate::install::directories;
 
 /// The lifetime of the node's initial certificates, which it renews automatically.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
-/// The example configuration that the package installs.
-const EXAMPLE: &[u8] = include_bytes!("../../../../deploy/conclave.toml");
 
 /// A restored cluster, ready to be written to disk.
 pub(super) struct RestoredCluster {
@@ -141,26 +134,7 @@ impl RestoredCluster {
     /// Fails if a directory is not empty or a file cannot be written. The directories are then rolled back.
     pub(super) fn write(&self, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
         let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
-        let owners = [owner(&dir), owner(&data_dir)];
-        let half_made = IncompleteDirs::begin(&data_dir, &[&dir], is_example)?;
-        let created = self.write_into(&dir, &data_dir, args);
-        let created = created.and_then(|created| {
-            for (path, owner) in [&dir, &data_dir].into_iter().zip(owners) {
-                chown_recursively(path, owner)?;
-            }
-            Ok(created)
-        });
-        match created {
-            Ok(created) => {
-                half_made.finish()?;
-                Ok(created)
-            }
-            Err(error) => {
-                // Report the original error. Anything left behind is still marked as incomplete.
-                let _cleared = half_made.abort();
-                Err(error)
-            }
-        }
+        directories::create(&dir, &data_dir, || self.write_into(&dir, &data_dir, args))
     }
 
     fn write_into(&self, dir: &Path, data_dir: &Path, args: &RestoreArgs) -> anyhow::Result<RestoredNode> {
@@ -228,17 +202,7 @@ impl RestoredCluster {
 /// them.
 pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
-    IncompleteDirs::check(&data_dir, &[&dir], is_example)?;
-    for target in [&dir, &data_dir] {
-        let existing = target.ancestors().find(|path| fs::symlink_metadata(path).is_ok()).unwrap_or(target);
-        access(existing, Access::WRITE_OK | Access::EXEC_OK)
-            .with_context(|| format!("cannot write to {}", existing.display()))?;
-    }
-    Ok(())
-}
-
-fn is_example(path: &Path) -> bool {
-    fs::read(path).is_ok_and(|content| content == EXAMPLE)
+    directories::check_empty(&dir, &data_dir)
 }
 
 /// Builds the key chain used by nodes that have an older keyring. In the chain, each barrier key term is encrypted
@@ -293,22 +257,4 @@ pub(super) fn configured_regions(state: &State, args: &RestoreArgs) -> anyhow::R
     regions.sort_by(|(_, one), (_, other)| other.cmp(one));
     let names: Vec<String> = regions.into_iter().map(|(name, _)| name.to_owned()).collect();
     Ok(if names.is_empty() { vec!["us-east-1".to_owned()] } else { names })
-}
-
-/// Returns the user and group that own a directory or its nearest existing ancestor.
-fn owner(dir: &Path) -> Option<(u32, u32)> {
-    let metadata = dir.ancestors().find_map(|dir| fs::metadata(dir).ok())?;
-    Some((metadata.uid(), metadata.gid()))
-}
-
-/// When running as root, recursively changes ownership to the user that the node will run as.
-fn chown_recursively(path: &Path, owner: Option<(u32, u32)>) -> anyhow::Result<()> {
-    let Some((user, group)) = owner.filter(|(user, _)| effective_uid() == 0 && *user != 0) else { return Ok(()) };
-    lchown(path, Some(user), Some(group)).with_context(|| format!("cannot change the owner of {}", path.display()))?;
-    if fs::symlink_metadata(path)?.is_dir() {
-        for entry in fs::read_dir(path)? {
-            chown_recursively(&entry?.path(), owner)?;
-        }
-    }
-    Ok(())
 }
