@@ -108,30 +108,47 @@ pub(super) const GUIDE: &[Page] = &[
                 why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
                 commands: &[
                     "useradd --system --home-dir /var/lib/conclave --shell /usr/sbin/nologin conclave",
-                    "install -d -m 700 /etc/conclave /var/lib/conclave",
+                    "install -d -m 700 -o conclave -g conclave /etc/conclave /var/lib/conclave",
                     "install -m 755 conclave /usr/bin/conclave",
                     "install -m 644 conclave.service /etc/systemd/system/ && systemctl daemon-reload",
                 ],
             },
             Skipped {
-                heading: "3. Start the nodes",
+                heading: "1. Create the first node",
+                why: "they need root and other machines; `operations/join/` covers them",
+                commands: &[
+                    "conclave init --host node1.example.com --out /media/safe --region eu-central-1",
+                    ". /media/safe/env",
+                ],
+            },
+            Skipped {
+                heading: "2. Create a join token for each further node",
+                why: "they need root and other machines; `operations/join/` covers them",
+                commands: &[
+                    "conclave cluster join-token create --host node2.example.com",
+                    "conclave cluster join-token create --host node3.example.com",
+                ],
+            },
+            Skipped {
+                heading: "3. Join the other nodes",
+                why: "they need root and other machines; `operations/join/` covers them",
+                commands: &["conclave join - --keyfile root.keyfile && rm root.keyfile"],
+            },
+            Skipped {
+                heading: "4. Schedule backups and check the cluster",
+                why: "the cluster is on other machines",
+                commands: &[
+                    "conclave backup schedule set --to /mnt/backup --full 'cron(0 2 * * ? *)' --every 5m",
+                    "conclave cluster health",
+                ],
+            },
+            Skipped {
+                heading: "Create a cluster offline",
                 why: "they need root and systemd; `operations/package/mod.rs` covers most of them",
                 commands: &[
                     "cp -rT node1 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node1",
                     "chown -R conclave:conclave /etc/conclave /var/lib/conclave",
-                    "runuser -u conclave -- conclave server --config /etc/conclave/conclave.toml --check",
                     "systemctl enable --now conclave",
-                ],
-            },
-            Skipped {
-                heading: "4. Add the other nodes",
-                why: "the nodes are on other machines",
-                commands: &[
-                    ". operator/env",
-                    "conclave cluster add-node 2 --peer-addr node2.example.com:7401 --client-addr node2.example.com:7400",
-                    "conclave cluster add-node 3 --peer-addr node3.example.com:7401 --client-addr node3.example.com:7400",
-                    "conclave cluster status",
-                    "aws secretsmanager list-secrets",
                 ],
             },
             Skipped {
@@ -141,7 +158,7 @@ pub(super) const GUIDE: &[Page] = &[
             },
         ],
         before: &[(
-            "conclave operator init --dir operator --account-id 123456789012",
+            "conclave init --host 127.0.0.1 --out operator --account-id 123456789012 $(place 1)",
             "mkdir one-machine && cd one-machine",
         )],
         ..Page::new("deploy/docs/getting-started/install.md")
@@ -162,22 +179,9 @@ pub(super) const GUIDE: &[Page] = &[
     },
     Page {
         left: &[Skipped {
-            heading: "Replace a node",
-            why: "they need other machines, root and systemd, and the examples below need the node",
-            commands: &[
-                "conclave cluster remove-node 3",
-                "systemctl stop conclave",
-                "install -d -m 700 /var/lib/conclave/data",
-                "[ -e /var/lib/conclave/data/keyring ] || cp node4/data/keyring /var/lib/conclave/data/",
-                "rm -r node4/data",
-                "cp -rT node4 /etc/conclave && rm -r node4 && chown -R conclave:conclave /etc/conclave /var/lib/conclave",
-                "runuser -u conclave -- conclave server --config /etc/conclave/conclave.toml --rejoin",
-                "apt install ./conclave_*.deb",
-                "cp -rT node4 /etc/conclave && mv /etc/conclave/data /var/lib/conclave/data && rm -r node4",
-                "chown -R conclave:conclave /etc/conclave /var/lib/conclave && systemctl enable conclave",
-                "systemctl start conclave",
-                "conclave cluster add-node 4 --peer-addr node3.example.com:7401 --client-addr node3.example.com:7400",
-            ],
+            heading: "Add a node",
+            why: "it runs on another machine; `operations/join/` covers it",
+            commands: &["conclave join - --keyfile root.keyfile"],
         }],
         ..Page::new("deploy/docs/operations/membership.md")
     },

@@ -49,9 +49,9 @@ const LEVEL_LINE: &str = "level ";
 /// A generous limit on the marker's size.
 const MARKER_BYTES: u64 = 4_096;
 
-const REPLACE_NODE_STEPS: &str = "To reuse this machine: create a node directory with a new ID using `conclave operator issue-node`; start \
-     `conclave server --rejoin` with its configuration; add it with `conclave cluster add-node`; and remove the old \
-     ID with `conclave cluster remove-node`. See \"Replace a node\" in the manual";
+const REPLACE_NODE_STEPS: &str = "To reuse this machine, create a token with `conclave cluster replace-node` and run \
+     `conclave join` here. The offline way uses `conclave operator issue-node`, `conclave server --rejoin`, \
+     `conclave cluster add-node` and `conclave cluster remove-node`. See \"Replace a node\" in the manual";
 
 /// Why this node must not use a data directory.
 #[derive(Debug, thiserror::Error)]
