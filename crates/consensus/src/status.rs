@@ -143,11 +143,13 @@ pub(crate) async fn log_changes(mut server: ServerMetrics) {
         let seen = {
             let server = server.borrow_watched();
             let members = server.membership_config.nodes().count();
-            (role_of(server.state), server.vote.leader_id.term, server.current_leader, members)
+            // The smaller of the two sets, during a joint change.
+            let voters = server.membership_config.membership().get_joint_config().iter().map(|set| set.len()).min();
+            (role_of(server.state), server.vote.leader_id.term, server.current_leader, members, voters)
         };
         if logged.replace(seen) != Some(seen) {
-            let (role, term, leader, members) = seen;
-            tracing::info!(?role, term, leader = leader.map(|id| id.0), members, "raft");
+            let (role, term, leader, members, voters) = seen;
+            tracing::info!(?role, term, leader = leader.map(|id| id.0), members, voters, "raft");
         }
         if server.changed().await.is_err() {
             return;

@@ -205,7 +205,7 @@ impl ReplicaCore {
     }
 
     /// Adds a successfully probed node as a learner, unless it is a member already.
-    pub(super) async fn add_learner(
+    pub(crate) async fn add_learner(
         &self,
         id: NodeId,
         member: &Member,

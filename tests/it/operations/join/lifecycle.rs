@@ -1,0 +1,92 @@
+//! Joining works after an upgrade, a restore, and the rotation of CAs and keys.
+
+use testkit::{WAIT_TIMEOUT, until};
+
+use super::{assert_refused, assert_refused_without_changes};
+use crate::support::joined_cluster::{HOST, JoinedCluster};
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn upgraded_cluster_joins_and_replaces_once_finalized() {
+    let (mut cluster, _) = JoinedCluster::init(&[], "");
+    cluster.server_env.insert("CONCLAVE_MAX_LEVEL", "2".to_owned());
+    cluster.start_node(1);
+    cluster.create_secret("db", "correct horse");
+    cluster.json(&["cluster", "upgrade", "hold"]);
+    cluster.server_env.remove("CONCLAVE_MAX_LEVEL");
+    cluster.start_node(1);
+    cluster.wait_for_voters(&[1]);
+    for command in [&["join-token", "create"][..], &["replace-node", "1"]] {
+        assert_refused(&cluster.conclave(["cluster"]).args(command).args(["--host", HOST]), "upgrade finalize");
+    }
+
+    // A join in progress blocks a downgrade until it is revoked. An unused token does not survive one.
+    cluster.json(&["cluster", "upgrade", "finalize"]);
+    let ((id, redeemed), (_, unused)) = (cluster.create_token(), cluster.create_token());
+    let machine = cluster.new_machine();
+    cluster.join(&machine, &redeemed).run().unwrap().success().unwrap();
+    assert_refused(&cluster.conclave(["cluster", "upgrade", "revert"]), &format!("join-token revoke {id}"));
+    cluster.json(&["cluster", "join-token", "revoke", &id.to_string()]);
+    cluster.wait_for_join(id, "revoked");
+    cluster.json(&["cluster", "upgrade", "revert"]);
+    cluster.json(&["cluster", "upgrade", "finalize"]);
+    assert_refused_without_changes(&machine, &cluster.join(&machine, &unused), "does not know this join token");
+
+    let token = cluster.create_token();
+    cluster.join_and_start(machine, &token);
+    cluster.wait_for_join(token.0, "joined");
+    let replacement = cluster.create_replacement_token(1);
+    cluster.join_and_start(cluster.new_machine(), &replacement);
+    cluster.wait_for_voters(&[token.0, replacement.0]);
+    cluster.assert_readable(replacement.0, "db", "correct horse");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn former_machine_joins_a_restored_cluster() {
+    let mut cluster = JoinedCluster::start(2);
+    cluster.create_secret("db", "correct horse");
+    let (_, open) = cluster.create_token();
+    let backups = cluster.path().join("backups");
+    std::fs::create_dir(&backups).unwrap();
+    cluster.json(&["backup", "create", "--to", backups.to_str().unwrap()]);
+
+    let [mut first, mut second] = [1, 2].map(|id| cluster.take_machine(id));
+    first.destroy();
+    second.kill();
+    let restore = cluster.program(["restore", "--host", HOST, "--keyfile"]).args([cluster.keyfile(), backups]);
+    restore.args(first.options()).run().unwrap().success().unwrap();
+    cluster.put_machine(101, first);
+    cluster.start_node(101);
+    cluster.wait_for_voters(&[101]);
+    assert_refused_without_changes(&second, &cluster.join(&second, &open), "does not know this join token");
+
+    let token = cluster.create_token();
+    cluster.join_and_start(second, &token);
+    cluster.wait_for_voters(&[101, 102]);
+    cluster.assert_readable(102, "db", "correct horse");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn node_joins_after_cas_and_keys_were_rotated() {
+    let mut cluster = JoinedCluster::start(1);
+    let (_, early) = cluster.create_token();
+    // Certificates are checked at least 36 times per lifetime.
+    cluster.server_env.insert("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "120".to_owned());
+    cluster.start_node(1);
+    cluster.json(&["operator", "rotate-barrier"]);
+    cluster.json(&["cluster", "authority", "rotate", "node"]);
+    cluster.json(&["cluster", "authority", "rotate", "server"]);
+    let old_node_ca_dropped =
+        || Ok(cluster.machine(1).log().contains("the previous CA is no longer trusted").then_some(()));
+    until("the previous node CA to be dropped", WAIT_TIMEOUT, old_node_ca_dropped).unwrap();
+
+    let machine = cluster.new_machine();
+    assert_refused_without_changes(&machine, &cluster.join(&machine, &early), "certificate authority");
+    let token = cluster.create_token();
+    cluster.join_and_start(machine, &token);
+    cluster.wait_for_voters(&[1, token.0]);
+    cluster.create_secret("db", "correct horse");
+    cluster.assert_readable(token.0, "db", "correct horse");
+}

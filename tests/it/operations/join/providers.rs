@@ -1,0 +1,42 @@
+//! A node joins with a passphrase, with shares, or after the cluster's keys have changed.
+
+use testkit::{WAIT_TIMEOUT, until};
+
+use super::assert_refused_without_changes;
+use crate::support::joined_cluster::JoinedCluster;
+
+/// Sets up two nodes of a cluster that an operator must unseal with `option` and the lines in `credentials`.
+fn join_attended(mut cluster: JoinedCluster, option: &str, credentials: &str, wrong: &str) {
+    let unseal = |cluster: &JoinedCluster, id| {
+        let unseal = || Ok(cluster.at(&[id], ["operator", "unseal", option]).stdin(credentials).run()?.success().ok());
+        until("a node to be unsealed", WAIT_TIMEOUT, unseal).unwrap();
+    };
+    cluster.start_node(1);
+    unseal(&cluster, 1);
+    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+    let join = |lines: &str| cluster.join_without_keyfile(&machine, &format!("{token}\n{lines}")).args([option]);
+    assert_refused_without_changes(&machine, &join(wrong), "");
+    let printed = join(credentials).run().unwrap().success().unwrap();
+    assert!(printed.contains(&format!("conclave operator unseal {option} --endpoints")), "{printed}");
+
+    cluster.put_machine(id, machine);
+    cluster.start_node(id);
+    unseal(&cluster, id);
+    cluster.wait_for_voters(&[1, id]);
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn node_joins_with_a_passphrase() {
+    let passphrase = "correct horse battery staple\n";
+    let (cluster, _) = JoinedCluster::init(&["--provider", "passphrase", "--passphrase-memory-mib", "64"], passphrase);
+    join_attended(cluster, "--with-passphrase", passphrase, "another passphrase\n");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn node_joins_with_shares() {
+    let (cluster, created) = JoinedCluster::init(&["--provider", "shamir", "--shares", "3", "--threshold", "2"], "");
+    let share = |number: usize| format!("{}\n", created["shares"][number].as_str().unwrap());
+    join_attended(cluster, "--with-shares", &(share(0) + &share(2)), &share(1));
+}

@@ -1,0 +1,108 @@
+//! `cluster replace-node` swaps a dead node, a live node or the leader, and never reduces the number of voters.
+
+use std::time::Duration;
+
+use regex::Regex;
+use testkit::{WAIT_TIMEOUT, scaled, until};
+
+use super::crashes::{pause_within, random};
+use super::{asides, assert_refused, assert_refused_without_changes};
+use crate::support::joined_cluster::{HOST, JoinedCluster};
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn dead_node_is_replaced_on_its_own_machine() {
+    let mut cluster = JoinedCluster::start(3);
+    cluster.create_secret("db", "correct horse");
+    cluster.assert_readable(3, "db", "correct horse");
+
+    // A member's directories are off limits, whether it is running or not.
+    let (_, plain) = cluster.create_token();
+    assert_refused(&cluster.join(cluster.machine(3), &plain), "in use by a running server");
+    cluster.kill(3);
+    let machine = cluster.take_machine(3);
+    assert_refused_without_changes(&machine, &cluster.join(&machine, &plain), "cluster replace-node 3");
+
+    // A second token replaces an unused one, but not a replacement in progress.
+    let (superseded, _) = cluster.create_replacement_token(3);
+    let (id, token) = cluster.create_replacement_token(3);
+    assert_eq!(cluster.join_status(superseded)["status"], "revoked");
+    let keyfile = machine.dir().join("root.keyfile");
+    cluster
+        .join_without_keyfile(&machine, &token)
+        .args(["--keyfile"])
+        .args([keyfile])
+        .run()
+        .unwrap()
+        .success()
+        .unwrap();
+    assert_refused(&cluster.conclave(["cluster", "replace-node", "3", "--host", HOST]), "already replacing node 3");
+    assert_refused(&cluster.conclave(["cluster", "replace-node", "9", "--host", HOST]), "not a member");
+
+    // Until the new node starts, the old one stays a member and the join shows why.
+    until("the problem to be recorded", WAIT_TIMEOUT, || Ok(cluster.join_status(id)["problem"].as_str().map(drop)))
+        .unwrap();
+    assert_eq!(Vec::from_iter(cluster.roles().into_keys()), [1, 2, 3]);
+    let health = cluster.conclave(["cluster", "health"]).run().unwrap().stdout;
+    assert!(health.contains(&format!("join-token revoke {id}")), "{health}");
+
+    assert!(asides(&machine.data_dir())[0].join("audit").is_dir());
+    cluster.put_machine(id, machine);
+    cluster.start_node(id);
+    cluster.wait_for_voters(&[1, 2, id]);
+    cluster.assert_readable(id, "db", "correct horse");
+    let merged = || Ok(cluster.machine(id).log().contains("merged a former audit trail").then_some(()));
+    until("the former audit trail to be merged", WAIT_TIMEOUT, merged).unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn sole_voter_is_replaced() {
+    let mut cluster = JoinedCluster::start(1);
+    cluster.create_secret("db", "correct horse");
+    let token = cluster.create_replacement_token(1);
+    cluster.join_and_start(cluster.new_machine(), &token);
+    cluster.wait_for_voters(&[2]);
+    cluster.kill(1);
+    cluster.assert_readable(2, "db", "correct horse");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn replacement_keeps_three_voters_through_leader_crashes() {
+    let (mut cluster, mut random) = (JoinedCluster::start(3), random());
+    let voters = Regex::new(r"raft.* voters=(\d+)").unwrap();
+    let mut members = vec![1, 2, 3];
+    let offsets: Vec<usize> = members.iter().map(|id| until_three_voters(&cluster, *id)).collect();
+    for round in 0..scaled(2_usize) {
+        let leader = cluster.leader();
+        let old = if round % 2 == 0 { leader } else { *members.iter().find(|id| **id != leader).unwrap() };
+        let token = cluster.create_replacement_token(old);
+        cluster.join_and_start(cluster.new_machine(), &token);
+        pause_within(Duration::from_millis(900), &mut random);
+        cluster.start_node(leader);
+
+        members.retain(|id| *id != old);
+        members.push(token.0);
+        cluster.wait_for_join(token.0, "joined");
+        cluster.kill(old);
+        cluster.wait_for_voters(&members);
+    }
+
+    // Every node logs each membership that it sees. The first three were present while the cluster was still growing.
+    for (id, offset) in
+        [1, 2, 3].into_iter().zip(offsets).chain(members.iter().filter(|id| **id > 3).map(|id| (*id, 0)))
+    {
+        let log = cluster.machine(id).log();
+        let counts = voters.captures_iter(&log[offset..]).map(|found| found[1].parse::<usize>().unwrap());
+        // A new node replays the cluster's history.
+        let counts: Vec<usize> = counts.skip_while(|count| id > 3 && *count < 3).collect();
+        assert!(counts.iter().all(|count| *count == 3), "node {id} saw {counts:?} voters");
+    }
+}
+
+/// Waits until a node has logged a membership with three voters, and returns the length of its log.
+fn until_three_voters(cluster: &JoinedCluster, id: u64) -> usize {
+    let logged = || Ok(Some(cluster.machine(id).log()).filter(|log| log.contains("voters=3")).map(|log| log.len()));
+    until("a node to log three voters", WAIT_TIMEOUT, logged).unwrap()
+}
