@@ -2,6 +2,5 @@
 
 mod barrier_terms;
 mod certificates;
-mod join_tokens;
 mod recover_secret;
 mod settings;

@@ -3,7 +3,6 @@
 mod backup_schedule;
 mod bootstrap;
 mod certificates;
-mod joins;
 mod levels;
 mod quotas;
 mod settings;
