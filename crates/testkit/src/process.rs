@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -171,14 +170,6 @@ pub fn is_stopped(pid: u32) -> bool {
     })
 }
 
-/// Returns the value that follows `option` on a process's command line.
-pub fn argument_after(pid: u32, option: &str) -> Option<PathBuf> {
-    let command = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-    let mut arguments = command.split(|byte| *byte == 0);
-    arguments.find(|argument| *argument == option.as_bytes())?;
-    arguments.next().map(|argument| OsStr::from_bytes(argument).into())
-}
-
 /// Returns the number of unread bytes in the receive queues of a local IPv4 TCP port.
 pub fn unread_bytes(port: u16) -> Result<u64> {
     // Columns per proc_pid_net(5): number, local address:port, remote address:port, state, tx_queue:rx_queue. All but
@@ -251,11 +242,7 @@ mod tests {
     fn paused_process_is_stopped_until_resumed() {
         let mut child = Command::new("/bin/sh").args(["-c", "read line"]).stdin(Stdio::piped()).spawn().unwrap();
         let pid = child.id();
-        // The command line appears in `/proc` shortly after the process starts.
-        let script = crate::until("a command line", crate::WAIT_TIMEOUT, || Ok(argument_after(pid, "-c"))).unwrap();
-        assert_eq!(script, Path::new("read line"));
         assert!(!is_stopped(pid));
-        assert_eq!(argument_after(pid, "--other"), None);
         signal(pid, Signal::STOP);
         crate::until("a shell to stop", crate::WAIT_TIMEOUT, || Ok(is_stopped(pid).then_some(()))).unwrap();
         assert!(is_alive(pid));
