@@ -116,9 +116,14 @@ impl Cluster {
         }
     }
 
-    /// Starts a cluster in a temporary directory, with fault-injecting proxies between its nodes.
+    /// Starts a cluster in a temporary directory, with `--faults`.
+    pub fn start_with_faults(nodes: usize) -> Result<Self> {
+        Self::start_temporary(Provision::from_environment()?, nodes, &["--faults"], &[])
+    }
+
+    /// Starts a cluster with fault-injecting proxies between its nodes, and waits until all nodes have caught up.
     pub async fn with_links(nodes: usize) -> Result<(Self, Links)> {
-        let cluster = Self::start_temporary(Provision::from_environment()?, nodes, &["--faults"], &[])?;
+        let cluster = Self::start_with_faults(nodes)?;
         let links = Links::of(&cluster)?;
         cluster.settled().await?;
         Ok((cluster, links))

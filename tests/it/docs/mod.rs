@@ -27,7 +27,7 @@ const SHOWN_CHARS: usize = 1_500;
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn readme_examples_run() {
-    let cluster = Cluster::start(3).unwrap();
+    let cluster = Cluster::start_with_faults(3).unwrap();
     let dir = cluster.dir().display();
     // The directories that the README uses for its two clusters.
     let places =

@@ -27,11 +27,18 @@ impl Page {
 /// Pages that run against a development cluster, in this order. Later pages use the quickstart's secret.
 pub(super) const README: &[Page] = &[
     Page {
-        left: &[Skipped {
-            heading: "Conclave",
-            why: "the test has started a cluster",
-            commands: &["cargo run --release -- dev"],
-        }],
+        left: &[
+            Skipped {
+                heading: "Conclave",
+                why: "the test has started a cluster",
+                commands: &["cargo run --release -- dev"],
+            },
+            Skipped {
+                heading: "Guarantees",
+                why: "it takes minutes; `faults/chaos_run.rs` covers shorter runs",
+                commands: &["cargo run --release -- chaos run --report report"],
+            },
+        ],
         ..Page::new("README.md")
     },
     Page {
@@ -86,6 +93,36 @@ pub(super) const README: &[Page] = &[
             ],
         }],
         ..Page::new("deploy/docs/guides/rotation.md")
+    },
+    Page {
+        left: &[
+            Skipped {
+                heading: "Run a test",
+                why: "it takes minutes; `faults/chaos_run.rs` covers shorter runs",
+                commands: &["conclave chaos run --nodes 5 --duration 2m --report report"],
+            },
+            Skipped {
+                heading: "Test your own service",
+                why: "the test suite is fictional; `faults/chaos_run.rs` runs a real command",
+                commands: &["conclave chaos run --duration 1m -- pytest tests/integration"],
+            },
+            Skipped {
+                heading: "Inject faults by hand",
+                why: "the test has started a cluster",
+                commands: &["conclave dev --data-dir /tmp/c --faults"],
+            },
+            Skipped {
+                heading: "Verify an existing cluster",
+                why: "it takes minutes; `faults/chaos_verify.rs` covers shorter runs",
+                commands: &["conclave chaos verify --duration 10m --report report"],
+            },
+            Skipped {
+                heading: "Check a history",
+                why: "it needs the history of a skipped run",
+                commands: &["conclave chaos check report/history.jsonl"],
+            },
+        ],
+        ..Page::new("deploy/docs/guides/fault-tolerance.md")
     },
 ];
 
