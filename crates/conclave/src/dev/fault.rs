@@ -45,7 +45,7 @@ pub(super) async fn run(dir: &Path, command: FaultCommand, output: Output) -> Re
             return output.print(&status, |out| status.write(out));
         }
     };
-    output.print(&json, |out| writeln!(out, "{text}"))
+    output.print(&json, |out| text.lines().try_for_each(|line| writeln!(out, "{line}")))
 }
 
 /// The result of a command, as JSON and as text.
