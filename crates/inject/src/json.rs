@@ -88,6 +88,7 @@ impl<'t> JsonObject<'t> {
         let resembles_object = content.contains(':') && (has_quoted_key || content.contains(char::is_whitespace));
         match Self::parse(text) {
             Ok(object) => Ok(Some(object)),
+            Err(JsonError::NotAnObject) if is_wrapped_object(content) => Err(JsonError::Syntax { line: 1, column: 1 }),
             Err(JsonError::NotAnObject) => Ok(None),
             Err(JsonError::Syntax { .. }) if !resembles_object => Ok(None),
             Err(error) => Err(error),
@@ -128,6 +129,14 @@ impl fmt::Debug for JsonObject<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "JsonObject({} keys)", self.fields.len())
     }
+}
+
+/// Returns whether the text is an object that follows a comment or is inside a Markdown code fence.
+fn is_wrapped_object(text: &str) -> bool {
+    let is_wrapping =
+        |line: &str| line.is_empty() || ["//", "/*", "*", "#", "```"].iter().any(|it| line.starts_with(it));
+    let first = text.lines().map(str::trim).find(|line| !is_wrapping(line));
+    first.is_some_and(|line| line.starts_with('{')) && text.contains("\":")
 }
 
 /// Encodes text as a JSON string.
@@ -187,6 +196,9 @@ mod tests {
             assert!(JsonObject::detect(text).unwrap().is_none(), "{text}");
         }
         for text in [r#"{"a":1,}"#, "{'a':1}", "{a: 1}", r#"{"a":1"#, r#"{"a":1,"a":2}"#, r#"{"a":1} x"#] {
+            assert!(JsonObject::detect(text).is_err(), "{text}");
+        }
+        for text in ["// exported\n{\"a\":1}", "```json\n{\n\"a\": 1\n}\n```"] {
             assert!(JsonObject::detect(text).is_err(), "{text}");
         }
     }

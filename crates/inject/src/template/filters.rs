@@ -19,6 +19,7 @@ pub(super) fn register(environment: &mut Environment<'_>) {
     environment.add_filter("json", json);
     environment.add_filter("yaml", json);
     environment.add_filter("b64", b64);
+    environment.add_filter("join", join);
     environment.add_filter("urlencode", urlencode);
     environment.set_formatter(|out, _state, value| Ok(out.write_str(&text(value)?)?));
 }
@@ -69,6 +70,15 @@ fn b64(value: &Value) -> Result<String, Error> {
         Some(bytes) => Ok(BASE64.encode(bytes)),
         None => Ok(BASE64.encode(text(value)?)),
     }
+}
+
+/// Replaces the built-in filter, which prints an undefined element as an empty string.
+fn join(value: &Value, separator: Option<&str>) -> Result<String, Error> {
+    if value.is_undefined() {
+        return Err(ErrorKind::UndefinedError.into());
+    }
+    let elements = value.try_iter()?.map(|element| text(&element)).collect::<Result<Vec<_>, _>>()?;
+    Ok(elements.join(separator.unwrap_or_default()))
 }
 
 fn urlencode(value: &Value) -> Result<String, Error> {
