@@ -84,7 +84,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "render",
         &[
-            "conclave render app.conf.j2 --out /run/app/app.conf --mode 0640 --group app",
+            "conclave render app.conf.j2 --out /run/app/app.conf --mode 0640 --group 1001",
             "conclave render app.conf.j2 --out app.conf --on-change 'systemctl reload app'",
         ],
     ),
