@@ -60,7 +60,8 @@ fn print(report: &Report, directory: Option<&Path>, out: &mut dyn Write) -> io::
             Verdict::Violated => "not linearizable",
             Verdict::Inconclusive => "inconclusive",
         };
-        writeln!(out, "{verdict}\n{}", guarantee.summary)?;
+        writeln!(out, "{verdict}")?;
+        writeln!(out, "{}", guarantee.summary)?;
         guarantee.evidence.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
     }
     directory.map_or(Ok(()), |directory| writeln!(out, "report: {}", directory.join("report.html").display()))
