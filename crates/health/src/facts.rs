@@ -13,6 +13,8 @@ pub struct ClusterFacts {
     pub now: Timestamp,
     /// All voters and learners, sorted by ID.
     pub members: Vec<Member>,
+    /// The joins and replacements in progress.
+    pub joins: Vec<JoinFacts>,
     /// The cluster version, or `None` if it is unknown.
     pub level: Option<u32>,
     /// True from a restore or recovery until `cluster resume`.
@@ -187,6 +189,27 @@ pub enum DestinationFault {
     Unreadable(String),
     /// The latest backup is missing or truncated. Holds its name.
     Missing(String),
+}
+
+/// A node that has redeemed a join token and is not a full member yet.
+#[derive(Clone, Debug)]
+pub struct JoinFacts {
+    pub node: NodeId,
+    /// The voter that the node replaces.
+    pub replaces: Option<NodeId>,
+    pub stage: JoinStage,
+    /// When the join entered its stage.
+    pub since: Timestamp,
+    /// Why the leader's last attempt to advance the join failed, if it did.
+    pub failure: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinStage {
+    Starting,
+    CatchingUp,
+    Promoting,
+    Revoking,
 }
 
 /// The status of scheduled backups.

@@ -33,6 +33,7 @@ checks! {
     Network = "network",
     Voters = "voters",
     Learner = "learner",
+    Join = "join",
     Lag = "lag",
     Digest = "digest",
     Version = "version",

@@ -10,6 +10,7 @@ use serde_json::Value;
 use testkit::webhook::REJECTED;
 use testkit::{Cluster, Program, SmallDisk, Strace, WAIT_TIMEOUT, Webhook, until, until_async};
 
+use crate::support::joined_cluster::JoinedCluster;
 use crate::support::restored_node::Restored;
 
 const DAY: Duration = Duration::from_hours(24);
@@ -383,4 +384,29 @@ async fn unauthorized_callers_learn_nothing() {
             assert!(output.stderr.contains(error), "{}", output.stderr);
         }
     }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn new_cluster_and_lost_disk() {
+    let mut cluster = JoinedCluster::start(3);
+    let destination = cluster.path().join("backups");
+    fs::create_dir(&destination).unwrap();
+    let schedule = cluster.conclave(["backup", "schedule", "set", "--full", "cron(0 2 * * ? *)", "--every", "5m"]);
+    succeed(schedule.args(["--to"]).args([destination]));
+    let all = cluster.conclave(["cluster", "health", "--output", "json"]);
+    succeed(all.clone());
+
+    cluster.take_machine(3).destroy();
+    let down = problem(&all, "node-down", Some(3));
+    let replace: Vec<&str> = down["action"].as_str().unwrap().split('`').nth(1).unwrap().split(' ').skip(1).collect();
+    let (machine, token) = (cluster.new_machine(), cluster.json(&replace));
+    succeed(cluster.join(&machine, token["token"].as_str().unwrap()));
+    let join = wait_for("the join", &all, |findings| findings.iter().find(|it| it["check"] == "join").cloned());
+    assert_eq!(join["severity"], "warning");
+    let id = join["node"].as_u64().unwrap();
+    cluster.put_machine(id, machine);
+    cluster.start_node(id);
+    let is_settled = |it: &Value| it["severity"] != "problem" && it["check"] != "join";
+    wait_for("the replacement", &all, |findings| findings.iter().all(is_settled).then_some(()));
 }

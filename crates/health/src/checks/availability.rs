@@ -61,9 +61,10 @@ fn member(facts: &ClusterFacts, member: &Member) -> Option<Finding> {
         NodeState::Sealed => {
             Some(Finding::new(Check::Sealed, severity, format!("node {id} is sealed"), UNSEAL_ACTION).run(UNSEAL))
         }
+        NodeState::Running(_) if facts.joins.iter().any(|join| join.node == *id) => None,
         NodeState::Running(_) if !is_voter => {
             let message = format!("node {id} is a learner and does not vote");
-            let action = "Wait for it to catch up. If it is not joining, remove it";
+            let action = "Wait for `conclave cluster add-node` to finish, or repeat it. Otherwise remove the node";
             Some(Finding::warning(Check::Learner, message, action).run(format!("conclave cluster remove-node {id}")))
         }
         NodeState::Running(node) if !node.has_quorum && has_quorum(facts) => {

@@ -5,6 +5,7 @@ mod audit;
 mod availability;
 mod backups;
 mod certificates;
+mod joins;
 mod replication;
 mod resources;
 mod settings;
@@ -26,6 +27,7 @@ const CHECKS: &[fn(&ClusterFacts) -> Vec<Finding>] = &[
     availability::members,
     availability::network,
     availability::voters,
+    joins::in_progress,
     replication::lag,
     replication::digests,
     replication::versions,

@@ -2,7 +2,9 @@
 
 mod alarms;
 
-use ::health::{BackupFacts, ClockOffset, ClusterFacts, Finding, Member, NodeReport, NodeState, Running};
+use ::health::{
+    BackupFacts, ClockOffset, ClusterFacts, Finding, JoinFacts, JoinStage, Member, NodeReport, NodeState, Running,
+};
 use api::health::CheckHealthInput;
 use api::{Entries, Value, responses};
 use consensus::{EvictionReason, MemberProbe, PeerError, PeerStatus, Replica, Role};
@@ -78,6 +80,7 @@ impl Service {
         let facts = ClusterFacts {
             now,
             members,
+            joins: published.state.joins().filter_map(|join| join_facts(join)).collect(),
             level: Some(published.state.level().0),
             awaits_resume: published.state.is_paused_after_restore(),
             rival: replica.split_brain_peer(),
@@ -112,6 +115,18 @@ async fn probe_members(replica: &Replica) -> Result<Vec<Member>, ApiError> {
         state: node_state(probe),
     });
     Ok(members.collect())
+}
+
+fn join_facts(join: &state::Join) -> Option<JoinFacts> {
+    let stage = match join.stage {
+        state::JoinStage::Starting => JoinStage::Starting,
+        state::JoinStage::CatchingUp => JoinStage::CatchingUp,
+        state::JoinStage::Promoting => JoinStage::Promoting,
+        state::JoinStage::Revoking => JoinStage::Revoking,
+        state::JoinStage::Unused | state::JoinStage::Joined | state::JoinStage::Revoked => return None,
+    };
+    let failure = join.problem.as_deref().map(str::to_owned);
+    Some(JoinFacts { node: join.node, replaces: join.replaces, stage, since: join.since, failure })
 }
 
 fn node_state(probe: Result<MemberProbe, PeerError>) -> NodeState {
