@@ -17,11 +17,6 @@ use crate::restore::SYSTEM_CONFIG;
 use crate::restore::revocation::Revoked;
 use crate::restore::summary::counted;
 
-/// The one case that fencing cannot cover.
-const FENCING_LIMIT: &str = "\
-warning       a majority of the old nodes that runs while it cannot reach the new cluster will accept writes,
-              and those writes will be lost. Keep the old nodes stopped, at least until this node is running";
-
 pub(super) fn print_plan(
     stored: &StoredNode,
     plan: &RecoveryPlan,
@@ -74,7 +69,7 @@ pub(super) fn print_plan(
             epoch + 1
         )?;
         writeln!(out, "              all sessions are revoked, and rotations and scheduled deletions are paused")?;
-        writeln!(out, "{FENCING_LIMIT}")?;
+        write_fencing_limit(out)?;
         writeln!(out, "to recover, run the same command with --apply {code}")
     })
 }
@@ -113,6 +108,15 @@ fn write_losses(
             "not known     credentials revoked after {time} will work again. To revoke all: --revoke-credentials"
         ),
     }
+}
+
+/// Warns about the one case that fencing cannot cover.
+fn write_fencing_limit(out: &mut dyn Write) -> io::Result<()> {
+    writeln!(
+        out,
+        "warning       a majority of the old nodes that runs while it cannot reach the new cluster will accept"
+    )?;
+    writeln!(out, "              writes, and those writes will be lost. Keep the old nodes stopped")
 }
 
 fn describe(member: &SurveyedMember) -> String {
@@ -176,7 +180,7 @@ pub(super) fn print_result(
             "node {id} is now the only member of cluster {cluster}, in epoch {epoch}, with its log up to index {index}"
         )?;
         revoked.iter().try_for_each(|revoked| revoked.write(out))?;
-        writeln!(out, "{FENCING_LIMIT}")?;
+        write_fencing_limit(out)?;
         writeln!(out, "next: {start}")?;
         writeln!(
             out,

@@ -95,9 +95,8 @@ pub(super) async fn create(
     let mut json = created.json(secrets, took);
     json["node"] = node.0.into();
     json["at"] = format_timestamp(created.header.at).into();
-    output.print(&json, |out| {
-        writeln!(out, "{}\n{origin}", created.lines(secrets, took, "read back and verified").join("\n"))
-    })
+    let lines = created.lines(secrets, took, "read back and verified");
+    output.print(&json, |out| lines.iter().chain([&origin]).try_for_each(|line| writeln!(out, "{line}")))
 }
 
 /// Returns the number of bytes written.
