@@ -8,10 +8,8 @@
 mod audit_trail;
 mod report;
 
-use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::sync::Arc;
-use std::{fs, io};
 
 use anyhow::{Context, bail, ensure};
 use cli::RecoverArgs;
@@ -19,7 +17,6 @@ use cli::keyring::unseal_node;
 use cli::output::progress::Progress;
 use cli::output::{Output, warn};
 use consensus::{Clock, RecoveryDir, RecoveryPlan, StoredNode, Surveyor};
-use files::ownership::effective_uid;
 use key_service::{Barrier, Keyring, RootKeyProvider};
 use serde::{Deserialize, Serialize};
 use server::{AUDIT_DIR, StoppedNode, SystemClock};
@@ -28,6 +25,7 @@ use storage::Head;
 use tempfile::TempDir;
 use types::NodeId;
 
+use crate::install::directories::Owner;
 use crate::restore::first_node::key_chain;
 use crate::restore::revocation::Revoked;
 
@@ -68,7 +66,7 @@ pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()>
     // The keyring file must be able to open the checkpoint. The node installs a newer keyring from it at startup.
     let barrier = Arc::new(keys.barrier.up_to(keys.keyring.newest_term())?);
     let staged = dir.stage(&stored, node.member(), &barrier, &state, &serde_json::to_string(&note)?)?;
-    give_to_owner(&node, &staged)?;
+    Owner::of(node.data_dir()).take_recursively(&staged)?;
     dir.commit()?;
     complete(&node, dir, barrier, &state, &note).await?;
     drop(progress);
@@ -89,6 +87,9 @@ struct Note {
     revoked_credentials: Option<usize>,
 }
 
+/// An encoded keyring and its key chain, as the state stores them.
+type KeyringAndChain = (Arc<[u8]>, Arc<[u8]>);
+
 /// The node's keyring file and the providers that unsealed it.
 struct Keys {
     keyring: Keyring,
@@ -107,7 +108,7 @@ impl Keys {
     }
 
     /// Returns the keyring and the key chain for the new epoch, or `None` if the cluster has never changed its keyring.
-    fn for_next_epoch(&self, state: &State) -> anyhow::Result<Option<(Arc<[u8]>, Arc<[u8]>)>> {
+    fn for_next_epoch(&self, state: &State) -> anyhow::Result<Option<KeyringAndChain>> {
         let of_state = state.keyring().map(|keyring| Keyring::decode(&keyring.sealed)).transpose()?;
         let newest_term = of_state.as_ref().map_or(1, Keyring::newest_term);
         // A peer may have unsealed this node with a keyring that its log does not contain yet.
@@ -198,25 +199,10 @@ async fn complete(
         dir.install()?;
         server::record_epoch(node.data_dir(), node.id(), state)?;
         audit_trail::record(node, barrier, state, note.revoked_credentials).await?;
-        give_to_owner(node, &node.peers_file())?;
-        give_to_owner(node, &node.data_dir().join(AUDIT_DIR))?;
+        let owner = Owner::of(node.data_dir());
+        owner.take_recursively(&node.peers_file())?;
+        owner.take_recursively(&node.data_dir().join(AUDIT_DIR))?;
         anyhow::Ok(dir.finish()?)
     };
     steps.await.context("the recovery is incomplete: fix the problem and run the same command again")
-}
-
-/// When running as root, gives the files under `path` to the owner of the data directory.
-fn give_to_owner(node: &StoppedNode, path: &Path) -> anyhow::Result<()> {
-    fn chown_tree(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
-        // Change a directory last, so that its new owner cannot replace entries that are yet to be visited.
-        if fs::symlink_metadata(path)?.is_dir() {
-            fs::read_dir(path)?.try_for_each(|entry| chown_tree(&entry?.path(), owner))?;
-        }
-        lchown(path, Some(owner.uid()), Some(owner.gid()))
-    }
-    if effective_uid() != 0 {
-        return Ok(());
-    }
-    let changed = fs::metadata(node.data_dir()).and_then(|owner| chown_tree(path, &owner));
-    changed.with_context(|| format!("cannot change the owner of {}", path.display()))
 }

@@ -80,7 +80,7 @@ pub enum DataDirError {
     )]
     OlderCopy { dir: PathBuf, node: NodeId },
     /// The cluster was restored or recovered without this node.
-    #[error("the cluster was restored or recovered without this node ({life}). The node's data remains in {}. {REPLACE_NODE_STEPS}", dir.display())]
+    #[error("the cluster was restored or recovered without this node ({life}). The node's data remains in {}. To reuse this machine, create a token with `conclave cluster join-token create` and run `conclave join` here", dir.display())]
     Superseded { dir: PathBuf, life: NextEpoch },
     /// A command was interrupted while creating the directory.
     #[error("{} is incomplete because `conclave restore` was interrupted: run the command again", .0.display())]
@@ -553,7 +553,7 @@ mod tests {
         for _ in 0..2 {
             let rejected = text(check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::SUPPORTED).unwrap_err());
             let told = "the cluster was restored or recovered without this node (epoch 2, 2026-12-24). The node's data remains in ";
-            assert!(rejected.starts_with(told) && rejected.contains("server --rejoin"), "{rejected}");
+            assert!(rejected.starts_with(told) && rejected.contains("join-token create"), "{rejected}");
         }
     }
 
