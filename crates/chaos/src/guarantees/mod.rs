@@ -206,7 +206,7 @@ fn time(at: Duration) -> String {
 
 /// Formats node IDs, as in `nodes 1, 3`.
 pub(crate) fn node_list(ids: impl IntoIterator<Item = u64>) -> String {
-    let ids: Vec<String> = ids.into_iter().map(|id| id.to_string()).collect();
+    let ids: Vec<String> = BTreeSet::from_iter(ids).iter().map(u64::to_string).collect();
     format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }
 

@@ -54,6 +54,8 @@ pub struct Run {
     pub target: Option<String>,
     /// The shell command that repeats the run.
     pub replay: Option<String>,
+    /// The names of the guarantees that were left out on purpose. They do not affect the verdict.
+    pub skipped: Vec<String>,
 }
 
 /// The result of checking one guarantee.

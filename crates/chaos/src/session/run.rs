@@ -83,7 +83,7 @@ async fn test(
     let nodes = cluster.nodes().into_iter().map(|node| connect(cluster, node)).collect::<Result<_>>()?;
     let target = Target::new(files::read_text(&cluster.client_settings().ca)?, nodes);
     let (seed, rate, checks) = (options.seed, options.rate, Check::ALL.into());
-    let settings = workload::Options { seed, rate, checks, reports_outages: false, limits_inspection: false };
+    let settings = workload::Options { seed, rate, checks, is_throwaway: true };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());
     workload.start().await?;
     if let Some(user_command) = &options.command {
@@ -114,8 +114,8 @@ async fn test(
         duration: origin.elapsed(),
         seed: Some(seed),
         nodes: Some(options.nodes),
-        target: None,
         replay: Some(options.replay.clone()),
+        ..Run::default()
     };
     let faults = injected.faults.iter().map(report_fault).collect();
     let mut outcome = Outcome::judge(&workload, recorder, Check::ALL.into(), run, faults).await?;

@@ -57,8 +57,7 @@ pub async fn verify(
     }
     let (recorder, started_at) = (Recorder::default(), started_at());
     let (target, rate, checks) = (Target::new(options.ca.clone(), nodes), options.rate, options.checks.clone());
-    let settings =
-        workload::Options { seed: fastrand::u64(..), rate, checks, reports_outages: true, limits_inspection: true };
+    let settings = workload::Options { seed: fastrand::u64(..), rate, checks, is_throwaway: false };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());
     workload.observations().progress.obstacles = unreachable;
     let (nodes, prefix) = (node_list(target.nodes().iter().map(|node| node.id)), workload.prefix());
@@ -74,6 +73,7 @@ pub async fn verify(
         });
     }
 
+    let skipped = Check::ALL.into_iter().filter(|check| !options.checks.contains(check));
     let run = Run {
         mode: "verify".to_owned(),
         version: options.version.clone(),
@@ -81,6 +81,7 @@ pub async fn verify(
         duration,
         nodes: Some(target.nodes().len()),
         target: Some(options.endpoints.join(",")),
+        skipped: skipped.map(|check| check.name().to_owned()).collect(),
         ..Run::default()
     };
     let outages = outages.into_iter().map(report_outage).collect();

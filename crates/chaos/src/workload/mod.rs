@@ -58,10 +58,9 @@ pub(crate) struct Options {
     /// Requests per second, over all clients.
     pub(crate) rate: NonZeroU32,
     pub(crate) checks: BTreeSet<Check>,
-    /// Whether a node's outages are progress messages. They are not news if the faults are our own.
-    pub(crate) reports_outages: bool,
-    /// Whether the rate limit also applies after the clients have stopped.
-    pub(crate) limits_inspection: bool,
+    /// True if the cluster exists only for this run. Its outages are then no news, the final inspection is not rate
+    /// limited, and leftover keys do not matter.
+    pub(crate) is_throwaway: bool,
 }
 
 /// A workload. Dropping it aborts all clients, and leaves its resources in the cluster.
@@ -189,7 +188,7 @@ impl Workload {
                 self.context.observations().unexpected.add(format!("a test client failed: {error}"));
             }
         }
-        if !self.context.options.limits_inspection {
+        if self.context.options.is_throwaway {
             self.context.pacer.remove_limit();
         }
     }

@@ -22,8 +22,8 @@ use crate::guarantees::revocation::{Change, Mechanism, Probe};
 
 /// How long a round waits for slow nodes before the next change.
 const PROBE_WAIT: Duration = Duration::from_millis(700);
-/// Limits the number of keys, which cannot be deleted at once.
-const MAX_SUBJECTS: usize = 50;
+/// The number of keys that a run may leave pending deletion in a user's cluster.
+const MAX_KEYS: usize = 20;
 
 pub(super) struct Revoker {
     context: Arc<Context>,
@@ -104,8 +104,11 @@ impl Revoker {
     }
 
     async fn create_subject(&mut self) -> Result<Subject, Failure> {
-        if self.subjects == MAX_SUBJECTS {
-            let message = format!("{MAX_SUBJECTS} grants had an unknown outcome");
+        if !self.context.options.is_throwaway
+            && lock(&self.context.inventory).keys.len() >= MAX_KEYS
+            && self.mechanism == Mechanism::Key
+        {
+            let message = format!("{MAX_KEYS} keys were abandoned because enabling them had an unknown outcome");
             return Err(Failure::Rejected { code: ErrorCode::LimitExceeded, message });
         }
         let (directory, key) = match self.mechanism {

@@ -101,7 +101,7 @@ impl Worker {
 
     fn note_availability(&self, node: &Node, sent: Duration, result: Result<bool, &Failure>) {
         let change = lock(&self.context.availability).record(node.id, sent..self.context.now(), result);
-        if let Some(change) = change.filter(|_| self.context.options.reports_outages) {
+        if let Some(change) = change.filter(|_| !self.context.options.is_throwaway) {
             self.context.progress.note(change);
         }
     }
