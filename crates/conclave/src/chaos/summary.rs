@@ -31,7 +31,7 @@ fn print(outcome: &Outcome, skipped: &[(Check, &str)], out: &mut dyn Write) -> i
         print_leaders(report, out)?;
     }
     let tally = outcome.history.tally();
-    writeln!(out, "\noperations: {} ({} failed, {} unknown)", tally.operations, tally.failed, tally.unknown)?;
+    section(out, &format!("operations: {} ({} failed, {} unknown)", tally.operations, tally.failed, tally.unknown))?;
     if let Some(replay) = &report.run.replay {
         writeln!(out, "replay:     {replay}")?;
     }
@@ -54,7 +54,7 @@ fn print(outcome: &Outcome, skipped: &[(Check, &str)], out: &mut dyn Write) -> i
 fn print_guarantees(report: &Report, skipped: &[(Check, &str)], out: &mut dyn Write) -> io::Result<()> {
     let row =
         |out: &mut dyn Write, verdict: &str, text: &str| writeln!(out, "{:INDENT$}{text}", format!("  {verdict}"));
-    writeln!(out, "\nGuarantees")?;
+    section(out, "Guarantees")?;
     for guarantee in &report.guarantees {
         let verdict =
             if guarantee.verdict == Verdict::Violated { "VIOLATED".into() } else { guarantee.verdict.to_string() };
@@ -73,9 +73,9 @@ fn print_guarantees(report: &Report, skipped: &[(Check, &str)], out: &mut dyn Wr
 fn print_faults(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     let heading = if report.run.mode == "verify" { "Outages" } else { "Faults" };
     if report.faults.is_empty() {
-        return writeln!(out, "\n{heading}: none");
+        return section(out, &format!("{heading}: none"));
     }
-    writeln!(out, "\n{heading} (downtime is the longest time without an acknowledged write)")?;
+    section(out, &format!("{heading} (downtime is the longest time without an acknowledged write)"))?;
     writeln!(out, "{:>10}{:>10}{:>10}", "start", "length", "downtime")?;
     for fault in &report.faults {
         let [start, length, downtime] =
@@ -86,12 +86,18 @@ fn print_faults(report: &Report, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn print_leaders(report: &Report, out: &mut dyn Write) -> io::Result<()> {
-    writeln!(out, "\nLeaders{}", if report.leaders.is_empty() { ": unknown" } else { "" })?;
+    section(out, &format!("Leaders{}", if report.leaders.is_empty() { ": unknown" } else { "" }))?;
     for change in &report.leaders {
         let leader = change.leader.map_or_else(|| "none".to_owned(), |id| format!("node {id}"));
         writeln!(out, "{:>10}  {leader}", seconds(change.at))?;
     }
     Ok(())
+}
+
+/// Writes a blank line and then `line`. The writer would escape a line feed inside a format string.
+fn section(out: &mut dyn Write, line: &str) -> io::Result<()> {
+    writeln!(out)?;
+    writeln!(out, "{line}")
 }
 
 fn seconds(duration: Duration) -> String {
