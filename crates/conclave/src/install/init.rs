@@ -92,7 +92,8 @@ fn print_result(
     output.print(&json, |out| {
         writeln!(out, "Created cluster {id} with account {}.", cluster.account)?;
         let status = if start_command.is_none() { "was started" } else { "has not been started" };
-        writeln!(out, "Node {FIRST_NODE} is configured in {} and {status}.\n", node.config().display())?;
+        writeln!(out, "Node {FIRST_NODE} is configured in {} and {status}.", node.config().display())?;
+        writeln!(out)?;
         cluster.write_shares(out)?;
         write_custody(out, cluster)?;
         write_next_steps(out, cluster, start_command)
@@ -112,7 +113,8 @@ fn write_custody(out: &mut dyn Write, cluster: &NewCluster) -> io::Result<()> {
 }
 
 fn write_next_steps(out: &mut dyn Write, cluster: &NewCluster, start_command: Option<&str>) -> io::Result<()> {
-    writeln!(out, "\nNext:")?;
+    writeln!(out)?;
+    writeln!(out, "Next:")?;
     if let Some(command) = start_command {
         writeln!(out, "  {command}")?;
     }

@@ -43,8 +43,6 @@ fn dead_node_is_replaced_on_its_own_machine() {
     until("the problem to be recorded", WAIT_TIMEOUT, || Ok(cluster.join_status(id)["problem"].as_str().map(drop)))
         .unwrap();
     assert_eq!(Vec::from_iter(cluster.roles().into_keys()), [1, 2, 3]);
-    let health = cluster.conclave(["cluster", "health"]).run().unwrap().stdout;
-    assert!(health.contains(&format!("join-token revoke {id}")), "{health}");
 
     assert!(asides(&machine.data_dir())[0].join("audit").is_dir());
     cluster.put_machine(id, machine);

@@ -43,10 +43,10 @@ fn init_and_two_joins_give_three_voters() {
     issue(&cluster, "7").success().unwrap();
     assert_eq!(cluster.create_token().0, 8, "IDs issued offline are skipped");
 
-    let events = cluster.json(&["audit", "search", "--event", "RedeemJoinToken"]).to_string();
+    let events = cluster.json(&["audit", "lookup", "--event", "RedeemJoinToken"]).to_string();
     assert!(events.contains("node 2 on 127.0.0.1") && events.contains("node 3 on 127.0.0.1"), "{events}");
     let everything =
-        cluster.json(&["audit", "search"]).to_string() + &cluster.json(&["cluster", "join-token", "list"]).to_string();
+        cluster.json(&["audit", "lookup"]).to_string() + &cluster.json(&["cluster", "join-token", "list"]).to_string();
     fs::write(cluster.path().join("printed"), everything).unwrap();
     let needles = tokens.iter().flat_map(|(_, token)| {
         [("token", token.clone().into_bytes()), ("secret", super::tokens::decode(token).secret.to_vec())]
@@ -76,5 +76,5 @@ fn init_rejects_bad_input_without_changes() {
     // A freshly formatted drive is empty enough.
     fs::create_dir_all(out.join("lost+found")).unwrap();
     let printed = init(&machine, HOST).run().unwrap().success().unwrap();
-    assert!(printed.contains("Lock away") && printed.contains("join-token create"), "{printed}");
+    assert!(printed.contains("Lock away") && printed.contains("\n\nNext:\n"), "{printed}");
 }

@@ -87,7 +87,7 @@ fn unusable_token_changes_nothing() {
     assert_eq!(cluster.roles().len(), 1);
     cluster.json(&["cluster", "join-token", "revoke", &used_id.to_string()]);
     cluster.wait_for_join(used_id, "revoked");
-    let events = cluster.json(&["audit", "search", "--event", "FetchJoinKeyring"]).to_string();
+    let events = cluster.json(&["audit", "lookup", "--event", "FetchJoinKeyring"]).to_string();
     assert!(events.contains("already used") && events.contains("was revoked"), "{events}");
 }
 
