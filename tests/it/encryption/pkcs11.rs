@@ -12,6 +12,7 @@ use testkit::{Cluster, WAIT_TIMEOUT, tool, until};
 use crate::encryption::seal::{
     NAME, VALUE, assert_readable, hide_keyfile, restart, restore_keyfile, seal_statuses, until_sealed,
 };
+use crate::support::joined_cluster::JoinedCluster;
 use crate::support::manual_cluster::ManualCluster;
 
 const PIN: &str = "fedcba123456";
@@ -230,4 +231,25 @@ async fn missing_token_falls_back_to_second_provider() {
     for id in &ids {
         assert_readable(&cluster, *id).await;
     }
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn node_joins_with_the_token() {
+    let hsm = SoftHsm::new();
+    let (module, pin_file) = (library().display().to_string(), hsm.pin_file().display().to_string());
+    let variable = format!("SOFTHSM2_CONF={}", hsm.configuration().display());
+    let line = ["--pkcs11-module", &module, "--pkcs11-token", TOKEN, "--pkcs11-key", KEY];
+    let line = [&line[..], &["--pkcs11-pin-file", &pin_file, "--pkcs11-env", &variable]].concat();
+    let (mut cluster, _) =
+        JoinedCluster::init(&[&line[..], &["--provider", "pkcs11", "--pkcs11-create-key"]].concat(), "");
+    cluster.start_node(1);
+    cluster.create_secret(NAME, VALUE);
+
+    let (machine, (id, token)) = (cluster.new_machine(), cluster.create_token());
+    cluster.join_without_keyfile(&machine, &token).args(line).run().unwrap().success().unwrap();
+    cluster.put_machine(id, machine);
+    cluster.start_node(id);
+    cluster.wait_for_voters(&[1, id]);
+    cluster.assert_readable(id, NAME, VALUE);
 }

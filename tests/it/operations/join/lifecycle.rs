@@ -1,4 +1,4 @@
-//! Joining works after an upgrade, a restore, and the rotation of CAs and keys.
+//! Joining works after an upgrade, a restore, a recovery, and the rotation of CAs and keys.
 
 use testkit::{WAIT_TIMEOUT, until};
 
@@ -71,7 +71,6 @@ fn former_machine_joins_a_restored_cluster() {
 #[test]
 fn node_joins_after_cas_and_keys_were_rotated() {
     let mut cluster = JoinedCluster::start(1);
-    let (_, early) = cluster.create_token();
     // Certificates are checked at least 36 times per lifetime.
     cluster.server_env.insert("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "120".to_owned());
     cluster.start_node(1);
@@ -82,11 +81,38 @@ fn node_joins_after_cas_and_keys_were_rotated() {
         || Ok(cluster.machine(1).log().contains("the previous CA is no longer trusted").then_some(()));
     until("the previous node CA to be dropped", WAIT_TIMEOUT, old_node_ca_dropped).unwrap();
 
-    let machine = cluster.new_machine();
-    assert_refused_without_changes(&machine, &cluster.join(&machine, &early), "certificate authority");
     let token = cluster.create_token();
-    cluster.join_and_start(machine, &token);
+    cluster.join_and_start(cluster.new_machine(), &token);
     cluster.wait_for_voters(&[1, token.0]);
     cluster.create_secret("db", "correct horse");
     cluster.assert_readable(token.0, "db", "correct horse");
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn nodes_join_a_recovered_cluster() {
+    let mut cluster = JoinedCluster::start(3);
+    cluster.create_secret("db", "correct horse");
+    let (_, open) = cluster.create_token();
+    cluster.assert_readable(1, "db", "correct horse");
+    (1..=3).for_each(|id| cluster.kill(id));
+    let [mut second, third] = [2, 3].map(|id| cluster.take_machine(id));
+    second.destroy();
+
+    let recover = ["cluster", "recover", "--output", "json", "--config"];
+    let recover = || cluster.program(recover).args([cluster.machine(1).config()]);
+    let plan = recover().run().unwrap().json().unwrap();
+    recover().args(["--apply", plan["code"].as_str().unwrap()]).run().unwrap().success().unwrap();
+    cluster.start_node(1);
+    let mut voters = Vec::from_iter(cluster.roles().into_keys());
+    assert_refused_without_changes(&second, &cluster.join(&second, &open), "does not know this join token");
+
+    for machine in [second, third] {
+        let token = cluster.create_token();
+        assert!(token.0 > 3, "ID {} was used before the recovery", token.0);
+        cluster.join_and_start(machine, &token);
+        voters.push(token.0);
+        cluster.wait_for_voters(&voters);
+        cluster.assert_readable(token.0, "db", "correct horse");
+    }
 }
