@@ -7,6 +7,7 @@ mod compaction;
 mod conformance;
 mod harness;
 mod intercepted_log;
+mod join;
 mod membership;
 mod peer_auth;
 mod peer_unseal;

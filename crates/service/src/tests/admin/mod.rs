@@ -2,5 +2,6 @@
 
 mod barrier_terms;
 mod certificates;
+mod join_tokens;
 mod recover_secret;
 mod settings;

@@ -3,6 +3,7 @@
 mod backup_schedule;
 mod bootstrap;
 mod certificates;
+mod joins;
 mod levels;
 mod quotas;
 mod settings;
