@@ -78,8 +78,8 @@ pub(super) fn import(file: &Path) -> anyhow::Result<UpdateSettingsRequest> {
     }
     // The cluster records the regions of the nodes' files by itself.
     let is_node_file = table.contains_key("node");
-    entries
-        .retain(|(name, _)| !NODE_KEYS.contains(&name.as_str()) && !(is_node_file && name == SettingKey::REGIONS.name));
+    let is_skipped = |name: &str| NODE_KEYS.contains(&name) || is_node_file && name == SettingKey::REGIONS.name;
+    entries.retain(|(name, _)| !is_skipped(name));
     let mut request = UpdateSettingsRequest::default();
     for (name, value) in entries {
         let key = SettingKey::named(&name).ok_or_else(|| unknown_key(&name))?;
