@@ -173,6 +173,24 @@ async fn secret_settings_apply_live_survive_restore_and_never_leak() {
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn webhook_allowlist_changes_without_restart() {
+    let (receiver, cluster) = (Webhook::start().await.unwrap(), Cluster::start(1).unwrap());
+    let (client, url) = (cluster.signed(1).unwrap(), receiver.url("/hook"));
+    assert!(client.subscribe("before", &url, &[]).await.is_err());
+
+    let ca = format!("notify.ca={}", receiver.ca_file().display());
+    let allow = ["notify.allow_networks=['127.0.0.1/32']", "notify.allow_loopback=true", ca.as_str()];
+    succeed(&cluster.conclave(SET).args(allow));
+    let topic = client.subscribe("allowed", &url, &[]).await.unwrap();
+    client.sns("Publish", &[("TopicArn", topic.as_str()), ("Message", "hello")]).await.unwrap().success().unwrap();
+    until("the message", WAIT_TIMEOUT, || Ok(receiver.received("/hook").pop())).unwrap();
+
+    succeed(&cluster.conclave(UNSET).args(["notify"]));
+    assert!(client.subscribe("after", &url, &[]).await.is_err());
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn regions_are_recorded_after_upgrade_and_allow_downgrade() {
     let regions = ("CONCLAVE_CLUSTER_REGIONS", "['eu-west-1', 'us-east-1']");
