@@ -85,8 +85,10 @@ fn region_with_data_is_never_removed() {
 #[test]
 fn write_planned_before_removal_conflicts() {
     let mut node = Node::at_newest_level();
-    let late = node.proposal(Command::CreateSecret(node.create_command("s", "v", Some("x"))));
+    let planned_at = node.index;
     set(&mut node, &[], "a").unwrap();
+    let mut late = node.proposal(Command::CreateSecret(node.create_command("s", "v", Some("x"))));
+    late.decided_at = planned_at;
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
 }
 
