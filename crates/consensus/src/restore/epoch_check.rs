@@ -22,7 +22,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;
+use state::{INDEXES_PER_EPOCH, State};
 use tonic::Status;
 use types::{NodeId, Timestamp};
 
@@ -175,7 +177,11 @@ impl ReplicaCore {
 
     fn epoch_round(&self) -> Round {
         let (published, peers) = (self.publisher.current(), self.peers.clone());
-        let others = self.members().into_iter().filter(|(id, _)| *id != self.id);
+        let members = self.members();
+        // Read after the members, so that the index is at least as new as they are.
+        let index = self.server.borrow_watched().membership_config.log_id().as_ref().map_or(0, |id| id.index);
+        let can_compare = !awaits_first_snapshot(&published.state, index);
+        let others = members.into_iter().filter(|(id, _)| can_compare && *id != self.id);
         let addresses = others.map(|(id, member)| (id, peers.dial.get(&id).cloned().unwrap_or(member.peer_address)));
         let addresses = addresses.collect();
         let surveyor = Surveyor::new(self.barrier.clone(), peers.tls.clone(), &published.state);
@@ -183,9 +189,23 @@ impl ReplicaCore {
     }
 }
 
+/// Returns whether this node is joining a restored or recovered cluster and is still installing its first snapshot.
+///
+/// Raft reports the snapshot's membership before the state is published. Until then the node does not know its epoch,
+/// and would mistake its own cluster for a later one.
+fn awaits_first_snapshot(state: &State, membership_index: u64) -> bool {
+    state.cluster().is_none() && membership_index >= INDEXES_PER_EPOCH
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_node_that_joins_a_later_epoch_skips_the_survey() {
+        assert!(awaits_first_snapshot(&State::default(), INDEXES_PER_EPOCH));
+        assert!(!awaits_first_snapshot(&State::default(), 7), "an old node may not have applied its log yet");
+    }
 
     #[test]
     fn expired_lease_cannot_be_extended() {

@@ -25,7 +25,7 @@ use crate::store::table::{Check, Stored, Table, ensure};
 
 /// The number of log indexes reserved for an epoch. The next epoch starts at a multiple of this number. No cluster
 /// writes this many entries after its last backup.
-const INDEXES_PER_EPOCH: u64 = 1 << 40;
+pub const INDEXES_PER_EPOCH: u64 = 1 << 40;
 /// The level that introduced restores.
 const SINCE: Level = Level(2);
 /// The first level that stores [`Founding::ancestors`].
