@@ -34,7 +34,8 @@ pub(crate) struct RescueArgs {
     /// backup includes its whole log. Requires --keyfile, --with-passphrase, --with-shares or --pkcs11-module.
     #[arg(long, value_name = "DIR")]
     from_data_dir: Option<PathBuf>,
-    /// The node's keyring [default: `keyring` in the data directory or, for an `aside-*` directory, in its parent].
+    /// The node's keyring [default: `keyring` in the data directory or, for an `aside-*` directory without one, in
+    /// its parent].
     #[arg(long, value_name = "FILE", requires = "from_data_dir")]
     keyring: Option<PathBuf>,
     #[command(flatten)]
@@ -51,12 +52,13 @@ impl RescueArgs {
         }
         Ok(self.from_data_dir.as_deref())
     }
+}
 
-    fn keyring_path(&self, dir: &Path) -> PathBuf {
-        let is_aside = dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with("aside-"));
-        let default = || if is_aside { dir.join("..") } else { dir.to_owned() }.join(KEYRING_FILE);
-        self.keyring.clone().unwrap_or_else(default)
-    }
+/// Returns the keyring of a data directory. `join` sets it aside with the data, whereas `--rejoin` leaves it in place.
+fn default_keyring(dir: &Path) -> PathBuf {
+    let own = dir.join(KEYRING_FILE);
+    let is_aside = dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with("aside-"));
+    if is_aside && !own.exists() { dir.join("..").join(KEYRING_FILE) } else { own }
 }
 
 /// Writes the backup to `place`, or to stdout.
@@ -67,7 +69,8 @@ pub(super) async fn create(
     read: ReadDataDir,
     output: Output,
 ) -> anyhow::Result<()> {
-    let of_file = Keyring::load(&args.keyring_path(dir)).context("cannot read the node's keyring (see --keyring)")?;
+    let path = args.keyring.clone().unwrap_or_else(|| default_keyring(dir));
+    let of_file = Keyring::load(&path).context("cannot read the node's keyring (see --keyring)")?;
     let barrier = Arc::new(unseal_node(&of_file, &args.unseal.providers(&of_file)?)?);
     let (began, progress) = (Instant::now(), Progress::start());
     progress.phase("reading the data directory");
@@ -108,4 +111,19 @@ fn to_stdout(writer: BackupWriter) -> anyhow::Result<u64> {
     }
     out.flush()?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keyring_that_was_set_aside_is_preferred() {
+        let dir = tempfile::tempdir().unwrap();
+        let aside = dir.path().join("aside-1");
+        std::fs::create_dir(&aside).unwrap();
+        assert_eq!(default_keyring(&aside), aside.join("../keyring"));
+        std::fs::write(aside.join("keyring"), "").unwrap();
+        assert_eq!(default_keyring(&aside), aside.join("keyring"));
+    }
 }
