@@ -9,7 +9,7 @@ use cli::output::Output;
 use consensus::{Finding, Obstacle, RecoveryPlan, StoredNode, SurveyedMember};
 use serde_json::{Value, json};
 use server::StoppedNode;
-use state::State;
+use state::{Level, State};
 use types::Timestamp;
 use types::shell::{path_text, quoted};
 
@@ -69,7 +69,7 @@ pub(super) fn print_plan(
             epoch + 1
         )?;
         writeln!(out, "              all sessions are revoked, and rotations and scheduled deletions are paused")?;
-        write_fencing_limit(out)?;
+        write_fencing_limit(&stored.state, out)?;
         writeln!(out, "to recover, run the same command with --apply {code}")
     })
 }
@@ -110,13 +110,17 @@ fn write_losses(
     }
 }
 
-/// Warns about the one case that fencing cannot cover.
-fn write_fencing_limit(out: &mut dyn Write) -> io::Result<()> {
+/// Warns about the cases that fencing cannot cover.
+fn write_fencing_limit(state: &State, out: &mut dyn Write) -> io::Result<()> {
     writeln!(
         out,
         "warning       a majority of the old nodes that runs while it cannot reach the new cluster will accept"
     )?;
-    writeln!(out, "              writes, and those writes will be lost. Keep the old nodes stopped")
+    writeln!(out, "              writes, and those writes will be lost. Keep the old nodes stopped")?;
+    if state.level() < Level(3) {
+        writeln!(out, "              nodes that run release 0.2.0 can do so for a few seconds even if they reach it")?;
+    }
+    Ok(())
 }
 
 fn describe(member: &SurveyedMember) -> String {
@@ -180,7 +184,7 @@ pub(super) fn print_result(
             "node {id} is now the only member of cluster {cluster}, in epoch {epoch}, with its log up to index {index}"
         )?;
         revoked.iter().try_for_each(|revoked| revoked.write(out))?;
-        write_fencing_limit(out)?;
+        write_fencing_limit(state, out)?;
         writeln!(out, "next: {start}")?;
         writeln!(
             out,
