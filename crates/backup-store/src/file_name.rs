@@ -44,6 +44,11 @@ impl BackupName {
         format!("{}{RESCUED}{node}{NAME_SUFFIX}", self.to_string().trim_end_matches(NAME_SUFFIX))
     }
 
+    /// Returns whether `text` is a name from [`Self::rescued_from`].
+    pub fn is_rescued(text: &str) -> bool {
+        text.contains(RESCUED) && Self::is_written_name(text)
+    }
+
     /// Returns whether `text` is a generated name or one from [`Self::rescued_from`].
     pub(crate) fn is_written_name(text: &str) -> bool {
         let generated = text.split_once(RESCUED).map(|(start, _)| format!("{start}{NAME_SUFFIX}"));

@@ -149,6 +149,7 @@ fn from_named_file(
         .into());
     }
     let skipped = skipped(&listing, args)?;
+    ensure_newest_is_committed(&listing.backups)?;
     let unreadable = unreadable_names(&listing);
     Ok(Sources {
         place,
@@ -172,6 +173,7 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
         args.from,
         clusters.into_iter().map(types::ClusterId).map(BackupName::short).collect::<Vec<_>>().join(", ")
     );
+    ensure_newest_is_committed(&listing.backups)?;
     let in_time = listing.backups.iter().rev().filter(|found| args.at.is_none_or(|at| found.at <= at));
     let candidates: Vec<Source> = in_time.map(Source::from).collect();
     anyhow::ensure!(
@@ -181,6 +183,30 @@ fn from_destination(place: BackupDestination, listing: Listing, args: &RestoreAr
     );
     let unreadable = unreadable_names(&listing);
     Ok(Sources { place, candidates, skipped, unreadable, backups: listing.backups })
+}
+
+/// Fails if the backup with the longest log was rescued from a deposed leader.
+///
+/// A rescued backup is dated by its last log entry. If a regular backup was taken after that and has a shorter log, the
+/// entry was never committed, and the rescued backup may lack acknowledged writes and revocations.
+fn ensure_newest_is_committed(backups: &[BackupInfo]) -> anyhow::Result<()> {
+    let is_rescued = |found: &BackupInfo| found.file.to_str().is_some_and(BackupName::is_rescued);
+    let Some(rescued) = backups.last().filter(|found| is_rescued(found)) else { return Ok(()) };
+    let is_later = |other: &&BackupInfo| {
+        !is_rescued(other)
+            && other.founding.epoch == rescued.founding.epoch
+            && other.position() < rescued.position()
+            && other.at > rescued.at
+    };
+    match backups.iter().rev().find(is_later) {
+        Some(later) => anyhow::bail!(
+            "{} has the longest log, but it ends with writes that were never committed, and {} is more recent. Move \
+             the rescued backup to another directory and try again",
+            rescued.file.display(),
+            later.file.display()
+        ),
+        None => Ok(()),
+    }
 }
 
 fn unreadable_names(listing: &Listing) -> Vec<BackupName> {

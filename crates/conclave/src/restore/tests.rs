@@ -60,10 +60,14 @@ impl LostCluster {
 
     /// Writes a backup of `state` that was taken `index` seconds after [`AT`].
     fn write(&self, name: &str, index: u64, state: &State) -> PathBuf {
+        self.write_at(name, index, index, state)
+    }
+
+    fn write_at(&self, name: &str, index: u64, seconds: u64, state: &State) -> PathBuf {
         let keyring = key_service::Keyring::load(&self.operator.keyring()).unwrap();
         let last = LogId { term: 7, leader: NodeId(1), index };
         let head = Head { last, membership_log_id: None, membership: MEMBERSHIP.to_vec() };
-        let at = Timestamp::from_millis(AT.as_millis() + index * 1_000);
+        let at = Timestamp::from_millis(AT.as_millis() + seconds * 1_000);
         let writer = BackupWriter::begin(&self.barrier, keyring, head, state, None, at).unwrap();
         fs::write(self.path(name), writer.flatten().collect::<Vec<u8>>()).unwrap();
         self.path(name)
@@ -302,4 +306,19 @@ async fn check_fails_like_restore() {
     assert!(files(lost.place.path()) == before && !lost.path("data").exists());
     run(&keyfile, &[]).await.unwrap();
     both_fail(&keyfile, &[], "is not empty").await;
+}
+
+#[tokio::test]
+async fn uncommitted_tail_of_a_rescued_backup_is_not_taken_for_the_newest() {
+    let lost = LostCluster::new();
+    let name = |index| BackupName { cluster: BackupName::short(lost.cluster), epoch: 1, index, since: None };
+    lost.write_at(&name(9).rescued_from(NodeId(1)), 9, 10, &lost.state);
+    assert_eq!(lost.used(lost.place.path(), &[]).await.unwrap().0, 9);
+
+    // The next leader overwrote the tail, and took this backup a minute later.
+    let later = lost.write_at(&name(5).to_string(), 5, 70, &lost.state);
+    for from in [lost.place.path(), &later] {
+        let error = lost.used(from, &[]).await.unwrap_err();
+        assert!(error.contains("never committed"), "{error}");
+    }
 }
