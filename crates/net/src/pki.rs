@@ -587,7 +587,8 @@ mod tests {
         let ca = authority();
         let names = ["conclave://07070707-0707-0707-0707-070707070707/node/1", "spiffe://corp/billing"]
             .map(|uri| uri_name(uri).unwrap());
-        let issued = ca.issue("two", names.to_vec(), vec![ExtendedKeyUsagePurpose::ClientAuth], now()).unwrap();
+        let usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        let issued = with_new_key(|key| ca.issue("two", names.to_vec(), usages, key, now())).unwrap();
         let der = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
         assert_eq!(PeerIdentity::from_certificate(&der), Err(IdentityError::NotOneUri));
         assert_eq!(ClientIdentity::from_certificate(&der), Err(IdentityError::NotOneUri));

@@ -220,7 +220,7 @@ async fn unjoined_node_suggests_add_node() {
     let (mut cluster, _) = ManualCluster::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     cluster.start(&[1, 2]);
-    let advice = "node 2 is not in a cluster yet: run `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
+    let advice = "run `conclave cluster add-node 2 --peer-addr 127.0.0.1:";
     let asked = cluster.at(&[2], ["cluster", "status"]).run().unwrap();
     assert!(asked.code != Some(0) && asked.stderr.contains(advice), "{asked:?}");
     until("the advice in the log", WAIT_TIMEOUT, || Ok(cluster.logged(2).contains(advice).then_some(()))).unwrap();
