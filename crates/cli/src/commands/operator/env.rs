@@ -14,6 +14,8 @@ const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
 const AWS_ENDPOINT_URL: &str = "AWS_ENDPOINT_URL";
 const CONCLAVE_ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
+/// Introduces the commented-out endpoints of the other nodes.
+const ALTERNATIVES: &str = "# AWS tools accept only one endpoint. If that node is down, use another:";
 
 /// Shell code that locates the files relative to `env`, in case the directory was moved or copied. Only bash and zsh
 /// expose the path of a sourced file; other shells use the absolute paths that precede this code.
@@ -40,7 +42,8 @@ unset _conclave
 pub(crate) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -> anyhow::Result<()> {
     let (cluster, _) = operator.read_cluster()?;
     let operator = OperatorDir(std::path::absolute(&operator.0)?);
-    let old = Zeroizing::new(std::fs::read_to_string(operator.env()).unwrap_or_default());
+    // The file may hold the only copy of root's access key, so it must not be replaced if it cannot be read.
+    let old = Zeroizing::new(if operator.env().exists() { files::read_text(&operator.env())? } else { String::new() });
     let mut text = match credentials {
         Some(credentials) => key_lines(credentials),
         None => read_key(&old).as_ref().map(key_lines).unwrap_or_default(),
@@ -61,15 +64,49 @@ pub(crate) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -
     export("CONCLAVE_CA", &ca);
     export("CONCLAVE_CERT", &path_text(&operator.root_certificate()));
     export("CONCLAVE_KEY", &path_text(&operator.root_key()));
-    if endpoints.len() > 1 {
-        text.push_str("\n# AWS tools accept only one endpoint. If that node is down, use another:\n");
-        endpoints
-            .iter()
-            .skip(1)
-            .for_each(|other| text.push_str(&format!("# export {AWS_ENDPOINT_URL}={}\n", url(other))));
-    }
+    push_alternatives(&mut text, &endpoints);
     text.push_str(RELOCATION_SCRIPT);
     files::replace(&operator.env(), Access::Private, text.as_bytes())
+}
+
+/// Updates only the node addresses in an existing `env` file, and keeps whatever else the operator has put there.
+pub(super) fn update_endpoints(operator: &OperatorDir) -> anyhow::Result<()> {
+    let old = Zeroizing::new(files::read_text(&operator.env())?);
+    let text = with_endpoints(&old, &super::issue_node::issued_addresses(operator)?);
+    files::replace(&operator.env(), Access::Private, text.as_bytes())
+}
+
+fn with_endpoints(old: &str, endpoints: &[String]) -> Zeroizing<String> {
+    let Some(first) = endpoints.first() else { return Zeroizing::new(old.to_owned()) };
+    let alternative = format!("# export {AWS_ENDPOINT_URL}=");
+    let mut text = Zeroizing::new(String::new());
+    for line in old.lines() {
+        if value(line, CONCLAVE_ENDPOINTS).is_some() {
+            push_line(&mut text, CONCLAVE_ENDPOINTS, &endpoints.join(","));
+            push_alternatives(&mut text, endpoints);
+        } else if value(line, AWS_ENDPOINT_URL).is_some() && custom_endpoint_url(old).is_none() {
+            push_line(&mut text, AWS_ENDPOINT_URL, &url(first));
+        } else if line != ALTERNATIVES && !line.starts_with(&alternative) {
+            text.extend([line, "\n"]);
+        }
+    }
+    // A file that was written before any node was issued has no endpoints yet.
+    if value(old, CONCLAVE_ENDPOINTS).is_none() {
+        if value(old, AWS_ENDPOINT_URL).is_none() {
+            push_line(&mut text, AWS_ENDPOINT_URL, &url(first));
+        }
+        push_line(&mut text, CONCLAVE_ENDPOINTS, &endpoints.join(","));
+    }
+    text
+}
+
+fn push_alternatives(text: &mut String, endpoints: &[String]) {
+    if endpoints.len() > 1 {
+        text.extend([ALTERNATIVES, "\n"]);
+    }
+    for other in endpoints.iter().skip(1) {
+        text.push_str(&format!("# export {AWS_ENDPOINT_URL}={}\n", url(other)));
+    }
 }
 
 fn url(address: &str) -> String {
@@ -85,7 +122,7 @@ fn custom_endpoint_url(text: &str) -> Option<&str> {
 /// Returns the value of an exported variable. The value must not contain a quote.
 fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let line = text.lines().find_map(|line| line.strip_prefix("export ")?.strip_prefix(name)?.strip_prefix('='))?;
-    Some(line.trim_matches('\''))
+    Some(line.trim().trim_matches(['\'', '"']))
 }
 
 /// Parses the access key that [`key_lines`] wrote at the start of a file.
@@ -162,6 +199,27 @@ mod tests {
         }
         // A CA file outside this operator directory changes nothing.
         assert_eq!(mark_node_removed(&temp.path().join("client-ca.pem"), NodeId(2)).unwrap(), None);
+    }
+
+    #[test]
+    fn updating_the_endpoints_keeps_other_lines() {
+        let own = "export AWS_SECRET_ACCESS_KEY=\"key\" # root\nexport CONCLAVE_CERT=/renewed/root.pem\n";
+        let old = format!("{own}export AWS_ENDPOINT_URL=https://n1:1\nexport CONCLAVE_ENDPOINTS=n1:1\n");
+        let grown = with_endpoints(&old, &["n2:1".to_owned(), "n1:1".to_owned()]);
+        assert!(grown.starts_with(own));
+        assert_eq!(value(&grown, CONCLAVE_ENDPOINTS), Some("n2:1,n1:1"));
+        assert_eq!(value(&grown, AWS_ENDPOINT_URL), Some("https://n2:1"));
+        assert_eq!(*with_endpoints(&grown, &["n1:1".to_owned()]), old);
+    }
+
+    #[test]
+    fn unreadable_env_is_not_replaced() {
+        let temp = tempfile::tempdir().unwrap();
+        let operator = operator(temp.path());
+        let latin1 = b"export AWS_SECRET_ACCESS_KEY=key\n# J\xfcrgen\n";
+        std::fs::write(operator.env(), latin1).unwrap();
+        assert!(write(&operator, None).is_err() && update_endpoints(&operator).is_err());
+        assert_eq!(std::fs::read(operator.env()).unwrap(), latin1);
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl OperatorDir {
         }
         let has_changed = self.env().exists() && issued_addresses(self)? != before;
         if has_changed {
-            env::write(self, None)?;
+            env::update_endpoints(self)?;
         }
         Ok(has_changed)
     }
