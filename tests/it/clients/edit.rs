@@ -128,3 +128,14 @@ fn set_and_copy_keep_values_exact() {
     copy("--overwrite").success().unwrap();
     assert_eq!(stdout(&other, "secret get db"), stdout(&cluster, "secret get db"));
 }
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
+fn stage_accepts_a_label_as_long_as_an_id() {
+    let cluster = Cluster::start(1).unwrap();
+    let label = "release-candidate-of-the-payment-service";
+    write(&cluster, "secret create db", "one");
+    write(&cluster, &format!("secret stage db {label} --to 1"), "");
+    write(&cluster, &format!("secret stage db blue --to {label}"), "");
+    assert_eq!(stdout(&cluster, "secret get db --version blue"), "one");
+}

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use client::console::NumberedVersion;
 use client::identity::Timestamp;
-use client::{Client, UpdateSecretVersionStage};
+use client::{Client, ErrorCode, UpdateSecretVersionStage};
 use diff::{Change, Part};
 use inject::fetch::{self, find_version, history};
 use inject::{Source, Version};
@@ -18,10 +18,25 @@ use crate::output::{Output, Table};
 
 const CURRENT: &str = "AWSCURRENT";
 
-/// Resolves a version to its ID. An ID is returned as it is, so it needs no permission to list versions.
+/// Resolves a version to its ID. An ID needs no permission to list versions.
 pub(crate) async fn version_id(client: &Client, secret_id: &str, version: Version) -> anyhow::Result<String> {
     match version {
-        Version::IdOrLabel(id) => Ok(id),
+        // A generated ID consists of hexadecimal digits and hyphens.
+        Version::IdOrLabel(id) if id.chars().all(|c| c.is_ascii_hexdigit() || c == '-') => Ok(id),
+        Version::IdOrLabel(text) => match history(client, secret_id).await {
+            Ok(versions) => {
+                let found = find_version(&versions, secret_id, &Version::IdOrLabel(text.clone()));
+                // The server reports an unknown ID.
+                Ok(found.map_or(text, |version| version.version_id.clone()))
+            }
+            Err(error)
+                if error.downcast_ref::<client::Error>().and_then(client::Error::code)
+                    == Some(ErrorCode::AccessDenied) =>
+            {
+                Ok(text)
+            }
+            Err(error) => Err(error),
+        },
         version => Ok(find_version(&history(client, secret_id).await?, secret_id, &version)?.version_id.clone()),
     }
 }
