@@ -147,12 +147,12 @@ impl Summary {
         writeln!(out, "paused        {rotations} in progress, {deletions} that {is} due")?;
         let sections = NOT_RESTORED.map(|section| format!("[{section}]")).join(", ");
         writeln!(out, "not restored  node settings: copy {sections} into conclave.toml")?;
-        writeln!(out, "              until then, egress allow lists, audit sinks and alarm delivery are off")?;
-        let regions = self.regions.join(", ");
         writeln!(
             out,
-            "not restored  region list: the node serves {regions}; the first is the default. Set with --region"
+            "              omit sections that are cluster settings: those are restored, and the file would override them"
         )?;
+        let regions = self.regions.join(", ");
+        writeln!(out, "regions       the node serves {regions}; the first is the default. Change them with --region")?;
         writeln!(out, "not restored  STS and console sessions: clients must sign in again")?;
         self.blockers.iter().try_for_each(|blocker| writeln!(out, "blocked       a restore here would fail: {blocker}"))
     }
@@ -241,8 +241,8 @@ revoked since 4 access keys, 1 user, 2 certificate bindings, as of the backup ta
 not known     credentials revoked after 08:10:02Z will work again. To revoke all: --revoke-credentials
 paused        2 rotations in progress, 7 deletions that are due
 not restored  node settings: copy [oidc], [rotation], [audit], [notify], [console], [limits] into conclave.toml
-              until then, egress allow lists, audit sinks and alarm delivery are off
-not restored  region list: the node serves eu-central-1, us-east-1; the first is the default. Set with --region
+              omit sections that are cluster settings: those are restored, and the file would override them
+regions       the node serves eu-central-1, us-east-1; the first is the default. Change them with --region
 not restored  STS and console sessions: clients must sign in again
 ";
         assert_eq!(rendered(&summary), expected);
