@@ -139,6 +139,27 @@ fn as_user(cluster: &ManualCluster, user: u32) -> ProcessOutput {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
+fn root_recovers_a_node_of_another_user() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let mut cluster = cluster_with_a_secret();
+    cluster.kill(1);
+    cluster.kill(2);
+    chown_all(&cluster.node_dir(2), NOBODY);
+    fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o711)).unwrap();
+    let config = cluster.node_dir(2).join("conclave.toml");
+    let recover = || {
+        let command = cluster.conclave(["cluster", "recover", "--output", "json", "--config"]);
+        command.args([&config]).envs([("TMPDIR", "/tmp")])
+    };
+    let plan = recover().run().unwrap().json().unwrap();
+    recover().args(["--apply", plan["code"].as_str().unwrap()]).run().unwrap().success().unwrap();
+    as_user(&cluster, NOBODY).success().unwrap();
+}
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[test]
 fn startup_checks_file_ownership() {
     let mut cluster = cluster_with_a_secret();
     cluster.kill(2);

@@ -1,12 +1,14 @@
 //! Creation and ownership of a node's configuration and data directories.
 
-use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
 
 use anyhow::Context;
 use consensus::IncompleteDirs;
-use files::ownership::effective_uid;
+use files::ownership::{effective_uid, user};
 use rustix::fs::{Access, access};
 
 /// The example configuration that the package installs.
@@ -66,8 +68,18 @@ impl Owner {
     }
 
     /// Returns whether the files that this process creates must be handed over to the owner.
-    pub(super) fn is_other_user(self) -> bool {
+    pub(crate) fn is_other_user(self) -> bool {
         effective_uid() == 0 && self.user != 0
+    }
+
+    /// Runs this process's command line again as the owner, in place of this process. Returns only on failure.
+    pub(crate) fn rerun_command(self) -> anyhow::Error {
+        let mut arguments = env::args_os();
+        // Unlike the binary's path, this link does not depend on the owner's access to its directory.
+        let mut command = Command::new("/proc/self/exe");
+        let error =
+            command.arg0(arguments.next().unwrap_or_default()).args(arguments).uid(self.user).gid(self.group).exec();
+        anyhow::Error::new(error).context(format!("cannot run the command as user {}", user(self.user)))
     }
 
     /// When running as root, gives one file or directory to this owner.

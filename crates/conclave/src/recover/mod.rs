@@ -32,6 +32,11 @@ use crate::restore::revocation::Revoked;
 /// Prints the plan, or applies it.
 pub(crate) async fn run(args: RecoverArgs, output: Output) -> anyhow::Result<()> {
     let node = StoppedNode::load(&args.config)?;
+    // Only the node's user can use its keyfile and PIN file. Key material that root supplies is read as root.
+    let owner = Owner::of(node.data_dir());
+    if owner.is_other_user() && !args.unseal.has_provider()? {
+        return Err(owner.rerun_command());
+    }
     let dir = RecoveryDir::lock(node.data_dir())?;
     if let Some(note) = dir.pending_note()? {
         let note = serde_json::from_str(&note).context("cannot read the note of the interrupted recovery")?;

@@ -83,7 +83,7 @@ impl NodeUnsealArgs {
     }
 
     /// Returns whether at least one provider was specified.
-    pub(crate) fn has_provider(&self) -> anyhow::Result<bool> {
+    pub fn has_provider(&self) -> anyhow::Result<bool> {
         Ok(self.without_token().has_provider() || self.token.token()?.is_some())
     }
 
