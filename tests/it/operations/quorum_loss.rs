@@ -462,3 +462,21 @@ fn sealed_nodes_block_the_plan_and_hold_back_old_nodes() {
     unseal(&[3]);
     cluster.assert_readable(3, "before", VALUE);
 }
+
+#[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
+#[tokio::test(flavor = "multi_thread")]
+async fn new_epoch_is_backed_up_at_once() {
+    let (cluster, destination) = (Cluster::start(2).unwrap(), TempDir::new().unwrap());
+    let schedule = ["backup", "schedule", "set", "--full", "cron(0 2 1 1 ? *)", "--to"];
+    cluster.conclave(schedule).args([destination.path()]).run().unwrap().success().unwrap();
+    let wait_for_epoch = |epoch: u64| {
+        let part = format!("-e{epoch}-");
+        let is_recorded =
+            || Ok(json(&cluster, &["backup", "schedule", "show"]).to_string().contains(&part).then_some(()));
+        until("a backup of the epoch", WAIT_TIMEOUT, is_recorded).unwrap();
+    };
+    wait_for_epoch(1);
+    cluster.kill_9(&[1, 2]).unwrap();
+    recover_and_start(&cluster, 1, &[]).await;
+    wait_for_epoch(2);
+}

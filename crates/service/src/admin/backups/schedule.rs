@@ -84,6 +84,13 @@ pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress
     }
 }
 
+/// Returns whether a backup is due early, because the last one predates a restore or a recovery. Until it is taken,
+/// the new epoch's only node holds the only copy of its data, and another restore would reuse the epoch's number.
+pub(super) fn is_due_for_new_epoch(state: &State, now: Timestamp) -> bool {
+    let (Some(epoch), Some(progress)) = (state.founding(), state.backup_progress()) else { return false };
+    progress.last.as_ref().is_some_and(|last| last.index < epoch.index) && !has_just_failed(Some(progress), now)
+}
+
 /// Returns whether a backup is due early, because a new root key provider cannot decrypt the last one.
 pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
     let (Some(keyring), Some(progress)) = (state.keyring(), state.backup_progress()) else { return false };

@@ -22,7 +22,7 @@ use types::{Principal, ProposalId, Timestamp, limits};
 
 use super::audit_export::{AuditCopier, Request};
 use super::incremental::{LastFull, series};
-use super::schedule::{is_due, is_due_for_new_provider, is_future_dated, is_overdue};
+use super::schedule::{is_due, is_due_for_new_epoch, is_due_for_new_provider, is_future_dated, is_overdue};
 use super::{destination, retention_period};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
@@ -51,21 +51,23 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
         let published = pipeline.replicated.local_state();
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
-        let has_new_provider = is_due_for_new_provider(&published.state, pipeline.clock.now());
+        let now = pipeline.clock.now();
+        let is_due_early =
+            is_due_for_new_provider(&published.state, now) || is_due_for_new_epoch(&published.state, now);
         // An upload may take hours. Holding this snapshot would pin all of its secrets in memory.
         drop(published);
         let Some(schedule) = schedule.as_ref().filter(|_| pipeline.replicated.leading_term().is_some()) else {
             (was_overdue, full, copier) = (false, None, AuditCopier::default());
             continue;
         };
-        let (progress, now) = (progress.as_deref(), pipeline.clock.now());
+        let progress = progress.as_deref();
         let overdue = is_overdue(schedule, progress, now);
         if overdue && !was_overdue {
             let why = progress.and_then(|progress| progress.failure.as_ref()).map(|failure| &*failure.reason);
             tracing::warn!(place = &*schedule.terms.to, why, "two scheduled backups were missed");
         }
         was_overdue = overdue;
-        if has_new_provider || is_due(schedule, progress, now) {
+        if is_due_early || is_due(schedule, progress, now) {
             let before = progress.cloned().unwrap_or_default();
             Box::pin(run_backup(&pipeline, schedule, before, &mut full, &mut copier, now)).await;
         } else if let Some(progress) = progress.filter(|progress| is_audit_retry_due(progress, now)) {
