@@ -4,6 +4,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context;
 
@@ -47,6 +48,9 @@ pub fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
 
 /// Atomically replaces a file, so that readers see either the old or the new contents.
 pub fn replace(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
+    // The threads of a process share the name of the temporary file.
+    static REPLACING: Mutex<()> = Mutex::new(());
+    let _replacing = REPLACING.lock().unwrap_or_else(PoisonError::into_inner);
     let write = || -> io::Result<()> {
         let mut temporary = path.as_os_str().to_owned();
         temporary.push(format!(".{}.tmp", std::process::id()));
@@ -119,6 +123,18 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn threads_can_replace_the_same_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("peers.json");
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| (0..50).for_each(|_| replace(&path, Access::Private, b"whole").unwrap()));
+            }
+        });
+        assert_eq!(fs::read(&path).unwrap(), b"whole");
+    }
 
     #[test]
     fn permissive_key_file_suggests_chmod() {
