@@ -9,6 +9,7 @@ fn render(text: &str) -> Result<String, String> {
     let read = |source: &Source| match source.secret_id.as_str() {
         "db" => Ok(SecretValue::string(DB)),
         "plain" => Ok(SecretValue::string("{{ 1 }}\u{85}")),
+        "malformed" => Ok(SecretValue::string(r#"{"sslmode":"verify-full",}"#)),
         "binary" => Ok(SecretValue::binary([0xff])),
         _ => Err(anyhow!("not found")),
     };
@@ -43,6 +44,7 @@ fn errors_name_the_line_but_not_the_value() {
     let mut wrong = Vec::new();
     for (expression, message) in [
         ("secret('db').pasword", "db has no key \"pasword\""),
+        ("secret('malformed').sslmode | default('disable')", "malformed: "),
         ("secret('db#pasword')", "db has no key \"pasword\""),
         ("secret('db').pasword | sh", "db has no key"),
         ("secret('db').pasword | b64", "db has no key"),

@@ -23,9 +23,11 @@ pub(super) struct Converter<'a> {
 impl Converter<'_> {
     pub(super) fn secret(&self, secret: &SecretValue) -> Value {
         let Some(text) = secret.expose_str() else { return Value::from_bytes(secret.expose_bytes().to_vec()) };
-        match JsonObject::parse(text) {
-            Ok(object) => self.object(text, &object, 0),
-            Err(_) => Value::from(text),
+        match JsonObject::detect(text) {
+            Ok(Some(object)) => self.object(text, &object, 0),
+            Ok(None) => Value::from(text),
+            // As plain text, its keys would look absent, and `default` would silently replace them.
+            Err(error) => Value::from(Error::new(UNREPRESENTABLE, format!("{}: {error}", self.secret))),
         }
     }
 
