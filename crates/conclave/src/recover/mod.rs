@@ -163,8 +163,8 @@ fn ensure_unchanged(plan: &RecoveryPlan, code: u32) -> anyhow::Result<()> {
     }
     ensure!(
         plan.code() == code,
-        "nothing was changed: the code does not match the current plan, because a log has grown or other members \
-         respond now. Run the command without --apply to see the plan"
+        "nothing was changed: the code does not match the current plan. It is mistyped, a log has grown, or other \
+         members respond now. Run the command without --apply to see the plan"
     );
     Ok(())
 }

@@ -172,7 +172,7 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
         return Ok(());
     }
-    warn("the audit trail is intact except for known gaps recorded by a restore. See --allow-known-gaps");
+    warn("the audit trail is intact except for known gaps recorded by a restore or a recovery. See --allow-known-gaps");
     Err(Different.into())
 }
 

@@ -21,7 +21,7 @@ use crate::output::{Output, note};
 use crate::parser::values::parse_duration;
 
 const NO_SCHEDULE: &str = "no backups are scheduled: run `conclave backup schedule set`";
-const KEY_CUSTODY_NOTE: &str = "keep a copy of the store's credentials and the unseal keys outside this cluster: you will need them to read \
+const KEY_CUSTODY_NOTE: &str = "keep a copy of the unseal keys and any storage credentials outside this cluster: you will need them to read \
      the backups if the cluster is lost";
 
 #[derive(Debug, Subcommand)]
