@@ -21,6 +21,8 @@ pub(crate) struct Observed {
     pub(crate) search: Option<Result<(), String>>,
     /// Nodes that left the cluster, and whose disks may be gone.
     pub(crate) lost_nodes: BTreeSet<u64>,
+    /// Members that were unavailable during the search. Their last records may exist only on their own disks.
+    pub(crate) unavailable_nodes: BTreeSet<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -33,6 +35,11 @@ pub(crate) struct ReturnedValue {
 
 pub(super) fn check(observed: &Observed) -> Finding {
     let (missing, values) = (observed.missing(), observed.values.len());
+    let unsearched: BTreeSet<u64> = observed
+        .unrecorded()
+        .map(|value| value.node)
+        .filter(|node| observed.unavailable_nodes.contains(node))
+        .collect();
     match &observed.search {
         None => Finding::inconclusive("not checked: the audit trail was not searched"),
         Some(Err(error)) => Finding::inconclusive(format!("not checked: cannot search the audit trail: {error}")),
@@ -43,6 +50,10 @@ pub(super) fn check(observed: &Observed) -> Finding {
             Finding::violated(format!("no node has a record of {} of {values} returned values", missing.len()))
                 .with(missing.into_iter().map(describe))
         }
+        Some(Ok(())) if !unsearched.is_empty() => Finding::inconclusive(format!(
+            "cannot search the last records of the unavailable {}",
+            node_list(unsearched)
+        )),
         Some(Ok(())) if values < MIN_VALUES => {
             Finding::inconclusive(format!("only {values} values were returned, and {MIN_VALUES} are needed"))
         }
@@ -69,7 +80,7 @@ impl Observed {
         }
         // A node's records are copied in order, so only the end of its trail can be lost.
         let is_excused = |value: &ReturnedValue| {
-            self.lost_nodes.contains(&value.node)
+            (self.lost_nodes.contains(&value.node) || self.unavailable_nodes.contains(&value.node))
                 && last_recorded.get(&value.node).is_none_or(|last| *last < value.at + REORDERING)
         };
         self.unrecorded().filter(|value| !is_excused(value)).collect()
@@ -91,7 +102,7 @@ mod tests {
             |second: u64| ReturnedValue { request_id: second.to_string(), node: 1, at: Duration::from_secs(second) };
         let records = (0..60).filter(|second| !unrecorded.contains(second)).map(|second| (second.to_string(), 1));
         let values = (0..60).map(value).collect();
-        Observed { values, records: records.collect(), search: Some(Ok(())), lost_nodes: BTreeSet::new() }
+        Observed { values, records: records.collect(), search: Some(Ok(())), ..Observed::default() }
     }
 
     #[test]
@@ -106,6 +117,15 @@ mod tests {
     fn lost_node_may_lose_only_its_last_records() {
         let verdict = |unrecorded: &[u64]| check(&Observed { lost_nodes: [1].into(), ..observed(unrecorded) }).verdict;
         assert_eq!(verdict(&[57, 59]), Verdict::Held);
+        assert_eq!(verdict(&[30, 59]), Verdict::Violated);
+    }
+
+    #[test]
+    fn last_records_of_an_unavailable_node_are_inconclusive() {
+        let verdict =
+            |unrecorded: &[u64]| check(&Observed { unavailable_nodes: [1].into(), ..observed(unrecorded) }).verdict;
+        assert_eq!(verdict(&[]), Verdict::Held);
+        assert_eq!(verdict(&[59]), Verdict::Inconclusive);
         assert_eq!(verdict(&[30, 59]), Verdict::Violated);
     }
 

@@ -131,6 +131,8 @@ impl Workload {
         let recovered: Vec<(usize, &Node)> =
             nodes.iter().map(Arc::as_ref).enumerate().filter(|(slot, _)| recoveries[*slot].is_ok()).collect();
         let ids: Vec<u64> = nodes.iter().map(|node| node.id).collect();
+        let has_recovered = |id: &u64| recovered.iter().any(|(_, node)| node.id == *id);
+        context.observations().audit.unavailable_nodes = ids.iter().copied().filter(|id| !has_recovered(id)).collect();
         context.observations().progress.recoveries = ids.iter().copied().zip(recoveries).collect();
         self.await_revocation_coverage(&recovered).await;
         self.stop().await;
