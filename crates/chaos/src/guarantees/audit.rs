@@ -35,6 +35,7 @@ pub(crate) struct ReturnedValue {
 
 pub(super) fn check(observed: &Observed) -> Finding {
     let (missing, values) = (observed.missing(), observed.values.len());
+    let checked = values - observed.unrecorded().count();
     let unsearched: BTreeSet<u64> = observed
         .unrecorded()
         .map(|value| value.node)
@@ -54,8 +55,8 @@ pub(super) fn check(observed: &Observed) -> Finding {
             "cannot search the last records of the unavailable {}",
             node_list(unsearched)
         )),
-        Some(Ok(())) if values < MIN_VALUES => {
-            Finding::inconclusive(format!("only {values} values were returned, and {MIN_VALUES} are needed"))
+        Some(Ok(())) if checked < MIN_VALUES => {
+            Finding::inconclusive(format!("only {checked} returned values were checked, and {MIN_VALUES} are needed"))
         }
         Some(Ok(())) => match observed.unrecorded().count() {
             0 => Finding::held(format!("found the records of all {values} returned values")),
@@ -127,6 +128,12 @@ mod tests {
         assert_eq!(verdict(&[]), Verdict::Held);
         assert_eq!(verdict(&[59]), Verdict::Inconclusive);
         assert_eq!(verdict(&[30, 59]), Verdict::Violated);
+    }
+
+    #[test]
+    fn excused_values_do_not_count_as_checked() {
+        let all: Vec<u64> = (0..60).collect();
+        assert_eq!(check(&Observed { lost_nodes: [1].into(), ..observed(&all) }).verdict, Verdict::Inconclusive);
     }
 
     #[test]
