@@ -50,8 +50,9 @@ pub(super) async fn discover(endpoints: &[String], connect: Connect<'_>) -> Resu
     Ok(Members { nodes, unreachable, are_identified: true })
 }
 
-/// Moves the clients off the nodes that have left the cluster, onto new members if possible. Returns the former.
-pub(super) async fn refresh(target: &Target, connect: Connect<'_>) -> BTreeSet<u64> {
+/// Moves the clients off the nodes that have left the cluster, onto new members if possible. Returns the former,
+/// and the errors for new members that cannot be reached.
+pub(super) async fn refresh(target: &Target, connect: Connect<'_>) -> (BTreeSet<u64>, Vec<String>) {
     let nodes = target.nodes();
     let statuses = join_all(nodes.iter().map(|node| identify(&node.client))).await;
     let lists = statuses.into_iter().flatten().map(|status| status.members).filter(|members| !members.is_empty());
@@ -63,14 +64,21 @@ pub(super) async fn refresh(target: &Target, connect: Connect<'_>) -> BTreeSet<u
     let mut joined: BTreeMap<u64, String> =
         lists.iter().flatten().map(|(id, address)| (*id, address.clone())).collect();
     joined.retain(|id, _| nodes.iter().all(|node| node.id != *id));
+    let mut unreachable = Vec::new();
     for old in &left {
-        let new = async { joined.pop_first().map(|(id, address)| reach(id, address, connect))?.await.ok() };
-        match new.await {
-            Some(new) => target.replace(*old, new),
-            None => target.remove(*old),
+        let Some((id, address)) = joined.pop_first() else {
+            target.remove(*old);
+            continue;
+        };
+        match reach(id, address, connect).await {
+            Ok(new) => target.replace(*old, new),
+            Err(error) => {
+                unreachable.push(format!("{error:#}"));
+                target.remove(*old);
+            }
         }
     }
-    left
+    (left, unreachable)
 }
 
 fn numbered(endpoints: &[String], connect: Connect<'_>) -> Result<Members> {

@@ -110,7 +110,8 @@ async fn test(
     }
     progress.note("checking the cluster");
     let finish = async {
-        let lost_nodes = members::refresh(target, connect).await;
+        let (lost_nodes, unreachable) = members::refresh(target, connect).await;
+        workload.observations().progress.obstacles.extend(unreachable);
         workload.observations().audit.lost_nodes = lost_nodes;
         workload.finish().await;
     };
