@@ -18,6 +18,8 @@ pub(crate) struct Observed {
 #[derive(Debug, Default)]
 pub(crate) struct OwnFaults {
     pub(crate) injected: usize,
+    /// The kinds of faults for which every attempt failed.
+    pub(crate) failed_kinds: Vec<&'static str>,
     pub(crate) crashes: Vec<String>,
 }
 
@@ -33,6 +35,9 @@ pub(super) fn check(observed: &Observed) -> Finding {
         (Some(_), _) if !stuck.is_empty() => Finding::violated("not every node recovered after the faults were healed"),
         (None, _) if !stuck.is_empty() => Finding::inconclusive("not every node was available at the end"),
         (Some(OwnFaults { injected: 0, .. }), _) => Finding::inconclusive("no fault was injected"),
+        (Some(OwnFaults { failed_kinds, .. }), _) if !failed_kinds.is_empty() => {
+            Finding::inconclusive(format!("these faults could not be injected: {}", failed_kinds.join(", ")))
+        }
         (_, None) => Finding::inconclusive("not checked"),
         _ if !observed.obstacles.is_empty() => Finding::inconclusive("not checked on every node"),
         (Some(faults), Some(slowest)) => Finding::held(format!(
@@ -56,7 +61,7 @@ mod tests {
     }
 
     fn faults(injected: usize) -> Option<OwnFaults> {
-        Some(OwnFaults { injected, crashes: Vec::new() })
+        Some(OwnFaults { injected, ..OwnFaults::default() })
     }
 
     #[test]
@@ -68,8 +73,14 @@ mod tests {
 
     #[test]
     fn crash_is_a_violation_even_after_recovery() {
-        let faults = OwnFaults { injected: 3, crashes: vec!["node 2 panicked".to_owned()] };
+        let faults = OwnFaults { injected: 3, crashes: vec!["node 2 panicked".to_owned()], failed_kinds: Vec::new() };
         assert_eq!(verdict(Some(faults), Ok(Duration::ZERO)), Verdict::Violated);
+    }
+
+    #[test]
+    fn fault_that_always_failed_is_inconclusive() {
+        let faults = OwnFaults { injected: 3, failed_kinds: vec!["replace"], crashes: Vec::new() };
+        assert_eq!(verdict(Some(faults), Ok(Duration::ZERO)), Verdict::Inconclusive);
     }
 
     #[test]

@@ -22,6 +22,8 @@ use crate::cluster::LocalCluster;
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// No step begins this close to the end of a run, where its fault would be healed before it had any effect.
 const FINAL_MARGIN: Duration = Duration::from_millis(800);
+/// The error of a fault that the end of the run cut short.
+const CANCELLED: &str = "the run was cancelled";
 
 /// A fault that the nemesis injected or tried to inject. Times are relative to the `origin` passed to [`run`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +57,17 @@ pub struct Outcome {
     pub faults: Vec<FaultRecord>,
     /// Whether every node was running and a member at the end. See also [`LocalCluster::crashes`].
     pub healed: Result<()>,
+}
+
+impl Outcome {
+    /// Returns the kinds that failed at least once and never succeeded.
+    pub(crate) fn failed_kinds(&self) -> Vec<FaultKind> {
+        let always_failed = |kind: &FaultKind| {
+            let errors = || self.faults.iter().filter(|fault| fault.kind == *kind).map(|fault| fault.error.as_deref());
+            errors().all(|error| error.is_some()) && errors().any(|error| error != Some(CANCELLED))
+        };
+        FaultKind::ALL.into_iter().filter(always_failed).collect()
+    }
 }
 
 /// Executes `plan` until its duration has elapsed or `cancel` is triggered, then heals the cluster.
@@ -126,7 +139,7 @@ impl Nemesis<'_> {
 
     async fn inject(&mut self, fault: &Fault, roles: &Roles) {
         // The error stays in the record if this future is dropped.
-        let cancelled = "the run was cancelled".to_owned();
+        let cancelled = CANCELLED.to_owned();
         self.begin(fault.kind(), roles.ids(&fault.targets()), roles.describe(fault), cancelled);
         let injected = inject::inject(self.cluster, fault, roles).await;
         if let Some(record) = self.active.last_mut() {

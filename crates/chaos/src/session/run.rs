@@ -96,6 +96,7 @@ async fn test(
     };
     update_target(cluster, &target)?;
     progress.note("all faults are healed; checking the cluster");
+    let failed_kinds: Vec<&'static str> = injected.failed_kinds().into_iter().map(FaultKind::name).collect();
     let settled = async {
         injected.healed?;
         cluster.settle(SETTLE_TIMEOUT).await
@@ -105,7 +106,7 @@ async fn test(
 
     let crashes = cluster.crashes()?.iter().map(ToString::to_string).collect();
     let injected_count = injected.faults.iter().filter(|fault| fault.error.is_none()).count();
-    workload.observations().progress.own_faults = Some(OwnFaults { injected: injected_count, crashes });
+    workload.observations().progress.own_faults = Some(OwnFaults { injected: injected_count, failed_kinds, crashes });
     workload.observations().progress.obstacles.extend(settled.err().map(|error| format!("{error:#}")));
     let run = Run {
         mode: "run".to_owned(),
