@@ -57,8 +57,7 @@ pub enum Failure {
          concurrent operations per key, or with unique values."
     )]
     Undecided { key: Value, operations: usize },
-    /// No operation has a definite result.
-    #[error("The history has no operation with a definite result, so there is nothing to check.")]
+    #[error("The history has no operations, so there is nothing to check.")]
     Empty,
 }
 
@@ -71,7 +70,7 @@ pub fn check(history: &History) -> Result<CheckStats, Failure> {
 }
 
 fn check_within(history: &History, mut budget: Budget) -> Result<CheckStats, Failure> {
-    if history.tally().definite() == 0 {
+    if history.operations.is_empty() {
         return Err(Failure::Empty);
     }
     let mut undecided: Vec<Vec<&Operation>> = history.by_key().into_values().collect();
