@@ -135,7 +135,7 @@ impl Reads {
         let converter = value::Converter { secret: name, missing };
         match key {
             Some(key) => Ok(converter.field(json::field(name, variables::text(name, secret)?, &key)?, 0)),
-            None => Ok(converter.secret(secret)),
+            None => converter.secret(secret),
         }
     }
 }

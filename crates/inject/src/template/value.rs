@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use anyhow::anyhow;
 use client::SecretValue;
 use minijinja::value::{Enumerator, Object, ObjectRepr};
 use minijinja::{Error, Value};
@@ -21,14 +22,11 @@ pub(super) struct Converter<'a> {
 }
 
 impl Converter<'_> {
-    pub(super) fn secret(&self, secret: &SecretValue) -> Value {
-        let Some(text) = secret.expose_str() else { return Value::from_bytes(secret.expose_bytes().to_vec()) };
-        match JsonObject::detect(text) {
-            Ok(Some(object)) => self.object(text, &object, 0),
-            Ok(None) => Value::from(text),
-            // As plain text, its keys would look absent, and `default` would silently replace them.
-            Err(error) => Value::from(Error::new(UNREPRESENTABLE, format!("{}: {error}", self.secret))),
-        }
+    /// Fails for malformed JSON. As plain text, its keys would look absent, and `default` would silently replace them.
+    pub(super) fn secret(&self, secret: &SecretValue) -> anyhow::Result<Value> {
+        let Some(text) = secret.expose_str() else { return Ok(Value::from_bytes(secret.expose_bytes().to_vec())) };
+        let object = JsonObject::detect(text).map_err(|error| anyhow!("{}: {error}", self.secret))?;
+        Ok(object.map_or_else(|| Value::from(text), |object| self.object(text, &object, 0)))
     }
 
     pub(super) fn field(&self, field: Field<'_>, depth: usize) -> Value {
