@@ -61,6 +61,7 @@ fn run_that_is_too_short_is_inconclusive() {
     let home = tempfile::tempdir().unwrap();
     let run = chaos_run(&home, &["--duration", "1s", "--seed", "5"]).run().unwrap();
     assert_eq!(run.code, Some(6), "{}{}", run.stderr, run.stdout);
+    assert!(run.stdout.contains("untested:   kill, kill-all, stop,"), "{}", run.stdout);
     for expected in ["no fault was injected", "inconclusive", "conclave chaos run --nodes 3 --duration 1s --seed 5"] {
         assert!(run.stdout.contains(expected), "{}", run.stdout);
     }

@@ -88,6 +88,7 @@ fn facts(report: &Report, history: &History) -> Vec<(&'static str, String)> {
         ("Failed", Some(figure::count(tally.failed))),
         ("Unknown outcome", Some(figure::count(tally.unknown))),
         ("Seed", run.seed.map(|seed| seed.to_string())),
+        ("Faults not injected", Some(run.faults_not_injected.join(", ")).filter(|names| !names.is_empty())),
         ("Skipped checks", Some(run.skipped.join(", ")).filter(|names| !names.is_empty())),
     ];
     facts.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()

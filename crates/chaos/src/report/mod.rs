@@ -56,6 +56,8 @@ pub struct Run {
     pub replay: Option<String>,
     /// The names of the guarantees that were left out on purpose. They do not affect the verdict.
     pub skipped: Vec<String>,
+    /// The selected kinds of faults that were never injected successfully.
+    pub faults_not_injected: Vec<String>,
 }
 
 /// The result of checking one guarantee.

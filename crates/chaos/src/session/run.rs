@@ -108,6 +108,8 @@ async fn test(
     let injected_count = injected.faults.iter().filter(|fault| fault.error.is_none()).count();
     workload.observations().progress.own_faults = Some(OwnFaults { injected: injected_count, failed_kinds, crashes });
     workload.observations().progress.obstacles.extend(settled.err().map(|error| format!("{error:#}")));
+    let was_injected = |kind: &FaultKind| injected.faults.iter().any(|it| it.kind == *kind && it.error.is_none());
+    let not_injected = FaultKind::ALL.into_iter().filter(|kind| options.faults.contains(kind) && !was_injected(kind));
     let run = Run {
         mode: "run".to_owned(),
         version: options.version.clone(),
@@ -116,6 +118,7 @@ async fn test(
         seed: Some(seed),
         nodes: Some(options.nodes),
         replay: Some(options.replay.clone()),
+        faults_not_injected: not_injected.map(|kind| kind.name().to_owned()).collect(),
         ..Run::default()
     };
     let faults = injected.faults.iter().map(report_fault).collect();

@@ -32,6 +32,9 @@ fn print(outcome: &Outcome, skipped: &[(Check, &str)], out: &mut dyn Write) -> i
     }
     let tally = outcome.history.tally();
     section(out, &format!("operations: {} ({} failed, {} unknown)", tally.operations, tally.failed, tally.unknown))?;
+    if !report.run.faults_not_injected.is_empty() {
+        writeln!(out, "untested:   {} (selected, but not injected)", report.run.faults_not_injected.join(", "))?;
+    }
     if let Some(replay) = &report.run.replay {
         writeln!(out, "replay:     {replay}")?;
     }
