@@ -24,6 +24,8 @@ struct Page<'a> {
     findings: Vec<Finding<'a>>,
     timeline: Option<Figure>,
     faults: Vec<FaultRow<'a>>,
+    /// "fault" or "outage".
+    fault_noun: String,
     width: f64,
 }
 
@@ -54,6 +56,7 @@ pub(super) fn write(report: &Report, history: &History, out: &mut impl Write) ->
         findings: report.guarantees.iter().filter(|it| !it.evidence.is_empty()).map(finding).collect(),
         timeline: timeline::draw(report, history),
         faults: fault_rows(report),
+        fault_noun: report.run.fault_label().to_lowercase(),
         width: WIDTH,
     };
     page.write_into(out)
@@ -66,6 +69,7 @@ fn headline(report: &Report) -> String {
         Verdict::Held if report.run.mode == "check" => "The history is linearizable".to_owned(),
         Verdict::Violated if report.run.mode == "check" => "The history is not linearizable".to_owned(),
         Verdict::Inconclusive if total <= 1 => "The check is inconclusive".to_owned(),
+        Verdict::Held if !report.run.skipped.is_empty() => "All selected guarantees held".to_owned(),
         Verdict::Held => "All guarantees held".to_owned(),
         Verdict::Violated => format!("{count} of {total} guarantees violated"),
         Verdict::Inconclusive => format!("Inconclusive: {count} of {total} guarantees could not be checked"),
@@ -82,7 +86,7 @@ fn facts(report: &Report, history: &History) -> Vec<(&'static str, String)> {
     let facts = [
         ("Duration", Some(run.duration).filter(|duration| !duration.is_zero()).map(figure::duration)),
         ("Nodes", run.nodes.map(figure::count)),
-        ("Faults", downtime.map(|_| figure::count(report.faults.len()))),
+        (run.faults_label(), downtime.map(|_| figure::count(report.faults.len()))),
         ("Longest downtime", downtime.map(figure::duration)),
         ("Operations", Some(figure::count(tally.operations))),
         ("Failed", Some(figure::count(tally.failed))),

@@ -185,6 +185,18 @@ impl Report {
     }
 }
 
+impl Run {
+    /// Returns what the entries of [`Report::faults`] are. `verify` injects nothing and only observes outages.
+    fn fault_label(&self) -> &'static str {
+        if self.mode == "verify" { "Outage" } else { "Fault" }
+    }
+
+    /// Returns the plural of [`Self::fault_label`].
+    pub fn faults_label(&self) -> &'static str {
+        if self.mode == "verify" { "Outages" } else { "Faults" }
+    }
+}
+
 impl Guarantee {
     /// Creates a result without evidence.
     pub fn new(name: &str, title: &str, verdict: Verdict, summary: impl Into<String>) -> Self {

@@ -61,6 +61,17 @@ fn user_text_is_escaped() {
 }
 
 #[test]
+fn verify_page_names_outages_and_selected_guarantees() {
+    let history = simulated(100);
+    let mut report = with_verdicts(&[Verdict::Held]);
+    report.run = Run { mode: "verify".into(), skipped: vec!["audit".into()], ..Run::default() };
+    report.faults = vec![Fault { end: history.duration(), ..Fault::default() }];
+    let [html, ..] = files(&report, &history);
+    assert!(html.contains("All selected guarantees held") && html.contains("Downtime per outage"));
+    assert!(!html.contains(">Fault"));
+}
+
+#[test]
 fn page_size_is_bounded() {
     let history = simulated(20_000);
     let step = history.duration() / 20_000;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use super::figure::{self, Figure, WIDTH, text_width};
-use super::{Fault, Report};
+use super::Report;
 use crate::history::{History, Outcome, Request};
 use crate::linearizable::Role;
 
@@ -78,7 +78,7 @@ pub(super) fn draw(report: &Report, history: &History) -> Option<Figure> {
     }
     let figure = Figure { height: 24.0, ..Figure::default() };
     let mut timeline = Timeline { figure, length, buckets: buckets(history, length) };
-    timeline.faults(&report.faults);
+    timeline.faults(report);
     timeline.leaders(report);
     timeline.outages(&Writes::of(history));
     let top = timeline.figure.height;
@@ -153,13 +153,14 @@ impl Timeline {
         }
     }
 
-    fn faults(&mut self, faults: &[Fault]) {
+    fn faults(&mut self, report: &Report) {
+        let faults = &report.faults;
         if faults.is_empty() {
             return;
         }
-        let row = self.row("Faults", STRIP_HEIGHT);
+        let row = self.row(report.run.faults_label(), STRIP_HEIGHT);
         for (number, fault) in (1_usize..).zip(faults.iter().take(MAX_MARKS)) {
-            let tooltip = format!("Fault {number}: {}", fault.description);
+            let tooltip = format!("{} {number}: {}", report.run.fault_label(), fault.description);
             let left = self.span("fault", row, (fault.start, fault.end), &tooltip).0 + 3.0;
             let limit = faults.get(number).map_or(WIDTH, |next| self.x(next.start));
             self.caption(row, (left, limit), &[format!("{number} {}", fault.kind), format!("{number}")]);

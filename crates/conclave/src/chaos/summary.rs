@@ -74,7 +74,7 @@ fn print_guarantees(report: &Report, skipped: &[(Check, &str)], out: &mut dyn Wr
 }
 
 fn print_faults(report: &Report, out: &mut dyn Write) -> io::Result<()> {
-    let heading = if report.run.mode == "verify" { "Outages" } else { "Faults" };
+    let heading = report.run.faults_label();
     if report.faults.is_empty() {
         return section(out, &format!("{heading}: none"));
     }
