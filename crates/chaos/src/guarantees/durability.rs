@@ -48,7 +48,11 @@ pub(super) fn check(observed: &Observed, nodes: &[u64]) -> Finding {
     } else if acknowledged < MIN_WRITES {
         Finding::inconclusive(format!("only {acknowledged} writes were acknowledged, and {MIN_WRITES} are needed"))
     } else {
-        Finding::held(format!("all {acknowledged} acknowledged writes are on {}", node_list(nodes.iter().copied())))
+        let nodes = node_list(nodes.iter().copied());
+        Finding::held(format!(
+            "all {acknowledged} acknowledged new versions of never-deleted secrets are on {nodes}; the \
+             linearizability check covers the other writes"
+        ))
     }
 }
 
