@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// A progress message. Its text may quote the cluster, so it must be escaped for a terminal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,19 +15,27 @@ pub enum Update {
 
 /// Receives the progress of a run. Clones share the receiver.
 #[derive(Clone)]
-pub struct Progress(Arc<dyn Fn(Update) + Send + Sync>);
+pub struct Progress {
+    show: Arc<dyn Fn(Update) + Send + Sync>,
+    origin: Instant,
+}
 
 impl Progress {
+    /// Starts the clock of the report. A receiver that prints timestamps must start its own clock at the same time.
     pub fn new(show: impl Fn(Update) + Send + Sync + 'static) -> Self {
-        Self(Arc::new(show))
+        Self { show: Arc::new(show), origin: Instant::now() }
+    }
+
+    pub(crate) fn origin(&self) -> Instant {
+        self.origin
     }
 
     pub(crate) fn note(&self, text: impl Into<String>) {
-        self.0(Update::Note(text.into()));
+        (self.show)(Update::Note(text.into()));
     }
 
     pub(crate) fn status(&self, text: String) {
-        self.0(Update::Status(text));
+        (self.show)(Update::Status(text));
     }
 }
 

@@ -9,7 +9,7 @@ pub mod verify;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
@@ -84,6 +84,6 @@ pub fn prepare_report_directory(directory: &Path) -> Result<()> {
     prepared.map(drop).with_context(|| format!("cannot write the report to {}", directory.display()))
 }
 
-fn started_at() -> String {
-    jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+fn started_at(origin: Instant) -> String {
+    (jiff::Timestamp::now() - origin.elapsed()).strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

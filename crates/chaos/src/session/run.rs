@@ -78,7 +78,7 @@ async fn test(
     progress: &Progress,
     command: &mut Option<RunningCommand>,
 ) -> Result<Outcome> {
-    let (origin, started_at) = (Instant::now(), started_at());
+    let (origin, started_at) = (progress.origin(), started_at(progress.origin()));
     let recorder = Recorder::starting_at(origin);
     let nodes = cluster.nodes().into_iter().map(|node| connect(cluster, node)).collect::<Result<_>>()?;
     let target = Target::new(files::read_text(&cluster.client_settings().ca)?, nodes);

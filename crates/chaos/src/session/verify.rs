@@ -55,7 +55,7 @@ pub async fn verify(
     if !are_identified {
         progress.note("the nodes are numbered in the order of the endpoints: the caller may not describe the cluster");
     }
-    let (recorder, started_at) = (Recorder::default(), started_at());
+    let (recorder, started_at) = (Recorder::starting_at(progress.origin()), started_at(progress.origin()));
     let (target, rate, checks) = (Target::new(options.ca.clone(), nodes), options.rate, options.checks.clone());
     let settings = workload::Options { seed: fastrand::u64(..), rate, checks, is_throwaway: false };
     let mut workload = Workload::new(target.clone(), settings, recorder.clone(), progress.clone());
