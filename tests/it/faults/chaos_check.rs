@@ -74,7 +74,7 @@ fn reports_render_offline_without_console_errors() {
     for expected in ["All guarantees held", "Throughput", "node 2", "kill node 1"] {
         assert!(passing.contains(expected), "{expected}: {passing}");
     }
-    for expected in ["not linearizable", "Shortest failing history", "read → null", "<img src=x>"] {
+    for expected in ["not linearizable", "Shortest failing history", "read → null", "stale read", "<img src=x>"] {
         assert!(failing.contains(expected), "{expected}: {failing}");
     }
 }

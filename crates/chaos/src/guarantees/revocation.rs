@@ -85,7 +85,7 @@ pub(super) fn check(observed: &Observed, mechanism: Mechanism, nodes: &[u64]) ->
         Finding::inconclusive(format!("no request was allowed and then denied on {}", node_list(untested)))
     } else {
         let requests = count(analysis.confirmations.len(), "request");
-        Finding::held(format!("{requests} that had just worked failed as soon as {event}"))
+        Finding::held(format!("access was correctly denied to {requests} sent after {event}"))
     }
 }
 

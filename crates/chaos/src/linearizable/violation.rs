@@ -173,7 +173,9 @@ impl Case<'_> {
         });
         let context = origin.into_iter().chain(observed).map(|event| (event.operation, Role::Context));
         let (claim, fact) = (claim(self.operations[self.culprit.operation]), fact(self.operations[conflict.operation]));
-        let text = format!("{claim}, but before it began, {fact}, and no write could have changed that back.");
+        let is_read = matches!(self.operations[self.culprit.operation].outcome, Outcome::Found(_));
+        let label = if is_read { " This is a stale read." } else { "" };
+        let text = format!("{claim}, but before it began, {fact}, and no write could have changed that back.{label}");
         Some((text, context.chain([(conflict.operation, Role::Conflict)]).collect()))
     }
 

@@ -236,10 +236,18 @@ impl fmt::Display for Verdict {
     }
 }
 
+/// Like [`fs::create_dir_all`], but reports a file at `path` as "not a directory" rather than "File exists".
+pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+    fs::create_dir_all(path).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => io::ErrorKind::NotADirectory.into(),
+        _ => error,
+    })
+}
+
 fn write_file(directory: &Path, name: &str, fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> Result<()> {
     let path = directory.join(name);
     let write = || {
-        fs::create_dir_all(directory)?;
+        create_directory(directory)?;
         let mut file = BufWriter::new(File::create(&path)?);
         fill(&mut file)?;
         file.flush()

@@ -72,6 +72,13 @@ fn verify_page_names_outages_and_selected_guarantees() {
 }
 
 #[test]
+fn regular_file_is_not_a_report_directory() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let error = Report::default().write(file.path(), &History::default()).unwrap_err();
+    assert!(format!("{error:#}").ends_with("not a directory"), "{error:#}");
+}
+
+#[test]
 fn page_size_is_bounded() {
     let history = simulated(20_000);
     let step = history.duration() / 20_000;

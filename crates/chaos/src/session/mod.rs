@@ -7,7 +7,6 @@ mod user_command;
 pub mod verify;
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -18,7 +17,7 @@ pub use self::user_command::UserCommand;
 
 use crate::guarantees::Check;
 use crate::history::{History, Recorder};
-use crate::report::{Fault, Report, Run, Verdict};
+use crate::report::{Fault, Report, Run, Verdict, create_directory};
 use crate::workload::Workload;
 
 /// The longest workload. After a day, the cluster may discard old versions, which would look like lost writes.
@@ -80,7 +79,7 @@ impl Outcome {
 /// # Errors
 /// Fails if the directory cannot be created or is not writable.
 pub fn prepare_report_directory(directory: &Path) -> Result<()> {
-    let prepared = fs::create_dir_all(directory).and_then(|()| tempfile::tempfile_in(directory));
+    let prepared = create_directory(directory).and_then(|()| tempfile::tempfile_in(directory));
     prepared.map(drop).with_context(|| format!("cannot write the report to {}", directory.display()))
 }
 
