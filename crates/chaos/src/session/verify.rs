@@ -141,7 +141,9 @@ async fn clean_up(workload: &mut Workload, progress: &Progress, interrupts: &Int
     };
     let summary = format!("some test data remains in the cluster: {reason}");
     let failure = Guarantee::new("cleanup", "The test data is removed", Verdict::Inconclusive, summary);
-    Some(Guarantee { evidence: leftovers.into_iter().flat_map(describe).collect(), ..failure })
+    let note = "Replace any ID or KEY with an ID from the preceding command's output. Ignore NoSuchEntity errors.";
+    let evidence = leftovers.into_iter().flat_map(describe).chain([note.to_owned()]).collect();
+    Some(Guarantee { evidence, ..failure })
 }
 
 fn report_outage(Outage { nodes, time }: Outage) -> Fault {
