@@ -191,7 +191,7 @@ impl Run {
         if self.mode == "verify" { "Outage" } else { "Fault" }
     }
 
-    /// Returns the plural of [`Self::fault_label`].
+    /// Returns the heading for [`Report::faults`].
     pub fn faults_label(&self) -> &'static str {
         if self.mode == "verify" { "Outages" } else { "Faults" }
     }

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use super::figure::{self, Figure, WIDTH, text_width};
 use super::Report;
+use super::figure::{self, Figure, WIDTH, text_width};
 use crate::history::{History, Outcome, Request};
 use crate::linearizable::Role;
 
