@@ -88,7 +88,7 @@ impl NodeUnsealArgs {
     }
 
     fn without_token(&self) -> BackupUnsealArgs {
-        BackupUnsealArgs { keyfile: self.keyfile.clone(), attended: self.attended.clone() }
+        BackupUnsealArgs { keyfile: self.keyfile.clone(), attended: self.attended }
     }
 }
 
