@@ -1,7 +1,7 @@
 //! Shell environment files that point the `conclave` command and the AWS tools at a cluster.
 //!
 //! `init` writes `operator/env`. Each `issue-node` adds a node to it, and `cluster remove-node` removes one if the
-//! operator directory is available. Nodes that join with a token are added by [`super::members`].
+//! operator directory is available. Nodes that join with a token are added by `super::members`.
 
 use files::Access;
 use types::AccessKeyId;
