@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -13,6 +14,10 @@ use crate::step::{Step, root};
 pub(super) fn synchronize(copy: &Path, patched: &BTreeMap<PathBuf, String>) -> Result<()> {
     let files = source_files()?;
     for file in &files {
+        if root().join(file).is_symlink() {
+            link_if_changed(&copy.join(file), &fs::read_link(root().join(file))?)?;
+            continue;
+        }
         let contents = match patched.get(file) {
             Some(text) => text.clone().into_bytes(),
             None => fs::read(root().join(file)).with_context(|| format!("cannot read {}", file.display()))?,
@@ -28,7 +33,17 @@ fn source_files() -> Result<Vec<PathBuf>> {
     let (code, names) = list.stdout()?;
     ensure!(code == Some(0), "`{list}` failed");
     let names = String::from_utf8(names)?;
-    Ok(names.split('\0').map(PathBuf::from).filter(|file| root().join(file).is_file()).collect())
+    let is_present = |file: &PathBuf| root().join(file).symlink_metadata().is_ok_and(|found| !found.is_dir());
+    Ok(names.split('\0').map(PathBuf::from).filter(is_present).collect())
+}
+
+fn link_if_changed(path: &Path, target: &Path) -> Result<()> {
+    match fs::read_link(path) {
+        Ok(current) if current == target => return Ok(()),
+        Ok(_) => fs::remove_file(path)?,
+        Err(_) => path.parent().map_or(Ok(()), fs::create_dir_all)?,
+    }
+    symlink(target, path).with_context(|| format!("cannot create the link {}", path.display()))
 }
 
 fn write_if_changed(path: &Path, contents: &[u8]) -> Result<()> {
