@@ -451,6 +451,24 @@ fn end(trail: &NodeTrail, record: &Record) -> Ticket {
 }
 
 #[tokio::test]
+async fn unfinished_requests_of_a_former_node_are_adopted() {
+    let home = TrailFixture::new();
+    let trail = home.open();
+    trail.enable_intents(|| true);
+    trail.begin(&read(1)).unwrap().durable().await.unwrap();
+    drop(trail);
+
+    let successor = home.of_peer();
+    let trail = successor.open();
+    trail.enable_intents(|| true);
+    let former = trail.open_former(&home.audit()).unwrap();
+    trail.adopt_unfinished(&former).unwrap().durable().await.unwrap();
+    assert_eq!(trail.take_unfinished(), [read(1)]);
+    drop(trail);
+    assert_eq!(successor.open().take_unfinished(), [read(1)], "the process exited before it recorded the outcome");
+}
+
+#[tokio::test]
 async fn intent_resolved_in_same_batch_is_omitted() {
     let home = TrailFixture::new();
     let trail = home.open();

@@ -12,6 +12,7 @@ use crate::replication::copies::{Parcel, ParcelSource, RecentParcels};
 use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
+use crate::write::intents::PendingIntents;
 
 /// A trail that is no longer written to. It serves records in the same way as a peer.
 #[derive(Debug)]
@@ -34,6 +35,11 @@ impl FormerTrail {
     /// Returns the node that wrote the trail.
     pub const fn node(&self) -> NodeId {
         self.node
+    }
+
+    /// Returns the intents of the requests that were in flight when the node stopped.
+    pub(crate) const fn unfinished(&self) -> &PendingIntents {
+        &self.store.unfinished
     }
 
     /// Returns the next unexpired records after the sequence numbers in `known`, or an empty list if there are no more.

@@ -274,6 +274,20 @@ impl NodeTrail {
         FormerTrail::open(dir, Arc::clone(&self.inner.cluster), cutoff(now(), days))
     }
 
+    /// Takes over the requests that were in flight when a former node stopped. They may have returned a value, and
+    /// their intents are the only evidence. The ticket completes when this node's log holds the intents.
+    ///
+    /// # Errors
+    /// Fails if the log cannot accept intents.
+    pub fn adopt_unfinished(&self, former: &FormerTrail) -> io::Result<Ticket> {
+        let (committer, unfinished) = (&self.inner.committer, former.unfinished());
+        if !unfinished.is_empty() && !committer.add_witnessed(&unfinished.frames()) {
+            return Err(io::Error::other("its unfinished requests cannot be recorded"));
+        }
+        committer.add_unfinished(unfinished.clone());
+        Ok(self.flush())
+    }
+
     /// Stores other nodes' records that were received from a peer. Records that cannot be written are requested again.
     ///
     /// # Errors

@@ -58,7 +58,7 @@ pub(crate) fn without_resolved(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec
 }
 
 /// Intents without a final record, keyed by request ID. Built by replaying the log from its oldest entry.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct PendingIntents(HashMap<String, Vec<u8>>);
 
 impl PendingIntents {

@@ -9,13 +9,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use audit::{NodeTrail, Trail};
+use audit::{FormerTrail, NodeTrail, Trail};
+use files::Access;
 use tokio::task::spawn_blocking;
 use types::NodeId;
 
 use super::AUDIT_DIR;
 
 const ASIDE_PREFIX: &str = "aside-";
+/// Created next to a former trail once its unfinished requests are recorded, so that a restart does not repeat them.
+const ADOPTED_MARKER: &str = "audit-merged";
 
 /// Merges all former trails in the data directory, and logs whether each may be deleted. Must not run concurrently with
 /// copying from peers.
@@ -50,8 +53,22 @@ fn former_trails(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
 }
 
 async fn merge(dir: &Path, trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) -> anyhow::Result<()> {
+    let marker = dir.with_file_name(ADOPTED_MARKER);
     let (opening, dir) = (trail.clone(), dir.to_owned());
     let former = Arc::new(spawn_blocking(move || opening.open_former(&dir)).await??);
+    import_records(&former, trail, members).await?;
+    if !marker.try_exists()? {
+        trail.adopt_unfinished(&former)?.durable().await?;
+        spawn_blocking(move || files::create(&marker, Access::Private, b"")).await??;
+    }
+    Ok(())
+}
+
+async fn import_records(
+    former: &Arc<FormerTrail>,
+    trail: &Arc<NodeTrail>,
+    members: &BTreeSet<NodeId>,
+) -> anyhow::Result<()> {
     // Running members provide their own records.
     let running = members.iter().filter(|member| **member != former.node()).copied();
     let running: Vec<(NodeId, u64)> = running.map(|member| (member, u64::MAX)).collect();
