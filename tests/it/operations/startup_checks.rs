@@ -144,8 +144,7 @@ fn root_recovers_a_node_of_another_user() {
         return;
     }
     let mut cluster = cluster_with_a_secret();
-    cluster.kill(1);
-    cluster.kill(2);
+    cluster.ids().into_iter().for_each(|id| cluster.kill(id));
     chown_all(&cluster.node_dir(2), NOBODY);
     fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o711)).unwrap();
     let config = cluster.node_dir(2).join("conclave.toml");
