@@ -1,11 +1,13 @@
 //! Allocates ports for servers that tests start themselves.
+//!
+//! A TCP port is free before its server starts and while it restarts, and tests run in separate processes. A port is
+//! therefore reserved by binding the UDP port with the same number, as `conclave dev` does.
 
-use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Context, Result};
+use anyhow::{Result, bail};
 
 /// The range to allocate from. It is above the ports that `conclave dev` picks, and above the ephemeral range, in which
 /// an outgoing connection could take the port of a stopped server.
@@ -13,27 +15,35 @@ const PORTS: Range<u16> = 61_000..65_500;
 /// Number of candidates to try before giving up.
 const ATTEMPTS: usize = 1_000;
 
-/// The ports already allocated to tests in this process.
-static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+/// The reservations of this process, which last until it exits.
+static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
-/// Returns a free port on 127.0.0.1 that no other test in this process will get.
+/// Returns a free port on 127.0.0.1 that no other test will get while this process runs.
 pub fn free_port() -> Result<u16> {
     free_ports(1)
 }
 
 /// Allocates `count` consecutive free ports and returns the first.
 pub fn free_ports(count: u16) -> Result<u16> {
-    let mut given = ALLOCATED.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_free = |port: &u16| !given.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    let rows = std::iter::repeat_with(|| fastrand::u16(PORTS)).map(|first| first..first.saturating_add(count));
-    let row = rows.take(ATTEMPTS).find(|row| row.clone().all(|port| is_free(&port)));
-    let row = row.with_context(|| format!("cannot find {count} consecutive free ports in {PORTS:?}"))?;
-    given.extend(row.clone());
-    Ok(row.start)
+    for first in std::iter::repeat_with(|| fastrand::u16(PORTS)).take(ATTEMPTS) {
+        if let Some(row) = (first..first.saturating_add(count)).map(reserve).collect::<Option<Vec<_>>>() {
+            RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner).extend(row);
+            return Ok(first);
+        }
+    }
+    bail!("cannot find {count} consecutive free ports in {PORTS:?}")
+}
+
+fn reserve(port: u16) -> Option<UdpSocket> {
+    let address = (Ipv4Addr::LOCALHOST, port);
+    // Reserve first, so that the TCP probe never occupies the port of another test's restarting server.
+    UdpSocket::bind(address).ok().filter(|_| TcpListener::bind(address).is_ok())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -45,5 +55,10 @@ mod tests {
             let first = free_ports(3).unwrap();
             assert!((first..first + 3).all(|port| given.insert(port)), "{first}");
         }
+    }
+
+    #[test]
+    fn unused_port_stays_reserved() {
+        assert!(reserve(free_port().unwrap()).is_none());
     }
 }
