@@ -17,8 +17,11 @@ impl DatabaseServer {
         let member = || Box::pin(Self::run(&programs));
         let (first, second, third) = tokio::try_join!(member(), member(), member())?;
         let members = vec![first, second, third];
-        let hosts = (0..).zip(&members).map(|(id, member): (i32, _)| doc! {"_id": id, "host": member.address()});
-        let settings = doc! {"electionTimeoutMillis": 1_000, "heartbeatIntervalMillis": 500};
+        let hosts = (0..).zip(&members).map(|(id, member): (i32, _)| {
+            doc! {"_id": id, "host": member.address(), "priority": if id == 0 { 2 } else { 1 }}
+        });
+        // With a shorter timeout, the primary steps down when the machine is busy.
+        let settings = doc! {"electionTimeoutMillis": 4_000, "heartbeatIntervalMillis": 500};
         let set = doc! {"_id": NAME, "members": hosts.collect::<Vec<Document>>(), "settings": settings};
         let first = &members[0];
         first.mongodb(None, doc! {"replSetInitiate": set}).await?;
