@@ -196,6 +196,12 @@ async fn every_value_served_is_recorded_despite_crashes() {
     assert_eq!(verified["nodes"].as_array().unwrap().len(), 3, "{verified}");
     println!("{} reads are recorded", answered.len());
 
+    // Offline verification needs an anchor, and a node that is killed within a second of each start has none.
+    until("the victim to anchor its records", WAIT_TIMEOUT, || {
+        let anchors = cluster.conclave(["audit", "anchors"]).run()?.success()?;
+        Ok(anchors.lines().any(|line| line.split(' ').nth(2) == Some(&victim.to_string())).then_some(()))
+    })
+    .unwrap();
     cluster.kill_9(&[victim]).unwrap();
     assert!(answered.is_subset(&recorded(&cluster, other).await.unwrap()));
     verify_offline(&cluster, &cluster.node(victim).unwrap(), &cluster.node(other).unwrap()).unwrap();
