@@ -19,7 +19,7 @@ const DATE: &str = "SOURCE_DATE_EPOCH";
 
 #[derive(Debug, Args)]
 pub(crate) struct DistArgs {
-    /// Binary to package (default: a new release build)
+    /// Binary to package (default: a new build with the `dist` profile)
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     /// Output directory, which must not exist (default: `target/dist`, which is recreated)
@@ -32,7 +32,7 @@ pub(crate) fn run(args: &DistArgs) -> Result<()> {
     let date = date()?;
     let binary = match &args.binary {
         Some(binary) => absolute(binary)?,
-        None => release()?,
+        None => build()?,
     };
     let out = create_output_dir(args.out.as_deref())?;
     let program = strip(&binary, &out)?;
@@ -54,10 +54,12 @@ fn date() -> Result<String> {
     Ok(date.trim().to_owned())
 }
 
-fn release() -> Result<PathBuf> {
-    let build = ["build", "--release", "--locked", "--package", "conclave", "--bin", "conclave"];
-    Step::cargo("build").args(build).env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").run()?;
-    Ok(target()?.join("release/conclave"))
+fn build() -> Result<PathBuf> {
+    // Cargo would build this profile in `target/dist`, which is the output directory.
+    let dir = target()?.join("packaging");
+    let build = ["build", "--profile", "dist", "--locked", "--package", "conclave", "--bin", "conclave"];
+    Step::cargo("build").args(build).args(["--target-dir"]).args([&dir]).run()?;
+    Ok(dir.join("dist/conclave"))
 }
 
 fn create_output_dir(chosen: Option<&Path>) -> Result<PathBuf> {
