@@ -2,10 +2,12 @@
 //!
 //! Many machines allow only a small amount of locked memory, so keys share pages: a slab is mapped, locked and divided
 //! into reusable 32-byte slots. Slabs are never unmapped, so memory use is determined by the peak number of keys.
+//! Each thread caches a few free slots, so that the short-lived keys of a request do not take the pool's lock.
 //!
 //! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_lock_failure`] and
 //! is visible in [`status`], but no request fails.
 
+use std::cell::RefCell;
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,12 +20,18 @@ use zeroize::Zeroize;
 pub const KEY_BYTES: usize = 32;
 /// Bytes mapped and locked at a time: 512 keys, a quarter of the smallest common `RLIMIT_MEMLOCK`.
 const SLAB_BYTES: usize = 16 << 10;
+/// Free slots that one thread keeps for itself.
+const CACHED_SLOTS: usize = 8;
 
 type Slot = &'static mut [u8; KEY_BYTES];
 
 static POOL: Mutex<Pool> = Mutex::new(Pool { free: Vec::new(), refusal: LockFailure::None });
 static LOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
 static UNLOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    static CACHE: RefCell<SlotCache> = const { RefCell::new(SlotCache(Vec::new())) };
+}
 
 /// A 32-byte key in locked memory. It is initialized in place and zeroized on drop, and `Debug` prints only the type
 /// name.
@@ -56,7 +64,7 @@ impl LockedKey {
     }
 
     fn zero() -> Self {
-        Self(Some(pool().take()))
+        Self(Some(take_slot()))
     }
 
     fn slot(&mut self) -> &mut [u8; KEY_BYTES] {
@@ -68,7 +76,7 @@ impl Drop for LockedKey {
     fn drop(&mut self) {
         if let Some(slot) = self.0.take() {
             slot.zeroize();
-            pool().free.push(slot);
+            release_slot(slot);
         }
     }
 }
@@ -106,6 +114,34 @@ pub fn on_lock_failure(report: fn(&io::Error)) {
             report(&error);
         }
         LockFailure::Reported => pool.refusal = LockFailure::Reported,
+    }
+}
+
+/// One thread's free slots, all zeroed. They return to the pool when the thread exits.
+struct SlotCache(Vec<Slot>);
+
+impl Drop for SlotCache {
+    fn drop(&mut self) {
+        pool().free.append(&mut self.0);
+    }
+}
+
+fn take_slot() -> Slot {
+    let cached = CACHE.try_with(|cache| cache.borrow_mut().0.pop());
+    cached.ok().flatten().unwrap_or_else(|| pool().take())
+}
+
+fn release_slot(slot: Slot) {
+    let mut slot = Some(slot);
+    // The cache is unavailable while the thread is exiting.
+    let _ = CACHE.try_with(|cache| {
+        let SlotCache(free) = &mut *cache.borrow_mut();
+        if free.len() < CACHED_SLOTS {
+            free.extend(slot.take());
+        }
+    });
+    if let Some(slot) = slot {
+        pool().free.push(slot);
     }
 }
 
@@ -217,15 +253,26 @@ mod tests {
 
     #[test]
     fn freed_slot_is_zeroed() {
+        let all_zeroed = |slots: &[Slot]| slots.iter().all(|slot| **slot == [0; KEY_BYTES]);
+        let free_slots_are_zeroed = || CACHE.with_borrow(|cache| all_zeroed(&cache.0)) && all_zeroed(&pool().free);
         let key = LockedKey::copy_from(&[0xaa; KEY_BYTES]);
         drop(key);
-        assert!(pool().free.iter().all(|slot| **slot == [0; KEY_BYTES]));
+        assert!(free_slots_are_zeroed());
         let failed: Result<LockedKey, &str> = LockedKey::try_init_with(|key| {
             key.fill(0xbb);
             Err("no key")
         });
         assert_eq!(failed.err(), Some("no key"));
-        assert!(pool().free.iter().all(|slot| **slot == [0; KEY_BYTES]));
+        assert!(free_slots_are_zeroed());
+    }
+
+    #[test]
+    fn thread_reuses_its_slots_without_the_pool() {
+        let keys: Vec<_> = (0..2 * CACHED_SLOTS).map(|_| LockedKey::copy_from(&[1; KEY_BYTES])).collect();
+        drop(keys);
+        assert_eq!(CACHE.with_borrow(|cache| cache.0.len()), CACHED_SLOTS);
+        let _locked = pool();
+        drop(LockedKey::copy_from(&[2; KEY_BYTES]));
     }
 
     #[test]
