@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use consensus::Replica;
-use types::NodeId;
+use types::{NodeId, limits};
 
 use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, EgressPolicy};
@@ -42,6 +42,13 @@ impl Service {
                 pipeline.recording.peer_unsealed(member, address);
             }
         }
+    }
+
+    /// Commits the queued last-accessed dates of secrets and last-used times of access keys, before the node stops.
+    /// Gives up quickly if there is no quorum.
+    pub async fn flush_usage_dates(&self) {
+        let key_uses = tokio::time::timeout(limits::TOUCH_WAIT, self.pipeline.key_uses.propose());
+        let _ = tokio::join!(self.pipeline.access_dates.flush(), key_uses);
     }
 
     /// Returns a live gauge of the requests in flight on this node.

@@ -16,11 +16,11 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::audit::Recorder;
 use crate::pipeline::consistency::RelaxedReads;
 use crate::pipeline::intake::Intake;
+use crate::pipeline::last_accessed::AccessDates;
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::throttle::ServiceLimits;
 use crate::rotation::runtime::RotationState;
 use crate::secrets::DateOrders;
-use crate::secrets::last_accessed::Touches;
 use crate::secrets::watch::Watchers;
 use crate::service::Service;
 use crate::sts::web_identity::IdentityProviders;
@@ -53,6 +53,7 @@ impl Service {
             }
         });
         tasks::spawn(crate::pipeline::audit::flush_pending_records(Arc::downgrade(&pipeline)));
+        tasks::spawn(AccessDates::propose_periodically(Arc::downgrade(&pipeline.access_dates)));
         tasks::spawn(crate::kms::maintenance::run(Arc::downgrade(&pipeline)));
         Self { pipeline, intake: Intake::default() }
     }
@@ -68,10 +69,8 @@ pub(crate) fn new_pipeline<R: Replicated + Clone + 'static>(
     limits: ServiceLimits,
     relaxed_reads: RelaxedReads,
 ) -> Pipeline<R> {
-    let mut pipeline =
-        Pipeline::new(replicated.clone(), barrier.clone(), regions, clock, recorder, limits, relaxed_reads);
+    let mut pipeline = Pipeline::new(replicated, barrier.clone(), regions, clock, recorder, limits, relaxed_reads);
     let extensions = &mut pipeline.extensions;
-    extensions.insert::<Arc<Touches>>(Touches::new(replicated));
     extensions.insert(DateOrders::default());
     extensions.insert(Arc::<Watchers>::default());
     extensions.insert(IdentityProviders::new(barrier));

@@ -238,8 +238,10 @@ pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(4);
 /// Delay before retrying a proposal or read barrier while there is no leader.
 pub const LEADER_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How many times an operation is re-evaluated after a conflict with a concurrent write.
-pub const DECISIONS_PER_REQUEST: usize = 4;
+/// How many times a write is planned before it fails because of conflicts with concurrent writes.
+pub const DECISIONS_PER_REQUEST: usize = 32;
+/// Longest pause before a write is planned again after a conflict.
+pub const CONFLICT_PAUSE: Duration = Duration::from_millis(500);
 /// Requests waiting for one read barrier.
 pub const BARRIER_WAITERS: usize = 65_536;
 /// Decrypted secret access keys that a node caches.
@@ -249,10 +251,14 @@ pub const CACHED_KEY_MATERIAL: usize = 1_024;
 /// Proposals in flight per node.
 pub const PROPOSALS_IN_FLIGHT: usize = 8_192;
 
-/// Last-accessed dates that one command updates. Further reads are not recorded.
+/// Last-accessed dates that one command updates.
 pub const TOUCHES_PER_COMMAND: usize = 1_024;
-/// How long a secret's first read of the day waits for its last-accessed date to be recorded.
-pub const TOUCH_WAIT: Duration = Duration::from_millis(50);
+/// Last-accessed dates that one node queues. Further reads are not recorded.
+pub const QUEUED_TOUCHES: usize = 65_536;
+/// How often a node proposes its queued last-accessed dates.
+pub const TOUCH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long an operation that shows last-accessed dates waits for the queued ones to be committed.
+pub const TOUCH_WAIT: Duration = Duration::from_millis(500);
 
 /// Audit trail anchors that the state retains per node: the last one of each day.
 pub const TRAIL_ANCHORS: usize = 400;

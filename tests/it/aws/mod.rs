@@ -3,6 +3,7 @@
 mod cloudwatch;
 mod iam;
 mod kms;
+mod last_accessed;
 pub(crate) mod model;
 mod replica_secrets;
 mod resource_policies;

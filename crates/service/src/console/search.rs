@@ -106,6 +106,8 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
 }
 
 impl Read for SearchSecrets {
+    const SHOWS_ACCESS_DATES: bool = true;
+
     async fn act(search: Authorized<'_, Search>, ctx: &RequestContext<'_>) -> Result<SearchResults, ApiError> {
         let (search, state, home, now) = (Search::clone(&search), ctx.state().clone(), ctx.namespace.clone(), ctx.now);
         if search.is_unfiltered() {

@@ -36,6 +36,8 @@ secret_targets! {
 }
 
 impl Read for DescribeSecretHistory {
+    const SHOWS_ACCESS_DATES: bool = true;
+
     async fn act(request: Authorized<'_, SecretQuery>, ctx: &RequestContext<'_>) -> Result<History, ApiError> {
         let (state, secret) = (ctx.state(), ctx.secret(&request.secret)?);
         let versions =

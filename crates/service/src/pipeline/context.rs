@@ -15,6 +15,7 @@ use super::authenticate::session::Session;
 use super::budget::RequestBudget;
 use super::caller::Caller;
 use super::encryption::Vault;
+use super::last_accessed::AccessDates;
 use super::replicated::Members;
 use super::resource_id::SecretTarget;
 
@@ -39,6 +40,7 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) members: &'a dyn Members,
     /// The audit trail, for searches and events.
     pub(crate) recording: &'a Recording,
+    pub(super) access_dates: &'a Arc<AccessDates>,
     pub(super) extensions: &'a Extensions,
 }
 

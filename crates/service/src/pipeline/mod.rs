@@ -4,6 +4,7 @@
 pub(crate) mod audit;
 pub(crate) mod authenticate;
 pub(crate) mod authorize;
+mod backoff;
 pub(crate) mod budget;
 pub(crate) mod caller;
 pub(crate) mod consistency;
@@ -13,6 +14,7 @@ pub(crate) mod encryption;
 mod extensions;
 pub(crate) mod intake;
 mod key_cache;
+pub(crate) mod last_accessed;
 pub(crate) mod live;
 pub(crate) mod macros;
 pub(crate) mod replicated;
@@ -26,7 +28,7 @@ pub(crate) mod validate;
 use std::any::Any;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::Operation;
 use consensus::{Clock, NoQuorum, Proposal, ProposeError, Published};
@@ -38,12 +40,14 @@ use audit::{IS_AUDITED, OpenRecord, Recorder, Recording};
 use authenticate::access_key_usage::KeyUses;
 use authenticate::{Authenticated, Authenticator};
 use authorize::{Action, authorize_any, depends_on_tags, must_be_admitted};
+use backoff::Backoff;
 use budget::RequestBudget;
 use caller::{Caller, Credential, ServiceResponse};
 use consistency::{Relaxation, RelaxedReads, consistency};
 pub(crate) use context::{RequestContext, deadline, not_on_a_replica};
 use encryption::Vault;
 pub(crate) use extensions::Extensions;
+use last_accessed::AccessDates;
 use replicated::Replicated;
 pub(crate) use simple_write::{Change, SimpleWrite};
 use throttle::{InFlightGuard, ServiceLimits, Throttle};
@@ -62,6 +66,7 @@ pub(crate) struct Pipeline<R> {
     pub(crate) authenticator: Authenticator,
     vault: Vault,
     pub(crate) key_uses: Arc<KeyUses>,
+    pub(crate) access_dates: Arc<AccessDates>,
     pub(crate) recording: Recording,
     pub(crate) throttle: Throttle,
     pub(crate) relaxed_reads: RelaxedReads,
@@ -93,6 +98,7 @@ impl<R: Replicated> Pipeline<R> {
         let authenticator = Authenticator::new(barrier.clone());
         let vault = Vault::new(barrier.clone());
         let key_uses = KeyUses::new(replicated.clone());
+        let access_dates = AccessDates::new(replicated.clone());
         let state = replicated.clone();
         let configured_regions = Arc::new(regions);
         let recording =
@@ -106,6 +112,7 @@ impl<R: Replicated> Pipeline<R> {
             authenticator,
             vault,
             key_uses,
+            access_dates,
             recording,
             throttle,
             relaxed_reads,
@@ -229,6 +236,9 @@ impl<R: Replicated> Pipeline<R> {
         if record.may_return_secrets() {
             self.record_intent(caller, call, record);
         }
+        if call.shows_access_dates() {
+            self.access_dates.flush().await;
+        }
         let relaxation = match call.may_be_relaxed() {
             true => self.relaxed_reads.relaxation(caller),
             false => consistency(caller).map(|_| None),
@@ -304,6 +314,9 @@ impl<R: Replicated> Pipeline<R> {
         record.check_recordable()?;
         self.record_intent(caller, call, record);
         record.flush_soon().await;
+        if call.shows_access_dates() {
+            self.access_dates.flush().await;
+        }
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
             // `apply` can tell which policies depend on tags, but it cannot see session policies or console sign-outs.
             Ok(ctx) if !ctx.session_depends_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
@@ -317,7 +330,9 @@ impl<R: Replicated> Pipeline<R> {
         consistency(caller)?;
         call.parse(&ctx.namespace, record)?;
 
+        let mut backoff = Backoff::default();
         for _ in 0..limits::DECISIONS_PER_REQUEST {
+            let started = Instant::now();
             let abroad = ctx.cross_account(call.action(), call.target()?);
             let here = abroad.as_ref().unwrap_or(&ctx);
             let rejection = match call.plan(here, &mut record.decision) {
@@ -345,8 +360,13 @@ impl<R: Replicated> Pipeline<R> {
                 // This node's state may be stale.
                 Ok(Plan::Respond(())) | Err(_) => None,
             };
-            if let Some(error) = rejection.and_then(|rejection| call.refused(rejection, here)) {
-                return Err(error);
+            if let Some(rejection) = rejection {
+                if let Some(error) = call.refused(rejection, here) {
+                    return Err(error);
+                }
+                if !backoff.pause(started.elapsed(), ctx.deadline).await {
+                    break;
+                }
             }
             let newer = self.linearizable_view(caller, record).await?;
             if newer.namespace != ctx.namespace {
@@ -547,6 +567,7 @@ impl<R: Replicated> Pipeline<R> {
             configured_regions: &self.configured_regions,
             members: &self.replicated,
             recording: &self.recording,
+            access_dates: &self.access_dates,
             extensions: &self.extensions,
             published,
         }

@@ -30,6 +30,9 @@ pub(crate) trait Read: UseCase {
     /// consistency is requested.
     const MAY_BE_RELAXED: bool = false;
 
+    /// True if the response depends on last-accessed dates. This node's queued dates are then committed first.
+    const SHOWS_ACCESS_DATES: bool = false;
+
     /// Computes the response from one snapshot.
     fn act(
         request: Authorized<'_, Self::Request>,
@@ -56,6 +59,9 @@ pub(crate) trait Write: UseCase {
 
     /// True if the response is read from the updated state, which costs an extra read barrier.
     const RESPONDS_FROM_STATE: bool = false;
+
+    /// See [`Read::SHOWS_ACCESS_DATES`].
+    const SHOWS_ACCESS_DATES: bool = false;
 
     /// Builds the response from the apply result. Returns `None` if that result does not belong to this command.
     ///
@@ -164,6 +170,10 @@ impl<U: UseCase> DynUseCase for Call<U> {
 pub(crate) trait DynRead: DynUseCase {
     fn may_be_relaxed(&self) -> bool;
 
+    fn shows_access_dates(&self) -> bool {
+        false
+    }
+
     /// Authorizes the request and computes the response from one snapshot.
     fn act<'a>(
         &'a mut self,
@@ -175,6 +185,10 @@ pub(crate) trait DynRead: DynUseCase {
 impl<U: Read> DynRead for Call<U> {
     fn may_be_relaxed(&self) -> bool {
         U::MAY_BE_RELAXED
+    }
+
+    fn shows_access_dates(&self) -> bool {
+        U::SHOWS_ACCESS_DATES
     }
 
     fn act<'a>(
@@ -197,6 +211,10 @@ pub(crate) trait DynWrite: DynUseCase {
     fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError>;
 
     fn responds_from_state(&self) -> bool;
+
+    fn shows_access_dates(&self) -> bool {
+        false
+    }
 
     /// Builds and stores the response for the apply result.
     fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError>;
@@ -221,6 +239,10 @@ impl<U: Write> DynWrite for Call<U> {
 
     fn responds_from_state(&self) -> bool {
         U::RESPONDS_FROM_STATE
+    }
+
+    fn shows_access_dates(&self) -> bool {
+        U::SHOWS_ACCESS_DATES
     }
 
     fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError> {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use state::Secret;
 use types::ApiError;
 
@@ -57,7 +56,7 @@ impl Read for BatchGetSecretValue {
             }
         }
 
-        let (mut secret_values, mut errors, mut read) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut secret_values, mut errors) = (Vec::new(), Vec::new());
         for (secret_id, ctx, secret) in found {
             // Each secret needs a key policy evaluation and a decryption.
             ctx.work.yield_if_needed().await?;
@@ -65,12 +64,11 @@ impl Read for BatchGetSecretValue {
                 Ok((secret, (value, entry))) => {
                     ctx.work.steps.take(STEPS_PER_VALUE);
                     secret_values.push(value);
-                    read.push(ctx.touch(secret, entry));
+                    ctx.touch(secret, entry);
                 }
                 Err(error) => errors.push(BatchErrorOutput { secret_id, error }),
             }
         }
-        join_all(read).await;
         Ok(BatchGetSecretValueOutput { secret_values, errors, next_token })
     }
 }

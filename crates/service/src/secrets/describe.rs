@@ -18,6 +18,7 @@ use_case! {
 
 impl Read for DescribeSecret {
     const MAY_BE_RELAXED: bool = true;
+    const SHOWS_ACCESS_DATES: bool = true;
 
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.secret(&request.secret)?;

@@ -29,7 +29,7 @@ impl Read for GetSecretValue {
             (None, None) => no_stage(&StagingLabel::Current),
         };
         let output = decrypt_version(secret, entry, ctx)?.ok_or_else(missing)?;
-        ctx.touch(secret, entry).await;
+        ctx.touch(secret, entry);
         Ok(output)
     }
 }

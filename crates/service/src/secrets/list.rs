@@ -41,6 +41,7 @@ use_case! {
 
 impl Read for ListSecrets {
     const MAY_BE_RELAXED: bool = true;
+    const SHOWS_ACCESS_DATES: bool = true;
 
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let listing = listing(&request, ctx, Lister::ListSecrets);

@@ -10,7 +10,6 @@ pub(crate) mod describe;
 pub(crate) mod encryption;
 mod filter;
 mod get;
-pub(crate) mod last_accessed;
 mod list;
 pub(crate) mod messages;
 mod next_token;

@@ -46,6 +46,8 @@ use_case! {
 }
 
 impl Write for ReplicateSecretToRegions {
+    const SHOWS_ACCESS_DATES: bool = true;
+
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_primary(&request.secret)?;
         let mut replicas = new_replicas(&request.replicas, &secret.name, ctx)?;
@@ -82,6 +84,8 @@ use_case! {
 }
 
 impl Write for RemoveRegionsFromReplication {
+    const SHOWS_ACCESS_DATES: bool = true;
+
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let primary = ctx.live_primary(&request.secret)?;
         let (target, regions) = (primary.arn.clone(), request.regions.clone());

@@ -1,7 +1,7 @@
 //! Tracks when each access key was last used, so that administrators can find unused keys.
 //!
 //! The timestamp is accurate to one hour: each key is updated at most once an hour, and updates for keys used at about
-//! the same time are batched into one command. Requests do not wait for the update, and a node that stops loses its
+//! the same time are batched into one command. Requests do not wait for the update, and a node that crashes loses its
 //! pending batch.
 
 use std::collections::BTreeMap;

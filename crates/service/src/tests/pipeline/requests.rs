@@ -172,7 +172,20 @@ async fn conflicting_write_is_replanned() {
     assert_eq!(error.code, ErrorCode::ResourceNotFound);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
+async fn write_outlasts_nine_conflicting_writes() {
+    let world = World::new();
+    world.create("s", Some("one")).await.unwrap();
+    for _ in 0..9 {
+        world.before_next_proposal(|replication| {
+            let index = replication.next_index();
+            replication.rewrite(|record| touch_root(record, index));
+        });
+    }
+    world.put("s", &token("v2"), "two", &[]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn replanning_is_bounded() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();

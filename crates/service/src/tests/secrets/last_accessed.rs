@@ -1,8 +1,10 @@
 //! Tests of LastAccessedDate.
 
-use futures_util::future::join_all;
+use std::sync::Arc;
+
 use types::{ErrorCode, Timestamp, limits};
 
+use crate::pipeline::last_accessed::AccessDates;
 use crate::secrets::messages::{ListSecretVersionIdsInput, ListSecretsInput};
 use crate::secrets::{ListSecretVersionIds, ListSecrets};
 use crate::tests::support::world::{World, day, text, token};
@@ -10,6 +12,13 @@ use crate::tests::support::world::{World, day, text, token};
 impl World {
     fn proposals(&self) -> usize {
         self.cluster.lock().proposals
+    }
+
+    /// Counts the secrets that have a date in the state, without flushing the queue.
+    fn dated_secrets(&self) -> usize {
+        let state = self.state();
+        let (_, index) = state.namespaces().next().unwrap();
+        index.by_creation.iter().filter(|uid| state.secret(**uid).unwrap().last_accessed.is_some()).count()
     }
 
     async fn date(&self, id: &str) -> Option<Timestamp> {
@@ -78,40 +87,64 @@ async fn only_successful_value_reads_count() {
     assert_eq!((world.date("s").await, world.version_dates().await), (None, vec![None, None]));
 }
 
-#[tokio::test]
-async fn read_succeeds_if_date_update_fails_or_hangs() {
+#[tokio::test(start_paused = true)]
+async fn first_reads_do_not_wait_and_are_proposed_periodically() {
     let world = two_versions().await;
-    world.before_next_proposal(|replication| replication.lose_quorum());
+    tokio::spawn(AccessDates::propose_periodically(Arc::downgrade(&world.pipeline.access_dates)));
+    let before = world.proposals();
     world.get("s").await.unwrap();
-    assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::ServiceUnavailable);
+    world.get_version("s", Some(&token("v1")), None).await.unwrap();
+    assert_eq!((world.proposals() - before, world.dated_secrets()), (0, 0));
+    tokio::time::sleep(3 * limits::TOUCH_INTERVAL).await;
+    assert_eq!((world.proposals() - before, world.dated_secrets()), (1, 1));
+}
 
+#[tokio::test]
+async fn queued_reads_keep_their_own_day() {
+    let world = two_versions().await;
+    world.get_version("s", Some(&token("v1")), None).await.unwrap();
+    world.pass_days(1);
+    world.get("s").await.unwrap();
+    assert_eq!(world.version_dates().await, [Some(day(0)), Some(day(1))]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_succeed_if_date_update_hangs() {
     let world = two_versions().await;
     let held = world.cluster.hold_proposals().await;
     world.get("s").await.unwrap();
     assert_eq!(world.date("s").await, None);
+    // This read is queued behind the batch in flight.
+    world.get_version("s", Some(&token("v1")), None).await.unwrap();
     drop(held);
-    // This read either joins the round in flight or starts a new one.
-    world.get("s").await.unwrap();
-    assert_eq!(world.date("s").await, Some(day(0)));
+    assert_eq!(world.version_dates().await, [Some(day(0)); 2]);
 }
 
 #[tokio::test]
-async fn concurrent_reads_share_bounded_command() {
+async fn failed_date_update_is_not_retried() {
+    let world = two_versions().await;
+    world.before_next_proposal(|replication| replication.lose_quorum());
+    world.get("s").await.unwrap();
+    let before = world.proposals();
+    for _ in 0..2 {
+        assert_eq!(world.describe("s").await.unwrap_err().code, ErrorCode::ServiceUnavailable);
+    }
+    assert_eq!(world.proposals() - before, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_reads_share_bounded_commands() {
     let world = World::new();
     let names: Vec<String> = (0..limits::TOUCHES_PER_COMMAND + 3).map(|number| format!("s{number}")).collect();
     for name in &names {
         world.create(name, Some("v")).await.unwrap();
     }
     let before = world.proposals();
-    // The first read starts the first round, and all the others queue for the second.
-    join_all(names.iter().flat_map(|name| [world.get(name), world.get(name)])).await.into_iter().for_each(|got| {
-        got.unwrap();
-    });
-    assert_eq!(world.proposals() - before, 2);
-    let state = world.state();
-    let (_, index) = state.namespaces().next().unwrap();
-    let dated = index.by_creation.iter().filter(|uid| state.secret(**uid).unwrap().last_accessed.is_some()).count();
-    assert_eq!(dated, limits::TOUCHES_PER_COMMAND + 1);
+    for name in &names {
+        world.get(name).await.unwrap();
+    }
+    world.pipeline.access_dates.flush().await;
+    assert_eq!((world.proposals() - before, world.dated_secrets()), (2, names.len()));
 }
 
 #[tokio::test]

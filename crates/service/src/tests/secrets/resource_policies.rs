@@ -268,7 +268,7 @@ fn policy_of_another_node(arn: &SecretArn, policy: &str) -> Command {
 }
 
 /// The test cannot see which of the two attempts was rejected, only that the request was authorized twice.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_policy_change_reauthorizes_write() {
     let world = world().await;
     let arn = world.describe("s").await.unwrap().arn;
