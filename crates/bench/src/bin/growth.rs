@@ -24,6 +24,9 @@ const SECRETS_PER_USER: usize = 10;
 const WORDY_SECRETS: usize = 10;
 /// A ratio is flagged if it exceeds the expected ratio by more than this factor.
 const TOLERANCE: f64 = 1.5;
+/// The pause between measurements. CPU time includes the node's background work, so the measurements of a fast
+/// operation must span more time than one checkpoint or audit archive run.
+const ROUND_PAUSE: Duration = Duration::from_millis(500);
 const ALLOW_ALL: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 
 /// Measure how CPU time per call grows with ten times as much data.
@@ -269,6 +272,7 @@ async fn measure(subjects: &mut [Subject], number: usize, args: &Args) -> Result
         subject.cpu_per_call(number, args.calls).await?;
     }
     for _ in 0..args.rounds {
+        tokio::time::sleep(ROUND_PAUSE).await;
         for (subject, times) in subjects.iter_mut().zip(&mut times) {
             times.push(subject.cpu_per_call(number, args.calls).await?.as_secs_f64() * 1_000.0);
         }
