@@ -31,6 +31,7 @@ pub use identity::{ClientIdentity, PeerIdentity};
 pub use leaf_key::{LeafKey, LeafPublicKey};
 pub use serve::backpressure::{ExtraSendTime, ResponseBytes, UnboundedResponse};
 pub use serve::handler::{Handler, ResponseFuture};
+pub use serve::overflow::Overflow;
 pub use serve::{
     ConnectionInfo, DrainSignal, ListenerLimits, ListenerStats, ServeHandle, serve, serve_peers, serve_plaintext,
     serve_until_retired,

@@ -19,7 +19,7 @@ use net::peer_handshake::{
 };
 use net::pki::{CertificateAndKey, CertificateAuthority};
 use net::tls::{self, PeerDialer, Pins, ServerTls};
-use net::{ConnectionInfo, ListenerLimits, ServeHandle, connect, serve, serve_peers, serve_until_retired};
+use net::{ConnectionInfo, ListenerLimits, Overflow, ServeHandle, connect, serve, serve_peers, serve_until_retired};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -101,6 +101,10 @@ struct Server {
 }
 
 async fn start(tls: ServerTls, limits: ListenerLimits) -> Server {
+    start_with_overflow(tls, limits, None).await
+}
+
+async fn start_with_overflow(tls: ServerTls, limits: ListenerLimits, overflow: Option<Overflow>) -> Server {
     let (entered, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let wait = {
         let (entered, release) = (entered.clone(), release.clone());
@@ -121,13 +125,19 @@ async fn start(tls: ServerTls, limits: ListenerLimits) -> Server {
                 }
             }),
         )
+        .route("/thread", get(thread_name))
+        .route("/conclave.test.v1.Echo/Thread", post(thread_name))
         .route("/large", get(|| async { vec![b'x'; LARGE_BYTES] }))
         .route("/wait", get(wait));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let [shutdown, retired] = [(), ()].map(|()| CancellationToken::new());
-    let handle = serve_until_retired(listener, &tls, app, limits, shutdown.clone(), retired.clone());
+    let handle = serve_until_retired(listener, &tls, app, limits, shutdown.clone(), retired.clone(), overflow);
     Server { address, handle, shutdown, retired, entered, release }
+}
+
+async fn thread_name() -> String {
+    std::thread::current().name().unwrap_or_default().to_owned()
 }
 
 /// Responds with the identity in the connection's certificate.
@@ -180,7 +190,11 @@ async fn send_once(address: SocketAddr, config: &Arc<ClientConfig>) -> Result<St
 }
 
 async fn call(channel: tonic::transport::Channel) -> Result<String, Anyhow> {
-    let request = Request::post("/conclave.test.v1.Echo/Who").body(tonic::body::Body::empty()).unwrap();
+    call_method(channel, "Who").await
+}
+
+async fn call_method(channel: tonic::transport::Channel, method: &str) -> Result<String, Anyhow> {
+    let request = Request::post(format!("/conclave.test.v1.Echo/{method}")).body(tonic::body::Body::empty()).unwrap();
     let response = timeout(EVENT_TIMEOUT, channel.oneshot(request)).await??;
     assert_eq!((response.status(), response.version()), (StatusCode::OK, Version::HTTP_2));
     Ok(String::from_utf8(response.into_body().collect().await?.to_bytes().to_vec())?)
@@ -912,4 +926,59 @@ async fn peer_exchange_is_bound_to_its_connection() {
     // The connection closes once the peer's authentication is no longer accepted.
     exchange.lasts.store(false, Ordering::Relaxed);
     eventually(|| server.stats().connections() == 0).await;
+}
+
+/// Runs `test` against a client port whose overflow runtime has a thread named `overflow`.
+fn with_overflow(test: impl AsyncFnOnce(Server, Arc<ClientConfig>, Overflow)) {
+    use tokio::runtime::Builder;
+    let pool = Builder::new_multi_thread().worker_threads(1).thread_name("overflow").enable_all().build().unwrap();
+    let (pki, overflow) = (Pki::new(), Overflow::new(pool.handle().clone()));
+    Builder::new_current_thread().enable_all().build().unwrap().block_on(Box::pin(async {
+        let server = start_with_overflow(pki.client_port(), ListenerLimits::client(), Some(overflow.clone())).await;
+        test(server, dial(&pki.clients, None), overflow).await;
+    }));
+}
+
+#[test]
+fn open_connections_move_between_runtimes() {
+    with_overflow(async |server, config, overflow| {
+        let mut sender = http1(server.address, &config).await.unwrap();
+        let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
+        // The HTTP/1 connection is in the first group, and the HTTP/2 connection in the second.
+        for groups in [0, 1, 2, 0, 2, 1, 0] {
+            overflow.set_moved_groups(groups);
+            assert_eq!(send(&mut sender, "/thread").await.unwrap() == "overflow", groups >= 1);
+            assert_eq!(call_method(channel.clone(), "Thread").await.unwrap() == "overflow", groups >= 2);
+        }
+        assert_eq!(server.handle.stats().connections(), 2);
+    });
+}
+
+#[test]
+fn response_survives_moves_while_it_is_sent() {
+    with_overflow(async |server, config, overflow| {
+        let mut sender = http1(server.address, &config).await.unwrap();
+        let request = Request::get("/large").header("host", "localhost").body(Empty::new()).unwrap();
+        let mut body = sender.send_request(request).await.unwrap().into_body();
+        let mut received = 0;
+        while let Some(frame) = timeout(EVENT_TIMEOUT, body.frame()).await.unwrap() {
+            received += frame.unwrap().into_data().unwrap().len();
+            overflow.set_moved_groups(u8::from(received >> 20 & 1 == 1));
+        }
+        assert_eq!(received, LARGE_BYTES);
+    });
+}
+
+#[test]
+fn moved_connections_release_their_slots() {
+    with_overflow(async |server, config, overflow| {
+        overflow.set_moved_groups(Overflow::GROUPS);
+        assert!(send(&mut http1(server.address, &config).await.unwrap(), "/panic").await.is_err());
+        let mut sender = http1(server.address, &config).await.unwrap();
+        assert_eq!(send(&mut sender, "/thread").await.unwrap(), "overflow");
+        let stats = server.handle.stats().clone();
+        server.shutdown.cancel();
+        timeout(EVENT_TIMEOUT, server.handle.stopped()).await.unwrap().unwrap();
+        eventually(|| stats.connections() == 0).await;
+    });
 }

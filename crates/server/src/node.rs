@@ -18,6 +18,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::Context;
 use consensus::{KnownPeers, Member, PeerTrust, Replica, ReplicaConfig, Timeouts};
 use key_service::Barrier;
+use net::Overflow;
 use net::tls::PeerDialer;
 use service::{RequestMetrics, Service};
 use tokio::sync::Mutex;
@@ -38,7 +39,7 @@ use crate::listeners::{
 use crate::logging::{RAFT_IS_STOPPED, filter, log_to_stderr};
 use crate::metrics::{self, MetricSources, Metrics, MetricsPort};
 use crate::options::Options;
-use crate::runtime;
+use crate::runtime::Runtimes;
 use crate::seal::keyring::Custody;
 use crate::seal::term_usage::{self, TermCount};
 use crate::seal::{known_peers, root_certificates, sealed};
@@ -72,7 +73,7 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
         log_to_stderr(config.log.format, filter);
     }
     let prepared = Prepared::load(config, args)?;
-    let runtime = runtime::build(prepared.config.node.worker_threads)?;
+    let runtime = Runtimes::new(prepared.config.node.worker_threads)?;
     if args.check {
         return runtime.block_on(Box::pin(check::run(prepared, args.levels))).map(Outcome::Checked);
     }
@@ -80,7 +81,8 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     hardening::log_pending_warnings();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     defects.iter().for_each(|defect| tracing::error!("starting despite an unusable setting: {defect:#}"));
-    match runtime.block_on(Box::pin(serve(config, keeper, services, args)))? {
+    let overflow = runtime.start_balancing();
+    match runtime.block_on(Box::pin(serve(config, keeper, services, overflow, args)))? {
         ExitReason::Stopped => Ok(Outcome::Stopped),
         ExitReason::InterruptedDuringStartup => {
             // Do not wait for a large state that may still be loading.
@@ -203,6 +205,7 @@ async fn serve(
     config: Arc<Config>,
     keeper: CertificateRenewer,
     services: Services,
+    overflow: Option<Overflow>,
     args: &Options,
 ) -> anyhow::Result<ExitReason> {
     let signals = Signals::listen()?;
@@ -293,6 +296,7 @@ async fn serve(
         client_limits(),
         stop_clients.clone(),
         retired,
+        overflow,
     );
     metrics.sources.clients.get_or_init(|| clients.stats().clone());
     certificates.count_clients(clients.stats());
@@ -331,6 +335,9 @@ async fn serve(
     let step_timeout = if matches!(ended, Ok(ExitReason::Sealed)) { SEAL_STEP_TIMEOUT } else { Duration::MAX };
     if tokio::time::timeout(step_timeout, stop_serving(&stop_clients, clients)).await.is_err() {
         tracing::warn!("sealing before all client connections have closed");
+    }
+    if matches!(ended, Ok(ExitReason::Stopped)) {
+        service.flush_usage_dates().await;
     }
     let settled = trail::settle_notes(trail.clone(), config.audit.durable);
     if tokio::time::timeout(step_timeout.min(AUDIT_FLUSH_TIMEOUT), settled).await.is_err() {

@@ -140,6 +140,12 @@ impl<K: PoolKey> Drop for Permit<K> {
     }
 }
 
+/// Returns whether a key that holds `held` units may take `units` of the `free` ones.
+pub(crate) fn fits_share(units: usize, held: usize, free: usize, share_percent: u8) -> bool {
+    let share = held.saturating_add(free).saturating_mul(usize::from(share_percent)) / 100;
+    units <= free && held.saturating_add(units) <= share.max(1)
+}
+
 type Waiter<K> = oneshot::Sender<Permit<K>>;
 
 struct Ledger<K: PoolKey> {
@@ -154,9 +160,7 @@ struct Ledger<K: PoolKey> {
 impl<K: PoolKey> Ledger<K> {
     fn admits(&self, key: &K, units: usize) -> bool {
         let held = self.held.get(key).copied().unwrap_or(0);
-        let free = self.limits.capacity - self.in_use;
-        let share = (held + free).saturating_mul(usize::from(self.limits.share_percent)) / 100;
-        units <= free && held + units <= share.max(1)
+        fits_share(units, held, self.limits.capacity - self.in_use, self.limits.share_percent)
     }
 
     fn take(&mut self, key: &K, units: usize) -> Result<(), Exhausted> {

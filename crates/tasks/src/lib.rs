@@ -1,14 +1,17 @@
-//! Background tasks, blocking work, and the [`FairPool`] that shares a node's capacity between its clients.
+//! Background tasks, blocking work, and the [`FairPool`] and [`FairBudget`] that share a node's capacity between its
+//! clients.
 //!
 //! Tokio's task machinery is monomorphized for every future type and every scheduler. The functions here box the work
 //! first so that it is compiled only once, at the cost of one allocation per task.
 
+mod fair_budget;
 mod fair_pool;
 
 use std::any::Any;
 use std::pin::Pin;
 use std::{error, fmt};
 
+pub use fair_budget::{BudgetPermit, FairBudget};
 pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, Source};
 use tokio::task::JoinHandle;
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes, HttpBody};
 use http::Response;
 use hyper::body::{Frame, SizeHint};
-use tasks::{FairPool, Permit, Source};
+use tasks::{BudgetPermit, FairBudget, Source};
 use tokio::time::{Instant, sleep_until};
 
 /// Bytes charged per response in addition to its body, for its headers, stream and task.
@@ -40,7 +40,7 @@ pub(crate) struct SendBudgetExhausted;
 #[derive(Debug)]
 pub(crate) struct SendQueue {
     /// The port's byte budget, shared between source addresses.
-    room: FairPool<Source>,
+    room: FairBudget,
     source: Source,
     waiting: Mutex<Waiting>,
 }
@@ -53,7 +53,7 @@ struct Waiting {
 }
 
 impl SendQueue {
-    pub(crate) fn new(room: FairPool<Source>, source: Source) -> Arc<Self> {
+    pub(crate) fn new(room: FairBudget, source: Source) -> Arc<Self> {
         Arc::new(Self { room, source, waiting: Mutex::default() })
     }
 
@@ -115,7 +115,7 @@ impl SendQueue {
 struct Reservation {
     line: Arc<SendQueue>,
     number: u64,
-    _bytes: Permit<Source>,
+    _bytes: BudgetPermit,
 }
 
 impl Drop for Reservation {
@@ -185,8 +185,6 @@ impl HttpBody for TrackedBody {
 
 #[cfg(test)]
 mod tests {
-    use tasks::PoolLimits;
-
     use super::*;
 
     fn answer(bytes: usize) -> Response<Body> {
@@ -197,14 +195,14 @@ mod tests {
         std::net::IpAddr::from([192, 0, 2, host]).into()
     }
 
-    fn line(capacity: usize) -> (FairPool<Source>, Arc<SendQueue>) {
-        let room = FairPool::new(PoolLimits { capacity, share_percent: 100, waiters: 0 });
+    fn line(capacity: usize) -> (FairBudget, Arc<SendQueue>) {
+        let room = FairBudget::new(capacity, 100);
         (room.clone(), SendQueue::new(room, source(1)))
     }
 
     #[tokio::test]
     async fn unread_responses_do_not_block_other_sources() {
-        let room = FairPool::new(PoolLimits { capacity: 1 << 20, share_percent: 90, waiters: 0 });
+        let room = FairBudget::new(1 << 20, 90);
         let [greedy, other] = [1, 2].map(|host| SendQueue::new(room.clone(), source(host)));
         let _unread: Vec<_> = std::iter::from_fn(|| greedy.track(answer(0)).ok()).collect();
         other.track(answer(1_000)).unwrap();

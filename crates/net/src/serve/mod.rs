@@ -20,6 +20,7 @@ pub(crate) mod backpressure;
 pub(crate) mod coalesce;
 pub(crate) mod handler;
 pub(crate) mod lingering_close;
+pub(crate) mod overflow;
 mod plaintext;
 pub(crate) mod tls_required;
 
@@ -39,8 +40,9 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use rustls::pki_types::CertificateDer;
-use tasks::{FairPool, Permit, PoolLimits, Source};
+use tasks::{FairBudget, FairPool, Permit, PoolLimits, Source};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{self, Handle};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::server::TlsStream;
@@ -59,6 +61,7 @@ use crate::serve::backpressure::SendQueue;
 use crate::serve::coalesce::CoalescingStream;
 use crate::serve::handler::Handler;
 use crate::serve::lingering_close::{ReturnOnDrop, lingering_close};
+use crate::serve::overflow::{MovableStream, Overflow};
 use crate::tls::{CONCLAVE_H2, ClientTrust, H2, Port, ServerTls};
 
 pub use plaintext::serve_plaintext;
@@ -257,7 +260,7 @@ pub fn serve(
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, &tls, app.into(), None, limits, shutdown, CancellationToken::new())
+    listen(listener, &tls, app.into(), limits, shutdown, Extras::default())
 }
 
 /// Like [`serve`], for a node that may be removed from the cluster.
@@ -265,6 +268,8 @@ pub fn serve(
 /// Once `retired` is cancelled, all connections are drained and standard gRPC clients cannot reconnect, so they skip
 /// this node whatever their load-balancing policy. HTTP/1.1 clients and clients that offer [`CONCLAVE_H2`] still get
 /// responses.
+///
+/// If `overflow` is set, its runtime serves a share of the connections.
 pub fn serve_until_retired(
     listener: TcpListener,
     tls: &ServerTls,
@@ -272,8 +277,9 @@ pub fn serve_until_retired(
     limits: ListenerLimits,
     shutdown: CancellationToken,
     retired: CancellationToken,
+    overflow: Option<Overflow>,
 ) -> ServeHandle {
-    listen(listener, tls, app.into(), None, limits, shutdown, retired)
+    listen(listener, tls, app.into(), limits, shutdown, Extras { exchange: None, retired, overflow })
 }
 
 /// Like [`serve`], for the peer port. Each connection first runs `exchange`, and every request also has the resulting
@@ -286,17 +292,24 @@ pub fn serve_peers(
     limits: ListenerLimits,
     shutdown: CancellationToken,
 ) -> ServeHandle {
-    listen(listener, &tls, app.into(), Some(exchange), limits, shutdown, CancellationToken::new())
+    listen(listener, &tls, app.into(), limits, shutdown, Extras { exchange: Some(exchange), ..Extras::default() })
+}
+
+/// The features that only some listeners use.
+#[derive(Default)]
+struct Extras {
+    exchange: Option<Arc<dyn ServerExchange>>,
+    retired: CancellationToken,
+    overflow: Option<Overflow>,
 }
 
 fn listen(
     listener: TcpListener,
     tls: &ServerTls,
     app: Handler,
-    exchange: Option<Arc<dyn ServerExchange>>,
     limits: ListenerLimits,
     shutdown: CancellationToken,
-    retired: CancellationToken,
+    Extras { exchange, retired, overflow }: Extras,
 ) -> ServeHandle {
     let stats = Arc::new(ListenerStats {
         slots: limits.pool(limits.connections),
@@ -306,7 +319,7 @@ fn listen(
         clients: SeenClients::default(),
     });
     let acceptor = Acceptor::new(tls, limits.certificate_notice);
-    let room = limits.pool(limits.unsent_bytes);
+    let room = FairBudget::new(limits.unsent_bytes, limits.source_share_percent);
     let port = Listener {
         acceptor,
         port: tls.port(),
@@ -319,6 +332,8 @@ fn listen(
         told: LogThrottle::default(),
         shutdown,
         retired,
+        runtime: Handle::current().id(),
+        overflow,
     };
     ServeHandle { stats, task: tokio::spawn(accept(listener, Arc::new(port))) }
 }
@@ -331,12 +346,15 @@ struct Listener {
     http: auto::Builder<TokioExecutor>,
     limits: ListenerLimits,
     /// Enforces [`ListenerLimits::unsent_bytes`].
-    room: FairPool<Source>,
+    room: FairBudget,
     stats: Arc<ListenerStats>,
     /// Throttles warnings about unusable client certificates.
     told: LogThrottle,
     shutdown: CancellationToken,
     retired: CancellationToken,
+    /// The runtime that accepted sockets are registered with.
+    runtime: runtime::Id,
+    overflow: Option<Overflow>,
 }
 
 /// The result of a handshake.
@@ -379,7 +397,11 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
         match accepted {
             Ok((stream, peer_addr)) => match listener.stats.slots.try_acquire(peer_addr.ip().into(), 1) {
                 Ok(slot) => {
-                    connections.spawn(listener.clone().connection(stream, peer_addr, slot));
+                    let connection = Box::pin(listener.clone().connection(stream, peer_addr, slot));
+                    match &listener.overflow {
+                        Some(overflow) => connections.spawn(overflow.clone().run(connection)),
+                        None => connections.spawn(connection),
+                    };
                 }
                 Err(_) => {
                     listener.stats.refused.fetch_add(1, Ordering::Relaxed);
@@ -587,7 +609,7 @@ impl Listener {
         let mut end = FuturesUnordered::from_iter([end]);
 
         let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | CONCLAVE_H2));
-        let (stream, back) = ReturnOnDrop::new(stream);
+        let (stream, back) = ReturnOnDrop::new(MovableStream::new(stream, self.runtime));
         let stream = CoalescingStream::new(stream, is_http_2);
         let ended = {
             let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), service));
@@ -616,7 +638,7 @@ impl Listener {
         }
         if let (Ok(_), Port::Client, Ok(stream)) = (ended, self.port, back.await) {
             tokio::select! {
-                () = lingering_close(stream.into_inner().0) => {}
+                () = lingering_close(stream.into_socket()) => {}
                 () = self.shutdown.cancelled() => {}
             }
         }

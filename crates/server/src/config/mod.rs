@@ -111,7 +111,7 @@ pub struct Node {
     pub id: NodeId,
     /// Holds the log, the state and the keyring. Must be private to the server's user.
     pub data_dir: PathBuf,
-    /// The number of threads that serve requests. Use 1 if several nodes share a few cores.
+    /// The maximum number of threads that serve requests.
     #[serde(default = "one_per_core")]
     pub(crate) worker_threads: usize,
 }

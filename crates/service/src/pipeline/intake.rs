@@ -9,7 +9,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tasks::{Exhausted, FairPool, Permit, PoolLimits, Source};
+use tasks::{BudgetPermit, Exhausted, FairBudget, Source};
 use types::{ApiError, ErrorCode, limits};
 
 /// The share of one source address. It is large because all clients may be behind one proxy.
@@ -19,14 +19,14 @@ const FULL: &str = "The node has too many requests in flight. Nothing was change
 /// The memory budget for in-flight requests. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Intake {
-    all: FairPool<Option<Source>>,
+    all: FairBudget,
     /// Requests with large bodies are charged here too.
-    large: FairPool<Option<Source>>,
+    large: FairBudget,
 }
 
 impl Default for Intake {
     fn default() -> Self {
-        let pool = |capacity| FairPool::new(PoolLimits { capacity, share_percent: SOURCE_SHARE_PERCENT, waiters: 0 });
+        let pool = |capacity| FairBudget::new(capacity, SOURCE_SHARE_PERCENT);
         Self { all: pool(limits::INTAKE_BYTES), large: pool(limits::INTAKE_BYTES - limits::INTAKE_RESERVE_BYTES) }
     }
 }
@@ -62,10 +62,10 @@ pub struct IntakePermit(Arc<Mutex<Charge>>);
 struct Charge {
     source: Option<Source>,
     body_bytes: usize,
-    all: Permit<Option<Source>>,
-    large_pool: FairPool<Option<Source>>,
+    all: BudgetPermit,
+    large_pool: FairBudget,
     /// Set once the body exceeds the small body limit.
-    large: Option<Permit<Option<Source>>>,
+    large: Option<BudgetPermit>,
 }
 
 impl IntakePermit {

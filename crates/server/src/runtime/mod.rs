@@ -1,0 +1,54 @@
+//! The memory allocator and the Tokio runtimes of a node.
+//!
+//! The allocator is mimalloc, because allocations dominate the cost of a put. Huge pages are disabled because they
+//! double a node's memory use.
+//!
+//! Consensus, background tasks and all listeners run on the main thread. So do client connections, for as long as that
+//! thread keeps up: a request that crosses threads pays for several wake-ups and ends up in smaller batches. The other
+//! threads form a work-stealing pool, to which [`balance`] moves client connections when that increases throughput.
+
+mod balance;
+
+use std::io;
+
+use mimalloc::MiMalloc;
+use net::Overflow;
+use tokio::runtime::{Builder, Runtime};
+
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
+
+pub(crate) struct Runtimes {
+    main: Runtime,
+    /// Dropped last, because blocking work on `main` may be waiting for a task in the pool.
+    pool: Option<Runtime>,
+}
+
+impl Runtimes {
+    /// Builds runtimes with `threads` threads in total, including the calling thread, but at most one per core.
+    pub(crate) fn new(threads: usize) -> io::Result<Self> {
+        let threads = std::thread::available_parallelism().map_or(threads, |cores| threads.min(cores.get()));
+        let pool = || Builder::new_multi_thread().worker_threads(threads - 1).thread_name("pool").enable_all().build();
+        Ok(Self {
+            main: Builder::new_current_thread().enable_all().build()?,
+            pool: (threads > 1).then(pool).transpose()?,
+        })
+    }
+
+    /// Starts balancing client connections between the main thread and the pool. Returns `None` if there is no pool.
+    pub(crate) fn start_balancing(&self) -> Option<Overflow> {
+        let overflow = Overflow::new(self.pool.as_ref()?.handle().clone());
+        self.main.spawn(balance::run(overflow.clone()));
+        Some(overflow)
+    }
+
+    /// Runs `future` and the main runtime's tasks on the calling thread.
+    pub(crate) fn block_on<F: Future>(&self, future: F) -> F::Output {
+        self.main.block_on(future)
+    }
+
+    /// Shuts down without waiting for blocking work.
+    pub(crate) fn shutdown_background(self) {
+        [self.main].into_iter().chain(self.pool).for_each(Runtime::shutdown_background);
+    }
+}
