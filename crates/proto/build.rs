@@ -65,6 +65,7 @@ const SECRET_MESSAGES: &[(&str, &[&str])] = &[
     ("conclave.identity.v1.GetSessionTokenRequest", &[]),
     ("conclave.identity.v1.AssumeRoleRequest", &[]),
     ("conclave.identity.v1.AssumeRoleWithWebIdentityRequest", &["web_identity_token"]),
+    ("conclave.identity.v1.SignInRequest", &["password", "new_password"]),
     ("conclave.identity.v1.UpdateOidcProviderTokenReviewRequest", &["server_credential"]),
     ("conclave.identity.v1.CreateVirtualMfaDeviceResponse", &["base32_string_seed", "qr_code_png"]),
     ("conclave.identity.v1.CreateLoginProfileRequest", &["password"]),

@@ -49,6 +49,8 @@ pub(crate) const NON_AWS_OPERATIONS: &[&str] = &[
     "UpdateOpenIDConnectProviderTokenReview",
     "RevokeRoleSessions",
     "RevokeUserSessions",
+    "SignIn",
+    "SignOut",
     "SearchEvents",
 ];
 

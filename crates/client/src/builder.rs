@@ -174,6 +174,7 @@ pub struct Builder {
 enum Identity {
     Certificate { certificate: Pem, key: Pem },
     AccessKey { id: String, secret: Zeroizing<String>, session_token: Option<Zeroizing<String>> },
+    Anonymous,
 }
 
 impl Builder {
@@ -276,6 +277,14 @@ impl Builder {
         self
     }
 
+    /// Connects without credentials. Such a client can only start sessions, with
+    /// [`sign_in`](crate::sessions::Sessions::sign_in) or
+    /// [`assume_role_with_web_identity`](crate::sessions::Sessions::assume_role_with_web_identity).
+    pub fn anonymous(mut self) -> Self {
+        self.identity = Some(Identity::Anonymous);
+        self
+    }
+
     /// Sets the region for all requests. Defaults to the cluster's first region.
     pub fn region(mut self, region: impl Into<String>) -> Self {
         self.region = Some(region.into());
@@ -315,6 +324,8 @@ impl Builder {
         let identity = self.identity.ok_or(ConfigError::Missing("a client certificate and its private key"))?;
         let (identity, proof) = match identity {
             Identity::Certificate { certificate, key } => (Some((certificate, key)), Credential::Certificate),
+            // Requests then carry only what the connection has, which is nothing.
+            Identity::Anonymous => (None, Credential::Certificate),
             Identity::AccessKey { id, secret, session_token } => {
                 let signer = Signer::new(&id, secret, session_token.as_ref().map(|token| token.as_str()));
                 (None, Credential::Signature(Arc::new(signer.ok_or(ConfigError::AccessKey)?)))

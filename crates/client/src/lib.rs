@@ -51,6 +51,7 @@
 //! authority.
 
 pub mod accounts;
+pub mod alarms;
 pub mod audit;
 pub mod backups;
 mod batch;

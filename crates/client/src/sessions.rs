@@ -33,10 +33,10 @@ pub use proto::identity::v1::{
     ListOidcProvidersRequest, ListOidcProvidersResponse, ListVirtualMfaDevicesRequest, ListVirtualMfaDevicesResponse,
     MfaDevice, RemoveClientIdFromOidcProviderRequest, RemoveClientIdFromOidcProviderResponse, ResyncMfaDeviceRequest,
     ResyncMfaDeviceResponse, RevokeRoleSessionsRequest, RevokeRoleSessionsResponse, RevokeUserSessionsRequest,
-    RevokeUserSessionsResponse, TagOidcProviderRequest, TagOidcProviderResponse, UntagOidcProviderRequest,
-    UntagOidcProviderResponse, UpdateOidcProviderKeysRequest, UpdateOidcProviderKeysResponse,
-    UpdateOidcProviderThumbprintRequest, UpdateOidcProviderThumbprintResponse, UpdateOidcProviderTokenReviewRequest,
-    UpdateOidcProviderTokenReviewResponse, VirtualMfaDevice,
+    RevokeUserSessionsResponse, SignInRequest, SignInResponse, SignOutRequest, SignOutResponse, TagOidcProviderRequest,
+    TagOidcProviderResponse, UntagOidcProviderRequest, UntagOidcProviderResponse, UpdateOidcProviderKeysRequest,
+    UpdateOidcProviderKeysResponse, UpdateOidcProviderThumbprintRequest, UpdateOidcProviderThumbprintResponse,
+    UpdateOidcProviderTokenReviewRequest, UpdateOidcProviderTokenReviewResponse, VirtualMfaDevice,
 };
 
 use crate::messages::services;
@@ -58,6 +58,10 @@ services! {
         Idempotent revoke_role_sessions(RevokeRoleSessionsRequest) -> RevokeRoleSessionsResponse;
         /// Revokes all existing sessions of a user.
         Idempotent revoke_user_sessions(RevokeUserSessionsRequest) -> RevokeUserSessionsResponse;
+        /// Creates a user session from a console password and an MFA code. The client needs no credentials.
+        Never sign_in(SignInRequest) -> SignInResponse;
+        /// Revokes the calling session, which must have been started with a password.
+        Idempotent sign_out(SignOutRequest) -> SignOutResponse;
     }
     /// Client for managing an account's MFA devices.
     MfaDevices as mfa_devices {

@@ -21,8 +21,9 @@ use crate::call::{RequestId, caller_from_headers};
 use crate::timeout::ResponseDeadline;
 
 const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a signature, and the call has neither.";
-/// The method for callers that have no credentials yet. The token is sent in the request message, which is small.
-const UNAUTHENTICATED_METHOD: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
+/// Methods for callers that have no session yet. The token or password is sent in the request message, which is small.
+const UNAUTHENTICATED_METHODS: [&str; 2] =
+    ["/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity", "/conclave.identity.v1.Sessions/SignIn"];
 /// Methods that accept any client certificate, even an unknown one, because a sealed node cannot map a certificate to a
 /// principal. Cluster status and health are needed during outages, so their handlers authenticate the caller, even
 /// without a quorum. These methods have small request messages.
@@ -141,7 +142,7 @@ struct Admitted {
 /// Admits a request if the node has memory for it and its certificate or signature authenticates a principal. Until
 /// then, no part of the message is read, except to verify a signature.
 async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId) -> Result<Admitted, ApiError> {
-    let is_for_anybody = request.uri().path() == UNAUTHENTICATED_METHOD;
+    let is_for_anybody = UNAUTHENTICATED_METHODS.contains(&request.uri().path());
     if is_for_anybody {
         // Expired or revoked credentials must not prevent a client from getting new ones.
         request.extensions_mut().remove::<CallSignature>();

@@ -99,8 +99,8 @@ async fn denied_changes_record_resource_and_caller() {
 
     let found = json_of(&cluster, &["audit", "lookup", "--user", "powerless", "--max-items", "1000"]);
     let events = found["events"].as_array().unwrap();
-    // Unseal and AssumeRoleWithWebIdentity have no authenticated caller.
-    assert!(events.len() >= methods.len() - 2, "{} events of {} methods", events.len(), methods.len());
+    // Unseal, SignIn and AssumeRoleWithWebIdentity have no authenticated caller.
+    assert!(events.len() >= methods.len() - 3, "{} events of {} methods", events.len(), methods.len());
     // A key has no ARN until it has been created.
     let changes = events.iter().filter(|event| event["readOnly"] == false && event["eventName"] != "CreateKey");
     let unnamed: Vec<_> = changes.filter(|event| event["resources"][0]["ARN"].is_null()).collect();

@@ -71,6 +71,7 @@ const fn noun(kind: CredentialKind) -> &'static str {
         CredentialKind::UserSession
         | CredentialKind::RoleSession
         | CredentialKind::WebIdentitySession
+        | CredentialKind::PasswordSession
         | CredentialKind::ConsoleLink
         | CredentialKind::ConsoleSession
         | CredentialKind::SwitchedRole => "session",

@@ -214,9 +214,11 @@ async fn unbound_certificate_is_rejected_before_body() {
     };
     assert_eq!(send(DESCRIBE, unread()).await, Some(ErrorCode::UnrecognizedClient));
     // Some methods are open to anyone, but only for small messages.
-    let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&[0; 1 << 10])));
-    let web_identity = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
-    assert_eq!(send(web_identity, Body::from_stream(endless)).await, Some(ErrorCode::RequestTooLarge));
+    for method in ["AssumeRoleWithWebIdentity", "SignIn"] {
+        let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&[0; 1 << 10])));
+        let path = format!("/conclave.identity.v1.Sessions/{method}");
+        assert_eq!(send(&path, Body::from_stream(endless)).await, Some(ErrorCode::RequestTooLarge));
+    }
     assert_eq!((fake.seen.lock().unwrap().len(), fake.intake.held()), (0, 0));
 }
 

@@ -5,6 +5,7 @@
 
 mod access;
 mod node_load;
+mod password_session;
 mod passwords;
 mod search;
 mod secret_history;

@@ -178,9 +178,8 @@ impl<R: Replicated> Pipeline<R> {
         record.event_name = matches!(way, SignIn::Role { .. }).then_some("SwitchRole");
         let lacks_code = matches!(&way, SignIn::Password { code, .. } if code.is_empty());
         let result = self.sign_in_recorded((&caller, &cookie), way, times, &mut record).await;
-        // The prompt for an MFA code must not count as a failed sign-in.
-        if lacks_code && result.as_ref().is_err_and(|error| error.code == ErrorCode::MissingParameter) {
-            record.event_name = Some("CheckMfa");
+        if lacks_code {
+            note_mfa_prompt(&mut record, result.as_ref().err());
         }
         record.end(result).await
     }
@@ -212,13 +211,7 @@ impl<R: Replicated> Pipeline<R> {
                 (Claims { ends: claims.ends.min(before.ends), ..claims }, origin)
             }
             SignIn::Password { account, user, password, code, new_password } => {
-                let claim = self.throttle.enter_claim(caller, &(&account, &user))?;
-                let result = self.by_password(&own, (&account, &user), [password, code, new_password], record).await;
-                match &result {
-                    Ok(_) => self.throttle.claim_verified(caller, claim),
-                    Err(_) => self.throttle.claim_failed(caller, claim),
-                }
-                result?
+                self.by_password(&own, (&account, &user), [password, code, new_password], record).await?
             }
         };
         claims.ends = claims.ends.min(own.now.plus(times.whole));
@@ -226,13 +219,14 @@ impl<R: Replicated> Pipeline<R> {
         let person = person.or_else(|| SignedInUser::of(&claims, by_password));
         let terms = ConsoleAttributes { idle_ends: own.now.plus(times.idle), person };
         let cookie = claims.ticket(self.barrier(), own.state(), Purpose::Cookie, terms)?;
-        self.admit(&own, &cookie, record)?;
+        let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, &cookie);
+        admit(&own, session.ok_or(ErrorCode::InternalService)?, record)?;
         Ok(cookie)
     }
 
     /// Returns the current state. First creates the sign-out list if it does not exist yet, because new tickets refer
     /// to it.
-    async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
+    pub(super) async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
         let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
         let own = self.system_view_in_first_account(caller, published.clone())?;
@@ -246,28 +240,13 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Returns a request context for the system principal in the initial account.
-    fn system_view_in_first_account<'a>(
+    pub(super) fn system_view_in_first_account<'a>(
         &'a self,
         caller: &'a Caller,
         published: Arc<Published>,
     ) -> Result<RequestContext<'a>, ApiError> {
         let account = published.state.cluster().ok_or(ErrorCode::ServiceUnavailable)?.account;
         Ok(self.system_view(caller, published, Namespace { account, region: caller.region.clone() }))
-    }
-
-    /// Authorizes the sign-in as if the new session had made the request, so that policy conditions see its MFA state.
-    /// Also records the session's ID.
-    fn admit(&self, own: &RequestContext<'_>, cookie: &Plaintext, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
-        let session = Session::of_ticket(self.barrier(), own.state(), Purpose::Cookie, cookie);
-        let session = Arc::new(session.ok_or(ErrorCode::InternalService)?);
-        let Authenticated { principal, .. } = Authenticated::in_session(session.clone(), own.state(), own.now)?;
-        let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
-        let mut ctx = own.as_principal(principal, &namespace);
-        ctx.session = Some(session.clone());
-        authorize(&ctx, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
-        record.capture_response(&SignedIn(SessionId(session.access_key.clone())), own.index());
-        record.session = Some(session);
-        Ok(())
     }
 
     /// Authenticates the caller's access key, and the MFA code if one was entered.
@@ -313,7 +292,24 @@ impl<R: Replicated> Pipeline<R> {
         Ok((claims, link.origin.clone().ok_or(ErrorCode::InternalService)?))
     }
 
-    async fn by_password(
+    /// Authenticates a user by password and MFA code, unless this client has failed to do so too often.
+    pub(super) async fn by_password(
+        &self,
+        own: &RequestContext<'_>,
+        names: (&str, &str),
+        secrets: [Plaintext; 3],
+        record: &mut OpenRecord<'_>,
+    ) -> Result<(Claims, Origin), ApiError> {
+        let claim = self.throttle.enter_claim(own.caller, &names)?;
+        let result = self.verify_user(own, names, secrets, record).await;
+        match &result {
+            Ok(_) => self.throttle.claim_verified(own.caller, claim),
+            Err(_) => self.throttle.claim_failed(own.caller, claim),
+        }
+        result
+    }
+
+    async fn verify_user(
         &self,
         own: &RequestContext<'_>,
         (account, name): (&str, &str),
@@ -406,7 +402,7 @@ impl<R: Replicated> Pipeline<R> {
     }
 
     /// Revokes a session or link. Returns false if it was already revoked.
-    async fn revoke_console_session(
+    pub(super) async fn revoke_console_session(
         &self,
         own: &RequestContext<'_>,
         session: &Session,
@@ -423,6 +419,27 @@ impl<R: Replicated> Pipeline<R> {
             Err(Refusal::Api(error)) => Err(error),
             outcome => Ok(outcome.is_ok()),
         }
+    }
+}
+
+/// Authorizes the sign-in as if the new session had made the request, so that policy conditions see its MFA state.
+/// Also records the session's ID.
+pub(super) fn admit(own: &RequestContext<'_>, session: Session, record: &mut OpenRecord<'_>) -> Result<(), ApiError> {
+    let session = Arc::new(session);
+    let Authenticated { principal, .. } = Authenticated::in_session(session.clone(), own.state(), own.now)?;
+    let namespace = Namespace { account: session.account, region: own.namespace.region.clone() };
+    let mut ctx = own.as_principal(principal, &namespace);
+    ctx.session = Some(session.clone());
+    authorize(&ctx, Action::ConsoleLogin, &ConsoleAccess, &mut record.decision)?;
+    record.capture_response(&SignedIn(SessionId(session.access_key.clone())), own.index());
+    record.session = Some(session);
+    Ok(())
+}
+
+/// Renames the event of a sign-in without an MFA code if it only prompts for one, so that it does not count as failed.
+pub(super) fn note_mfa_prompt(record: &mut OpenRecord<'_>, error: Option<&ApiError>) {
+    if error.is_some_and(|error| error.code == ErrorCode::MissingParameter) {
+        record.event_name = Some("CheckMfa");
     }
 }
 

@@ -5,6 +5,7 @@ use std::future::ready;
 use api::backups::RecoverSecretInput;
 use api::cluster::{SealStatusInput, ShredStatusInput, UnsealInput};
 use api::login_profiles::{ChangePasswordInput, CreateLoginProfileInput, UpdateLoginProfileInput};
+use api::sessions::{SignInInput, SignOutInput};
 use api::topics::SubscribeInput;
 use api::{Operation, RequestInput};
 
@@ -127,6 +128,17 @@ const CUSTOM: &[Entry] = &[
         handler: || {
             custom(|service, caller, input| Box::pin(service.pipeline.assume_role_with_web_identity(caller, input)))
         },
+    },
+    Entry {
+        operation: SignInInput::OPERATION,
+        action: Action::ConsoleLogin,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.start_password_session(caller, input))),
+    },
+    // No policy applies.
+    Entry {
+        operation: SignOutInput::OPERATION,
+        action: Action::ConsoleLogout,
+        handler: || custom(|service, caller, input| Box::pin(service.pipeline.end_password_session(caller, input))),
     },
     Entry {
         operation: CreateRotatorInput::OPERATION,

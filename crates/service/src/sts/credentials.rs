@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use key_service::Barrier;
-use state::{Lineage, PolicyRef};
+use state::{Lineage, Parent, PolicyRef};
 use types::{AccountId, ApiError, ErrorCode, Plaintext, Tag, Timestamp, limits};
 
 use super::messages::Credentials;
 use crate::iam::validate::generate_secret_access_key;
 use crate::pipeline::authenticate::session::access_key_id::generate_session_key_id;
-use crate::pipeline::authenticate::session::{Claims, Federation, Holder, certificate_of, seal};
+use crate::pipeline::authenticate::session::{
+    Claims, Federation, Holder, Origin, certificate_of, origin_of, seal, seal_with_origin,
+};
 use crate::pipeline::caller::Credential;
 
 /// The parameters of a session to issue.
@@ -81,18 +83,35 @@ pub(crate) fn issue_session(beginning: &IssueContext<'_>, asked: SessionParams) 
         policies,
         federation,
     };
-    let (token, bytes) = seal(beginning.barrier, beginning.lineage, &claims);
+    let (token, bytes) = match inherited_origin(beginning, &claims.holder) {
+        Some(origin) => seal_with_origin(beginning.barrier, beginning.lineage, &claims, &origin),
+        None => seal(beginning.barrier, beginning.lineage, &claims),
+    };
     let percent = (bytes * 100).div_ceil(limits::SESSION_CLAIM_BYTES);
     if bytes > limits::SESSION_CLAIM_BYTES {
         let text = format!("Packed policy consumes {percent}% of allotted space, please use smaller policy.");
         return Err(ApiError::new(ErrorCode::PackedPolicyTooLarge, text));
     }
-    let credentials = Credentials {
-        access_key_id: claims.access_key,
-        secret_access_key: claims.secret,
-        session_token: Plaintext::new(token.into_bytes()),
-        // AWS returns whole seconds, and some clients cannot parse anything else.
-        expiration: Timestamp::from_millis(ends.as_millis() / 1_000 * 1_000),
-    };
+    let credentials = Credentials::new(claims, token);
     Ok(IssuedSession { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })
+}
+
+/// Returns the origin of a role session that is derived from a password session.
+fn inherited_origin(beginning: &IssueContext<'_>, holder: &Holder) -> Option<Origin> {
+    let Holder::Role { role, .. } = holder else { return None };
+    let origin = origin_of(beginning.barrier, beginning.lineage, beginning.credential)?;
+    // The caller was authenticated at this index, so all its parents were valid until then.
+    Some(Origin { since: beginning.index, ..origin }.with(Parent::Role(*role)))
+}
+
+impl Credentials {
+    pub(crate) fn new(claims: Claims, token: String) -> Self {
+        Self {
+            access_key_id: claims.access_key,
+            secret_access_key: claims.secret,
+            session_token: Plaintext::new(token.into_bytes()),
+            // AWS returns whole seconds, and some clients cannot parse anything else.
+            expiration: Timestamp::from_millis(claims.ends.as_millis() / 1_000 * 1_000),
+        }
+    }
 }

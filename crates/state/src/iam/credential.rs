@@ -11,7 +11,7 @@
 //! As on AWS, an STS session outlives the access key, MFA device, identity provider or session that was used to request
 //! it. Programs rely on that when they rotate keys. The only exception is a client certificate, which AWS does not
 //! have: revoking it also revokes its STS sessions. Console links and sessions never outlive the credential that was
-//! presented at sign-in.
+//! presented at sign-in. Neither does a password session, or anything that is derived from one.
 
 use std::sync::Arc;
 
@@ -55,6 +55,8 @@ listed_enum! {
         RoleSession,
         /// The result of `AssumeRoleWithWebIdentity`.
         WebIdentitySession,
+        /// The result of `SignIn`.
+        PasswordSession,
         /// A single-use sign-in link.
         ConsoleLink,
         /// A console cookie.
@@ -91,7 +93,7 @@ listed_enum! {
         DeleteUser,
         /// `DeleteRole`.
         DeleteRole,
-        /// Signing out of a console session, or using a link.
+        /// Signing out of a console or password session, or using a link.
         SignOut,
         /// `CloseAccount`.
         CloseAccount,
@@ -104,13 +106,16 @@ impl CredentialKind {
         match self {
             Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => &[],
             Self::UserSession => &[Self::AccessKey, Self::Certificate, Self::MfaDevice],
-            Self::RoleSession => {
-                &[Self::AccessKey, Self::Certificate, Self::UserSession, Self::RoleSession, Self::WebIdentitySession]
-            }
+            Self::RoleSession | Self::ConsoleLink => &[
+                Self::AccessKey,
+                Self::Certificate,
+                Self::UserSession,
+                Self::RoleSession,
+                Self::WebIdentitySession,
+                Self::PasswordSession,
+            ],
             Self::WebIdentitySession => &[Self::WebIdentityToken],
-            Self::ConsoleLink => {
-                &[Self::AccessKey, Self::Certificate, Self::UserSession, Self::RoleSession, Self::WebIdentitySession]
-            }
+            Self::PasswordSession => &[Self::Password, Self::MfaDevice],
             Self::ConsoleSession => &[
                 Self::AccessKey,
                 Self::Password,
@@ -118,6 +123,7 @@ impl CredentialKind {
                 Self::UserSession,
                 Self::RoleSession,
                 Self::WebIdentitySession,
+                Self::PasswordSession,
                 Self::ConsoleLink,
             ],
             Self::SwitchedRole => &[Self::ConsoleSession, Self::SwitchedRole],
@@ -137,7 +143,9 @@ impl CredentialKind {
                 matches!(revocation, Revocation::UnbindCertificate)
             }
             // Signing in consumes the link, and a role switch signs out of the previous session.
-            Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole => !matches!(revocation, Revocation::SignOut),
+            Self::PasswordSession | Self::ConsoleLink | Self::ConsoleSession | Self::SwitchedRole => {
+                !matches!(revocation, Revocation::SignOut)
+            }
         }
     }
 
@@ -156,14 +164,14 @@ impl Revocation {
             Self::UnbindCertificate => &[Kind::Certificate],
             Self::DeactivateMfaDevice => &[Kind::MfaDevice],
             Self::RemoveClientId | Self::DeleteIdentityProvider => &[Kind::WebIdentityToken],
-            Self::RevokeUserSessions => &[Kind::UserSession],
+            Self::RevokeUserSessions => &[Kind::UserSession, Kind::PasswordSession],
             Self::DeleteUser => {
                 &[Kind::AccessKey, Kind::Password, Kind::Certificate, Kind::MfaDevice, Kind::UserSession]
             }
             Self::RevokeRoleSessions | Self::DeleteRole => {
                 &[Kind::RoleSession, Kind::WebIdentitySession, Kind::SwitchedRole]
             }
-            Self::SignOut => &[Kind::ConsoleLink, Kind::ConsoleSession, Kind::SwitchedRole],
+            Self::SignOut => &[Kind::PasswordSession, Kind::ConsoleLink, Kind::ConsoleSession, Kind::SwitchedRole],
             Self::CloseAccount => Kind::ALL,
         }
     }
@@ -172,13 +180,16 @@ impl Revocation {
     /// previous one, starting with a user's stored credential or a web identity token.
     pub fn revokes(self, chain: &[CredentialKind]) -> bool {
         let Some((last, ancestors)) = chain.split_last() else { return false };
+        let is_by_password = ancestors.contains(&CredentialKind::PasswordSession);
         let is_direct = match self {
             // Signing in with a stored credential starts a session for the user who owns it.
             Self::RevokeUserSessions => last.is_console_ticket() && ancestors.len() == 1,
             Self::DeleteUser => Self::UnbindCertificate.revokes(chain),
+            Self::SignOut => is_by_password,
             _ => false,
         };
-        is_direct || self.targets().contains(last) || (last.inherits(self) && self.revokes(ancestors))
+        let inherits = is_by_password || last.inherits(self);
+        is_direct || self.targets().contains(last) || (inherits && self.revokes(ancestors))
     }
 }
 
@@ -251,8 +262,11 @@ impl State {
                 | CredentialKind::WebIdentitySession => {}
                 // A password blocks the downgrade to level 1.
                 CredentialKind::Password => {}
-                // The sign-out list is a parent of every ticket, so dropping it revokes them all.
-                CredentialKind::ConsoleLink | CredentialKind::ConsoleSession | CredentialKind::SwitchedRole => {
+                // The sign-out list is a parent of each of these, so dropping it revokes them all.
+                CredentialKind::PasswordSession
+                | CredentialKind::ConsoleLink
+                | CredentialKind::ConsoleSession
+                | CredentialKind::SwitchedRole => {
                     if to == Level::FIRST {
                         self.drop_sign_out_list();
                     }

@@ -51,6 +51,7 @@ impl State {
             CredentialKind::UserSession
             | CredentialKind::RoleSession
             | CredentialKind::WebIdentitySession
+            | CredentialKind::PasswordSession
             | CredentialKind::ConsoleLink
             | CredentialKind::ConsoleSession
             | CredentialKind::SwitchedRole => Vec::new(),

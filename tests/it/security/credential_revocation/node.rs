@@ -136,6 +136,16 @@ impl Node {
         builder.connect().unwrap()
     }
 
+    pub(super) fn anonymous(&self) -> Client {
+        Client::builder()
+            .endpoints([&*self.address])
+            .ca_pem(&self.ca)
+            .deadline(WAIT_TIMEOUT)
+            .anonymous()
+            .connect()
+            .unwrap()
+    }
+
     pub(super) async fn assume_with_web_identity(&self, role: &str, token: &str) -> AwsResponse {
         let action = "AssumeRoleWithWebIdentity";
         let fields = [("RoleArn", role), ("RoleSessionName", "web"), ("WebIdentityToken", token)];

@@ -12,7 +12,7 @@ use client::console::CreateConsoleLinkRequest;
 use client::identity::{BindCertificateRequest, UnbindCertificateRequest};
 use client::sessions::{
     AssumeRoleRequest, CreateOidcProviderRequest, Credentials, GetSessionTokenRequest, RevokeRoleSessionsRequest,
-    RevokeUserSessionsRequest,
+    RevokeUserSessionsRequest, SignInRequest, SignOutRequest,
 };
 use net::pki::{CertificateAuthority, PrivateKeyPem};
 use serde_json::json;
@@ -36,6 +36,7 @@ pub(super) struct Subject {
     operator: Key,
     key: Option<Key>,
     device: Option<Device>,
+    has_password: bool,
     /// The stored credential that the chain starts with.
     stored: Option<Credential>,
 }
@@ -46,7 +47,8 @@ impl Subject {
         let [id, secret] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(|name| cluster.variable(name).unwrap());
         let operator = Key { id: id.to_owned(), secret: secret.to_owned(), token: None };
         let (name, account, root) = (format!("case{number}"), FIRST_ACCOUNT.to_owned(), operator.clone());
-        let mut subject = Self { name, account, root, operator, key: None, device: None, stored: None };
+        let has_password = chain.contains(&Kind::Password) || chain.contains(&Kind::PasswordSession);
+        let mut subject = Self { name, account, root, operator, key: None, device: None, has_password, stored: None };
         if is_tenant {
             let request = CreateAccountRequest { name: subject.name.clone(), account_id: None };
             let tenant = subject.as_operator(node).accounts().create_account(request).await.unwrap();
@@ -55,6 +57,9 @@ impl Subject {
                 Key { id: tenant.access_key_id.clone(), secret: tenant.secret_access_key.clone(), token: None };
         }
         subject.on_user(node, "CreateUser", &[]).await;
+        if has_password {
+            subject.on_user(node, "CreateLoginProfile", &[("Password", PASSWORD)]).await;
+        }
         // A user session needs MFA to sign in to the console.
         if chain.contains(&Kind::MfaDevice) || chain.contains(&Kind::UserSession) {
             subject.device = Some(subject.create_device(node).await);
@@ -71,7 +76,6 @@ impl Subject {
             Kind::AccessKey => Credential::Key(self.create_key(node).await),
             Kind::MfaDevice => Credential::Code(self.create_key(node).await, self.device.clone().unwrap()),
             Kind::Password => {
-                self.on_user(node, "CreateLoginProfile", &[("Password", PASSWORD)]).await;
                 let (account, user) = (self.account.clone(), self.name.clone());
                 Credential::Password { account, user, password: PASSWORD.to_owned() }
             }
@@ -107,6 +111,17 @@ impl Subject {
             Kind::WebIdentitySession => {
                 let Credential::WebToken { role, token } = source else { panic!("not a web identity token") };
                 Credential::Key(key_in(&node.assume_with_web_identity(&role, &token).await))
+            }
+            Kind::PasswordSession => {
+                let request = SignInRequest {
+                    account: Some(self.account.clone()),
+                    user_name: self.name.clone(),
+                    password: PASSWORD.to_owned(),
+                    token_code: self.device.as_ref().map(Device::code),
+                    new_password: None,
+                    duration_seconds: None,
+                };
+                temporary(node.anonymous().sessions().sign_in(request).await.unwrap().credentials)
             }
             Kind::ConsoleLink => {
                 let link = node.client(&source).console().create_console_link(CreateConsoleLinkRequest {}).await;
@@ -162,6 +177,9 @@ impl Subject {
             Revocation::DeleteRole => drop(self.iam(node, "DeleteRole", &[("RoleName", &name)]).await),
             Revocation::SignOut => match credential {
                 Credential::Cookie(cookie) => assert_eq!(node.request("POST /sign-out", cookie, &[]).0, 303),
+                Credential::Key(_) => {
+                    node.client(credential).sessions().sign_out(SignOutRequest {}).await.unwrap();
+                }
                 link => assert!(node.sign_in(link).is_some()),
             },
             Revocation::CloseAccount => self.close_account(node).await,
@@ -170,7 +188,7 @@ impl Subject {
 
     /// Deletes the password, which would otherwise block the downgrade to cluster version 1.
     pub(super) async fn allow_first_level(&self, node: &Node) {
-        if !matches!(self.stored, Some(Credential::Password { .. })) {
+        if !self.has_password {
             return;
         }
         if self.account == FIRST_ACCOUNT {

@@ -45,10 +45,10 @@ pub(super) fn check_session_restrictions(ctx: &RequestContext<'_>, action: Actio
         return Ok(());
     };
     let text = match action.name().split_once(':') {
-        // As on AWS, a user who is signed in to the console may call IAM.
-        Some(("iam", _)) if session.mfa.is_none() && session.console.is_none() => NEEDS_MFA,
+        // As on AWS, a user who has signed in may call IAM.
+        Some(("iam", _)) if session.mfa.is_none() && session.origin.is_none() => NEEDS_MFA,
         // Otherwise a sign-in link would bypass that rule.
-        Some(("signin", _)) if session.mfa.is_none() && session.console.is_none() => NO_CONSOLE,
+        Some(("signin", _)) if session.mfa.is_none() && session.origin.is_none() => NO_CONSOLE,
         Some(("sts", "AssumeRole" | "GetCallerIdentity" | "TagSession" | "SetSourceIdentity")) => return Ok(()),
         Some(("sts", _)) => NOT_IN_SESSION,
         _ => return Ok(()),
@@ -84,12 +84,15 @@ impl Target for ConsoleAccess {
     }
 }
 
-/// Rejects requests from a console session while a policy denies `signin:ConsoleLogin` to its principal.
+/// Rejects requests from a console or password session while a policy denies `signin:ConsoleLogin` to its principal.
 ///
 /// # Errors
 /// UnrecognizedClient, which redirects the browser to the sign-in page.
 pub(crate) fn must_be_admitted(ctx: &RequestContext<'_>) -> Result<(), ApiError> {
-    if ctx.session.as_ref().is_none_or(|session| session.console.is_none()) {
+    let is_signed_in = ctx.session.as_ref().is_some_and(|session| {
+        session.console.is_some() || session.origin.is_some() && session.represents_long_term_credentials()
+    });
+    if !is_signed_in {
         return Ok(());
     }
     also_allowed(ctx, Action::ConsoleLogin, &ConsoleAccess).map_err(|error| match error.code {

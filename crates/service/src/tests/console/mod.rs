@@ -1,5 +1,6 @@
 //! Tests of the use cases behind the console.
 
+mod password_session;
 mod search;
 pub(crate) mod sign_in;
 mod tickets;

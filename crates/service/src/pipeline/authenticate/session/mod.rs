@@ -14,6 +14,7 @@
 pub(crate) mod access_key_id;
 mod claims;
 mod origin;
+mod password;
 mod ticket;
 
 use std::fmt;
@@ -31,6 +32,7 @@ use crate::pipeline::key_cache::KeyCache;
 
 pub(crate) use claims::{Claims, Federation, Holder};
 pub(crate) use origin::Origin;
+pub(crate) use password::{origin_of, seal_with_origin};
 pub(crate) use ticket::{ConsoleAttributes, Purpose, SignedInUser};
 
 pub(crate) const PREFIX: &str = "v1.";
@@ -43,7 +45,8 @@ pub(crate) struct Session {
     policy: Option<Arc<Policy>>,
     /// Additional attributes of a console session.
     pub(crate) console: Option<ConsoleAttributes>,
-    /// The credentials used to obtain a console session or link. `None` for an STS session.
+    /// The credentials that were presented at sign-in. `None` for an STS session, unless it was derived from a password
+    /// session.
     pub(crate) origin: Option<Origin>,
 }
 
@@ -68,8 +71,10 @@ impl Session {
             return None;
         }
         let sealed = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
-        let opened = barrier.open(SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &sealed).ok()?;
-        Self::of(Claims::decode(&opened)?, None)
+        match barrier.open(SealedKind::SessionToken, epoch_binding(lineage.as_ref()), &sealed) {
+            Ok(opened) => Self::of(Claims::decode(&opened)?, None),
+            Err(_) => password::open(barrier, lineage, &sealed),
+        }
     }
 
     fn of(claims: Claims, console: Option<ConsoleAttributes>) -> Option<Self> {
@@ -103,7 +108,7 @@ impl Session {
         let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
         self.certificate.as_ref().is_some_and(is_unbound)
             || self.origin.as_ref().is_some_and(|origin| origin.is_revoked(state))
-            || (self.console.is_some() && state.is_session_revoked(&self.access_key))
+            || (self.origin.is_some() && state.is_session_revoked(&self.access_key))
     }
 
     fn customer_policies(&self) -> Vec<UniqueId> {

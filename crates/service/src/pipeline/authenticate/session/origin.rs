@@ -1,4 +1,4 @@
-//! The origin of a console link or session: the credentials that were presented to obtain it.
+//! The origin of a console link, a console session or a password session: the credentials that were presented to obtain it.
 //!
 //! A ticket is never used to sign requests, so the `secret` field of its claims is otherwise unused. The origin is
 //! stored in that field, which release 0.2.0 ignores but preserves when it renews a cookie. Both releases can therefore
@@ -47,19 +47,37 @@ impl Origin {
         !self.parents.iter().all(|parent| state.is_unrevoked(parent, self.since))
     }
 
-    /// Encodes the origin of a new ticket, adding the current sign-out list as a parent.
+    /// Adds a parent, unless it is already listed.
+    pub(crate) fn with(mut self, parent: Parent) -> Self {
+        if !self.parents.contains(&parent) {
+            self.parents.push(parent);
+        }
+        self
+    }
+
+    /// Adds the current sign-out list as a parent.
     ///
     /// # Errors
     /// ServiceUnavailable if the state has no sign-out list.
-    pub(crate) fn encode(&self, state: &State) -> Result<Plaintext, ApiError> {
-        let list = Parent::SignOutList(state.sign_out_list().ok_or(ErrorCode::ServiceUnavailable)?);
-        let parents = self.parents.iter().chain(Some(&list).filter(|list| !self.parents.contains(list)));
-        let mut lines = vec![self.since.to_string(), self.access_key.as_ref().map_or("", |id| id.as_str()).to_owned()];
-        lines.extend(parents.map(encode_parent));
-        Ok(Plaintext::new(lines.join("\n").into_bytes()))
+    pub(crate) fn with_sign_out_list(self, state: &State) -> Result<Self, ApiError> {
+        Ok(self.with(Parent::SignOutList(state.sign_out_list().ok_or(ErrorCode::ServiceUnavailable)?)))
     }
 
-    /// Decodes the output of [`Self::encode`]. Returns `None` for anything else, including a parent of an unknown kind.
+    /// Encodes the origin of a new ticket.
+    ///
+    /// # Errors
+    /// See [`Self::with_sign_out_list`].
+    pub(crate) fn encode(self, state: &State) -> Result<Plaintext, ApiError> {
+        Ok(Plaintext::new(self.with_sign_out_list(state)?.to_bytes()))
+    }
+
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        let mut lines = vec![self.since.to_string(), self.access_key.as_ref().map_or("", |id| id.as_str()).to_owned()];
+        lines.extend(self.parents.iter().map(encode_parent));
+        lines.join("\n").into_bytes()
+    }
+
+    /// Decodes the output of [`Self::to_bytes`]. Returns `None` for anything else, including a parent of an unknown kind.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut lines = str::from_utf8(bytes).ok()?.split('\n');
         let (since, access_key) = (lines.next()?.parse().ok()?, AccessKeyId::parse(lines.next()?));

@@ -1,0 +1,102 @@
+//! SignIn and SignOut: API credentials in exchange for a console password, as used by `conclave login --user`.
+//!
+//! Authentication is the console's own, so both share one lockout, one throttle and one set of used MFA codes. The
+//! audit events are also the console's, so that existing alarms on sign-ins apply.
+
+use std::time::Duration;
+
+use api::sessions::{SignInInput, SignOutInput};
+use state::Level;
+use types::{ApiError, ErrorCode, Plaintext, Principal, limits};
+
+use super::sign_in::{admit, note_mfa_prompt};
+use crate::iam::validate::generate_secret_access_key;
+use crate::pipeline::Pipeline;
+use crate::pipeline::audit::OpenRecord;
+use crate::pipeline::authenticate::session::{Claims, Session, seal_with_origin};
+use crate::pipeline::authorize::Action;
+use crate::pipeline::caller::{Caller, ServiceResponse};
+use crate::pipeline::replicated::Replicated;
+use crate::sts::messages::{Credentials, GetSessionTokenOutput};
+
+/// The first cluster version in which every node accepts these sessions.
+const SINCE: Level = Level(3);
+const NOT_FINAL: &str =
+    "Password login is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
+const NOT_SIGNED_IN: &str = "The caller is not using a session that was started with a password.";
+
+impl<R: Replicated> Pipeline<R> {
+    /// Handles SignIn. The request's fields are not recorded, because users sometimes type a password as their name.
+    pub(crate) async fn start_password_session(
+        &self,
+        caller: &Caller,
+        input: SignInInput,
+    ) -> Result<ServiceResponse<GetSessionTokenOutput>, ApiError> {
+        let mut record = self.open_record(Action::ConsoleLogin, caller);
+        record.details.push(("LoginTo".to_owned(), audit::Value::Text("API".to_owned())));
+        let lacks_code = input.token_code.as_ref().is_none_or(Plaintext::is_empty);
+        let result = Box::pin(self.issue_password_session(caller, input, &mut record)).await;
+        if lacks_code {
+            note_mfa_prompt(&mut record, result.as_ref().err());
+        }
+        record.end(result).await
+    }
+
+    async fn issue_password_session(
+        &self,
+        caller: &Caller,
+        input: SignInInput,
+        record: &mut OpenRecord<'_>,
+    ) -> Result<ServiceResponse<GetSessionTokenOutput>, ApiError> {
+        let _turn = self.enter(caller)?;
+        record.check_recordable()?;
+        let lifetime = lifetime(input.duration_seconds).map_err(|error| self.reject_anonymous(caller.peer, error))?;
+        let own = self.system_view_in_first_account(caller, self.state_for_sign_in(caller).await?)?;
+        if own.state().level() < SINCE {
+            return Err(self.reject_anonymous(caller.peer, ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)));
+        }
+        let (account, user) = (input.account.unwrap_or_default(), input.user_name.unwrap_or_default());
+        let secrets = [input.password, input.token_code, input.new_password]
+            .map(|secret| secret.unwrap_or_else(|| Plaintext::new(Vec::new())));
+        let (claims, origin) = self.by_password(&own, (&account, &user), secrets, record).await?;
+
+        let claims = Claims { secret: generate_secret_access_key(), ends: own.now.plus(lifetime), ..claims };
+        let (origin, lineage) = (origin.with_sign_out_list(own.state())?, own.state().lineage());
+        let (token, _) = seal_with_origin(self.barrier(), lineage, &claims, &origin);
+        admit(&own, Session::open(self.barrier(), lineage, &token).ok_or(ErrorCode::InternalService)?, record)?;
+        let applied_index = claims.begun_on;
+        let output = GetSessionTokenOutput { credentials: Credentials::new(claims, token) };
+        Ok(ServiceResponse { output, applied_index, age: None })
+    }
+
+    /// Handles SignOut, which needs no permission.
+    pub(crate) async fn end_password_session(
+        &self,
+        caller: &Caller,
+        _: SignOutInput,
+    ) -> Result<ServiceResponse<()>, ApiError> {
+        let mut record = self.open_record(Action::ConsoleLogout, caller);
+        let result = Box::pin(async {
+            let _turn = self.enter(caller)?;
+            let ctx = self.linearizable_view(caller, &mut record).await?;
+            self.throttle.charge(&ctx.principal, caller.arrived)?;
+            let session = ctx.session.as_ref().filter(|session| session.origin.is_some());
+            let session = session.ok_or_else(|| ApiError::new(ErrorCode::InvalidRequest, NOT_SIGNED_IN))?;
+            let system = ctx.as_principal(Principal::System, &ctx.namespace);
+            self.revoke_console_session(&system, session, session.ends).await?;
+            let applied_index = self.replicated.local_state().applied_index;
+            Ok::<_, ApiError>(ServiceResponse { output: (), applied_index, age: None })
+        })
+        .await;
+        record.end(result).await
+    }
+}
+
+fn lifetime(seconds: Option<i64>) -> Result<Duration, ApiError> {
+    let (least, most) = limits::ROLE_SESSION_SECS.into_inner();
+    let seconds = seconds.unwrap_or(most);
+    if !limits::ROLE_SESSION_SECS.contains(&seconds) {
+        return Err(ApiError::new(ErrorCode::Validation, format!("A session must last {least} to {most} seconds.")));
+    }
+    Ok(Duration::from_secs(seconds.unsigned_abs()))
+}

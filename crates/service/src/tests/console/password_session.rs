@@ -1,0 +1,133 @@
+//! Password sessions share the console's lockout, policies and audit events.
+//!
+//! The integration tests cover MFA codes, and the full matrix of revocations.
+
+use std::sync::Arc;
+
+use api::console::SearchSecretsInput;
+use api::login_profiles::{GetLoginProfileInput, UpdateLoginProfileInput};
+use api::sessions::{SignInInput, SignOutInput};
+use base64::Engine as _;
+use key_service::SealedKind;
+use state::{Command, Level, SetLevel};
+use types::{ApiError, ErrorCode};
+
+use super::sign_in::{PASSWORD, TIMES, code, is_served, password, people, set_password, sign_in};
+use crate::console::{GetLoginProfile, SearchSecrets};
+use crate::pipeline::caller::{Caller, Credential};
+use crate::sts::messages::Credentials;
+use crate::tests::support::principals::People;
+use crate::tests::support::world::{Signed, bytes, caller, text};
+
+fn input(user: &str, password: &str) -> SignInInput {
+    SignInInput { user_name: text(user), password: bytes(password), ..Default::default() }
+}
+
+async fn credentials(people: &People, input: SignInInput) -> Result<Credentials, ApiError> {
+    let anonymous = caller(Credential::Nothing, "us-east-1");
+    Ok(people.world.pipeline.start_password_session(&anonymous, input).await?.output.credentials)
+}
+
+async fn log_in(people: &People, input: SignInInput) -> Result<Caller, ApiError> {
+    let issued = credentials(people, input).await?;
+    let token = String::from_utf8(issued.session_token.expose_secret().to_vec()).ok();
+    let signed = Signed { id: issued.access_key_id, secret: issued.secret_access_key.expose_secret().to_vec(), token };
+    Ok(caller(Credential::Signature(Arc::new(signed)), "us-east-1"))
+}
+
+async fn with_password() -> People {
+    let people = people();
+    set_password(&people, "ann", PASSWORD).await.unwrap();
+    people
+}
+
+#[tokio::test]
+async fn failures_count_toward_the_console_lockout() {
+    let people = with_password().await;
+    let unknown = log_in(&people, input("nobody", PASSWORD)).await.unwrap_err();
+    for tried in ["one", "two", "three"] {
+        assert_eq!(log_in(&people, input("ann", tried)).await.unwrap_err(), unknown);
+    }
+    for tried in ["four", "five", PASSWORD] {
+        assert_eq!(sign_in(&people, password("ann", tried), TIMES).await.unwrap_err(), unknown);
+    }
+    assert_eq!(log_in(&people, input("ann", PASSWORD)).await.unwrap_err(), unknown);
+    people.world.pass_hours(1);
+    log_in(&people, input("ann", PASSWORD)).await.unwrap();
+}
+
+#[tokio::test]
+async fn session_expires_or_is_signed_out() {
+    let people = with_password().await;
+    let pipeline = &people.world.pipeline;
+    let lasting = |seconds| SignInInput { duration_seconds: Some(seconds), ..input("ann", PASSWORD) };
+    for seconds in [-1, 899, 43_201] {
+        assert_eq!(code(log_in(&people, lasting(seconds)).await), Some(ErrorCode::Validation));
+    }
+    let (short, long) = (log_in(&people, lasting(900)).await.unwrap(), log_in(&people, lasting(3_600)).await.unwrap());
+    pipeline.read::<GetLoginProfile>(&short, GetLoginProfileInput::default()).await.unwrap();
+    people.world.pass_minutes(16);
+    let late = pipeline.read::<SearchSecrets>(&short, SearchSecretsInput::default()).await;
+    assert_eq!(code(late), Some(ErrorCode::ExpiredToken));
+
+    assert!(is_served(&people, &long).await);
+    pipeline.end_password_session(&long, SignOutInput::default()).await.unwrap();
+    assert!(!is_served(&people, &long).await);
+    let by_key = pipeline.end_password_session(&people.ann, SignOutInput::default()).await;
+    assert_eq!(code(by_key), Some(ErrorCode::InvalidRequest));
+}
+
+#[tokio::test]
+async fn explicit_deny_blocks_and_suspends_sessions() {
+    let people = with_password().await;
+    let open = log_in(&people, input("ann", PASSWORD)).await.unwrap();
+    people.allow_all(
+        r#"{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"signin:*","Resource":"*"}"#,
+    );
+    assert_eq!(code(log_in(&people, input("ann", PASSWORD)).await), Some(ErrorCode::AccessDenied));
+    assert!(!is_served(&people, &open).await);
+}
+
+#[tokio::test]
+async fn required_password_change_comes_first() {
+    let people = with_password().await;
+    let reset =
+        UpdateLoginProfileInput { user_name: text("ann"), password_reset_required: Some(true), ..Default::default() };
+    people.world.pipeline.update_login_profile(&people.world.caller, reset).await.unwrap();
+    assert_eq!(code(log_in(&people, input("ann", PASSWORD)).await), Some(ErrorCode::PasswordPolicyViolation));
+    let changing = SignInInput { new_password: bytes("second password"), ..input("ann", PASSWORD) };
+    assert!(is_served(&people, &log_in(&people, changing).await.unwrap()).await);
+    assert_eq!(code(log_in(&people, input("ann", PASSWORD)).await), Some(ErrorCode::UnrecognizedClient));
+}
+
+#[tokio::test]
+async fn audit_events_are_those_of_the_console_and_hold_no_secret() {
+    let people = with_password().await;
+    log_in(&people, input(PASSWORD, "ann")).await.unwrap_err();
+    log_in(&people, input("ann", "a wrong guess")).await.unwrap_err();
+    let issued = credentials(&people, input("ann", PASSWORD)).await.unwrap();
+    let records = people.world.trail.records();
+    let logins: Vec<_> = records.iter().map(|found| &found.record).filter(|it| it.name() == "ConsoleLogin").collect();
+    assert_eq!(logins.iter().map(|it| it.is_failed_sign_in()).collect::<Vec<_>>(), [true, true, false]);
+    let recorded = format!("{logins:?}");
+    assert!(recorded.contains(issued.access_key_id.as_str()) && recorded.contains("LoginTo"), "{recorded}");
+    let issued =
+        [&issued.secret_access_key, &issued.session_token].map(|it| str::from_utf8(it.expose_secret()).unwrap());
+    for secret in issued.into_iter().chain([PASSWORD, "a wrong guess"]) {
+        assert!(!recorded.contains(secret), "{recorded}");
+    }
+}
+
+#[tokio::test]
+async fn previous_release_never_accepts_a_session() {
+    let people = with_password().await;
+    let token = credentials(&people, input("ann", PASSWORD)).await.unwrap().session_token;
+    let encoded = token.expose_secret().strip_prefix(b"v1.").unwrap();
+    let sealed = base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(encoded).unwrap();
+    assert!(people.world.barrier.open(SealedKind::SessionToken, b"", &sealed).is_err());
+
+    let downgrade = SetLevel { from: people.world.state().level(), to: Level(2), held: false };
+    people.world.cluster.lock().commit(Command::SetLevel(downgrade)).unwrap();
+    let refused = log_in(&people, input("ann", PASSWORD)).await.unwrap_err();
+    assert!(refused.message.contains("upgrade finalize"), "{refused}");
+}
