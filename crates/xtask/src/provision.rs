@@ -3,7 +3,8 @@
 //! * Under `target/`, at pinned versions: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
 //!   Node.js environment with the AWS SDK, grpc-js and pg.
 //! * Tools: AWS CLI v2, Go, strace, libfaketime, Chromium, SoftHSM, Terraform and sops.
-//! * Servers: PostgreSQL, PgBouncer, MariaDB, MySQL, MongoDB, SeaweedFS, Prometheus and the Kubernetes API server.
+//! * Servers: PostgreSQL, PgBouncer, MariaDB, MySQL, MongoDB, SeaweedFS, Prometheus, Vault and the Kubernetes API
+//!   server.
 //! * A minimal Debian root file system.
 //!
 //! Missing Debian packages are installed only when running as root on Debian. This module also checks for the
@@ -52,6 +53,8 @@ const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", directory: "mong
 /// AWS CLI v2. PyPI only has v1.
 const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", directory: "aws-cli", program: "aws" };
 const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", directory: "sops", program: "sops" };
+/// Vault, a source for `conclave import`.
+const VAULT: CondaPackage = CondaPackage { name: "vault=2", directory: "vault", program: "vault" };
 /// The latest major version of MySQL.
 const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", directory: "mysql-9", program: "mysqld" };
 
@@ -450,6 +453,11 @@ pub(crate) fn sops(target: &Path) -> Result<PathBuf> {
         conda_forge(SOPS.program, &directory, &[SOPS.name])?;
     }
     Ok(program)
+}
+
+/// Returns the path of Vault, installing it from conda-forge if necessary.
+pub(crate) fn vault(target: &Path) -> Result<PathBuf> {
+    Ok(conda_package(target, &VAULT)?.join(VAULT.program))
 }
 
 /// Returns the path of the SeaweedFS binary, installing it from conda-forge if necessary.

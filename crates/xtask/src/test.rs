@@ -84,6 +84,7 @@ const RSYSLOG_TESTS: &[&str] = &["audit::sinks::rsyslog_"];
 const PROMETHEUS_TESTS: &[&str] = &["operations::prometheus::"];
 const TERRAFORM_TESTS: &[&str] = &["clients::terraform::"];
 const SOPS_TESTS: &[&str] = &["clients::kms_tools::sops_"];
+const VAULT_TESTS: &[&str] = &["clients::import::vault::", "docs::migration_"];
 /// The tests that need the Kubernetes API server.
 const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::"];
 /// The tests of the Debian package.
@@ -157,6 +158,7 @@ struct TestDependencies {
     prometheus: Option<PathBuf>,
     terraform: Option<PathBuf>,
     sops: Option<PathBuf>,
+    vault: Option<PathBuf>,
     kubernetes: Option<PathBuf>,
     debian: Option<PathBuf>,
     /// Name prefixes of the skipped tests, with the reason.
@@ -260,6 +262,10 @@ impl TestDependencies {
             Ok(sops) => provided.sops = Some(sops),
             Err(error) => provided.skipped.push((SOPS_TESTS, error)),
         }
+        match provision::vault(target) {
+            Ok(vault) => provided.vault = Some(vault),
+            Err(error) => provided.skipped.push((VAULT_TESTS, error)),
+        }
         match provision::kubernetes(target) {
             Ok(kubernetes) => provided.kubernetes = Some(kubernetes),
             Err(error) => provided.skipped.push((KUBERNETES_TESTS, error)),
@@ -306,6 +312,7 @@ impl TestDependencies {
             ("prometheus", &self.prometheus),
             ("terraform", &self.terraform),
             ("sops", &self.sops),
+            ("vault", &self.vault),
             ("kubernetes", &self.kubernetes),
             ("debian", &self.debian),
         ];
