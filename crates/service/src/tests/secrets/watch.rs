@@ -243,7 +243,8 @@ async fn values_are_audited_and_need_read_permission() {
     people.world.create("a", Some("first value")).await.unwrap();
     people.allow_all(&format!("{DESCRIBE},{GET}"));
     let input = WatchSecretsInput { include_values: true, ..named(&["a"]) };
-    let mut watch = watch(&people.world, ann(), input).await;
+    let node = node(&people.world);
+    let mut watch = Watch::begin(node.clone(), ann(), input).await.unwrap();
     let value = |message: WatchMessage| match message.event {
         WatchEvent::Changed(changed) => changed.value.map(|read| read.value.plaintext().expose_secret().to_vec()),
         other => panic!("{other:?}"),
@@ -256,6 +257,7 @@ async fn values_are_audited_and_need_read_permission() {
         people.world.seen().iter().filter(|seen| seen.operation == "secretsmanager:GetSecretValue").count()
     };
     assert_eq!(reads(&people), 2);
+    node.access_dates.flush().await;
     assert!(people.world.describe("a").await.unwrap().last_accessed_date.is_some());
     people.allow_all(DESCRIBE);
     assert_eq!(value(watch.next().await.unwrap()), None);
