@@ -22,7 +22,7 @@ use crate::refusals::{
 };
 use crate::rotation::config::{self, Rotation};
 use crate::secrets::labels::{self, Labels};
-use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretUid, Version, VersionEntry};
+use crate::secrets::secret::{Deletion, SealedValue, Secret, SecretDetails, SecretUid, Version, VersionEntry};
 use crate::secrets::update_stage;
 use crate::secrets::version_quota::evict_for_new_version;
 use crate::secrets::versions::Versions;
@@ -148,25 +148,26 @@ impl State {
         }
         self.check_create_quotas(&command)?;
         let (uid, index) = (SecretUid(self.allocate_uid()), self.change_index());
-        let mut secret = Secret {
-            uid,
-            namespace: command.namespace,
-            name: command.name,
-            arn: command.arn,
-            create_token: command.token.clone(),
+        let details = SecretDetails {
             description: command.description,
             kms_key_id: command.kms_key_id,
             tags: Some(command.tags).filter(|tags| !tags.is_empty()),
+            ..SecretDetails::default()
+        };
+        let mut secret = Secret {
+            uid,
+            namespace: self.shared_namespace(command.namespace),
+            name: command.name,
+            arn: command.arn,
+            create_token: command.token.clone(),
+            details: details.into_shared(),
             created: self.time,
             last_changed: self.time,
             last_accessed: None,
-            deletion: None,
             rotation: None,
             versions: Versions::default(),
             labels: Vec::new(),
             next_part: 0,
-            key_changed_at: 0,
-            facts_changed_at: 0,
             changed_at: index,
             value_changed_at: index,
         };
@@ -214,18 +215,18 @@ impl State {
             }
         };
         check_expected_version(secret, expected_current.as_ref())?;
-        if kms_key_id.is_some() {
-            next.key_changed_at = index;
-        }
         if let Some(rewrap) = rewrap {
             rewrap_labelled(secret, &mut next, rewrap)?;
         }
-        if let Some(description) = description {
-            next.description = Some(description).filter(|text| !text.is_empty());
-        }
-        if let Some(kms_key_id) = kms_key_id {
-            next.kms_key_id = Some(kms_key_id).filter(|key| !key.arn.is_empty());
-        }
+        let next = next.with_details(|details| {
+            if let Some(description) = description {
+                details.description = Some(description).filter(|text| !text.is_empty());
+            }
+            if let Some(kms_key_id) = kms_key_id {
+                details.kms_key_id = Some(kms_key_id).filter(|key| !key.arn.is_empty());
+                details.key_changed_at = index;
+            }
+        });
         let applied = written(&next, version);
         self.change(next);
         Ok(applied)
@@ -250,7 +251,7 @@ impl State {
     pub(crate) fn restore_secret(&mut self, command: &RestoreSecret) -> Outcome {
         let secret = self.secret_by_arn(&command.target).ok_or(Refusal::Conflict)?;
         self.ensure_not_replica(secret)?;
-        let next = Secret { deletion: None, ..secret.as_ref().clone() };
+        let next = secret.as_ref().clone().with_details(|details| details.deletion = None);
         Ok(self.change_unless_same(next))
     }
 
@@ -282,8 +283,8 @@ impl State {
                 // Rotation stays disabled until a request enables it again.
                 let rotation =
                     secret.rotation.as_deref().map(|rotation| Rotation { enabled: false, ..rotation.clone() });
-                let (deletion, rotation) = (Some(deletion), rotation.map(Arc::new));
-                self.change(Secret { deletion, rotation, ..secret.as_ref().clone() });
+                let next = Secret { rotation: rotation.map(Arc::new), ..secret.as_ref().clone() };
+                self.change(next.with_details(|details| details.deletion = Some(deletion)));
                 self.time.plus_days(days)
             }
         };

@@ -147,7 +147,7 @@ pub use secrets::replication::{
     ReplicateSecretToRegions, StopReplicationToReplica,
 };
 pub use secrets::resource_policy::{DeleteResourcePolicy, PutResourcePolicy, ResourcePolicy};
-pub use secrets::secret::{Deletion, KmsKeyId, SealedValue, Secret, SecretUid, Version, VersionEntry};
+pub use secrets::secret::{Deletion, KmsKeyId, SealedValue, Secret, SecretDetails, SecretUid, Version, VersionEntry};
 pub use secrets::versions::Versions;
 pub use state::{NamespaceIndex, State};
 pub use store::builder::{StateBuilder, UnexpectedRecord};

@@ -222,17 +222,22 @@ impl State {
             && policies.ptr_eq(&earlier.policies)
     }
 
+    /// Returns the index's own copy of `namespace` if it has one, so that all its secrets share the region's name.
+    pub(crate) fn shared_namespace(&self, namespace: Namespace) -> Namespace {
+        self.namespaces.get_key_value(&namespace).map_or(namespace, |(known, _)| known.clone())
+    }
+
     /// Inserts a secret into the map and all indexes. Its UID, name and ARN must be unused.
     pub(crate) fn insert_secret(&mut self, secret: Arc<Secret>) {
         self.add_to_lookups(&secret);
-        self.insert_unindexed(secret);
+        self.add_to_schedules(&secret);
+        self.secrets.insert(secret.uid, secret);
     }
 
-    /// Inserts a secret without adding it to the name and ARN indexes.
-    pub(crate) fn insert_unindexed(&mut self, secret: Arc<Secret>) {
-        self.schedule(&secret);
-        self.update_rotation_index(&secret);
-        self.secrets.insert(secret.uid, secret);
+    /// Adds a secret to the indexes of scheduled deletions and automatic rotations, if it belongs there.
+    pub(crate) fn add_to_schedules(&mut self, secret: &Secret) {
+        self.schedule(secret);
+        self.update_rotation_index(secret);
     }
 
     /// Adds a secret or replica to the name, ARN and creation-order indexes.

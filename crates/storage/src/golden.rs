@@ -32,8 +32,8 @@ use state::{
     Outcome, Owner, Proposal, ProposalResult, Purge, PutResourcePolicy, PutSecretValue, Record, RecordKey, RecordKind,
     Refusal, RegionWrap, RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica, ReplicaRegion,
     ReplicaStatus, ReplicateSecretToRegions, ResourcePolicy, RestoreSecret, RotateSecret, Rotation, RotationRules,
-    RotationSchedule, SealedValue, Secret, SecretRecord, SecretUid, StopReplicationToReplica, TagResource, Touch,
-    UntagResource, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart, Versions,
+    RotationSchedule, SealedValue, Secret, SecretDetails, SecretRecord, SecretUid, StopReplicationToReplica,
+    TagResource, Touch, UntagResource, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart, Versions,
 };
 use state::{Level, Quota, Quotas, SetQuota};
 use types::{
@@ -404,19 +404,24 @@ fn outcomes() -> [(&'static str, Outcome); 11] {
 }
 
 fn secret() -> SecretRecord {
+    let details = SecretDetails {
+        description: Some("a database".into()),
+        kms_key_id: Some("alias/own".into()),
+        tags: Some(tags()),
+        deletion: Some(Deletion { asked: at(3), due: at(3) }),
+        key_changed_at: 0,
+        facts_changed_at: 0,
+    };
     let secret = Secret {
         uid: SecretUid(9),
         namespace: namespace(),
         name: name(),
         arn: arn(),
         create_token: version_id('f'),
-        description: Some("a database".into()),
-        kms_key_id: Some("alias/own".into()),
-        tags: Some(tags()),
+        details: details.into_shared(),
         created: at(0),
         last_changed: at(1),
         last_accessed: Some(at(2)),
-        deletion: Some(Deletion { asked: at(3), due: at(3) }),
         rotation: None,
         versions: Versions::default(),
         labels: vec![
@@ -425,8 +430,6 @@ fn secret() -> SecretRecord {
             (StagingLabel::parse("blue").unwrap(), version_id('e')),
         ],
         next_part: 3,
-        key_changed_at: 0,
-        facts_changed_at: 0,
         changed_at: 0,
         value_changed_at: 0,
     };
@@ -438,15 +441,7 @@ fn secret() -> SecretRecord {
 /// Returns a secret with all optional fields unset.
 fn bare_secret() -> SecretRecord {
     let full = secret();
-    let secret = Secret {
-        description: None,
-        kms_key_id: None,
-        tags: None,
-        last_accessed: None,
-        deletion: None,
-        labels: Vec::new(),
-        ..(*full.secret).clone()
-    };
+    let secret = Secret { details: Arc::default(), last_accessed: None, labels: Vec::new(), ..(*full.secret).clone() };
     SecretRecord { secret: Arc::new(secret), versions: Vec::new() }
 }
 
@@ -454,7 +449,10 @@ fn bare_secret() -> SecretRecord {
 fn scheduled_secret() -> SecretRecord {
     let key = KmsKeyId { arn: "arn:aws:kms:::key/1".into(), given: Some("alias/own".into()) };
     let deletion = Deletion { asked: at(1), due: at(3) };
-    let secret = Secret { kms_key_id: Some(key), deletion: Some(deletion), ..(*bare_secret().secret).clone() };
+    let secret = (*bare_secret().secret).clone().with_details(|details| {
+        details.kms_key_id = Some(key);
+        details.deletion = Some(deletion);
+    });
     SecretRecord { secret: Arc::new(secret), versions: Vec::new() }
 }
 
@@ -504,7 +502,7 @@ pub(crate) fn records() -> Vec<(&'static str, RecordKey, Record)> {
         root_changed_at: 0,
     };
     let untagged = SecretRecord {
-        secret: Arc::new(Secret { tags: Some(Vec::new()), ..(*bare_secret().secret).clone() }),
+        secret: Arc::new((*bare_secret().secret).clone().with_details(|details| details.tags = Some(Vec::new()))),
         versions: Vec::new(),
     };
     let version = Version {

@@ -5,6 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use arcstr::ArcStr;
+
 use crate::limits;
 
 /// An invalid name. `Display` states the rule that it violates.
@@ -79,7 +81,7 @@ macro_rules! text_id {
     ($(#[$doc:meta])* $name:ident, $error:ident, $fits:expr) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name(Arc<str>);
+        pub struct $name(ArcStr);
 
         impl $name {
             /// Validates `text` against the naming rule of this type.
@@ -151,7 +153,7 @@ pub struct Namespace {
 
 /// The full ARN of a secret: `arn:aws:secretsmanager:<region>:<account>:secret:<name>-<6 characters>`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SecretArn(Arc<str>);
+pub struct SecretArn(ArcStr);
 
 /// Length of an ARN's random suffix, excluding the hyphen.
 pub const ARN_SUFFIX_CHARS: usize = 6;

@@ -306,25 +306,25 @@ mod tests {
         let namespace =
             Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
         let name = SecretName::parse(name).unwrap();
+        let details = state::SecretDetails {
+            description: description.map(Into::into),
+            tags: Some(tags.iter().map(|(k, v)| Tag { key: (*k).into(), value: (*v).into() }).collect()),
+            ..state::SecretDetails::default()
+        };
         Secret {
             uid: state::SecretUid(1),
             arn: SecretArn::new(&namespace, &name, "a1b2c3"),
             namespace,
             name,
             create_token: VersionId::parse(&"t".repeat(32)).unwrap(),
-            description: description.map(Into::into),
-            kms_key_id: None,
-            tags: Some(tags.iter().map(|(k, v)| Tag { key: (*k).into(), value: (*v).into() }).collect()),
+            details: details.into_shared(),
             created: Timestamp::ZERO,
             last_changed: Timestamp::ZERO,
             last_accessed: None,
-            deletion: None,
             rotation: None,
             versions: state::Versions::default(),
             labels: Vec::new(),
             next_part: 0,
-            key_changed_at: 0,
-            facts_changed_at: 0,
             changed_at: 0,
             value_changed_at: 0,
         }

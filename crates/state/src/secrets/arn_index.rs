@@ -4,6 +4,7 @@ use imbl::OrdMap;
 use types::SecretArn;
 
 use crate::secrets::secret::SecretUid;
+use crate::store::packed::packing_order;
 
 /// Maps full ARNs to secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +43,7 @@ impl ArnIndex {
         if let Some([_, Entry(_, uid)]) = twice {
             return Err(*uid);
         }
-        Ok(Self(entries.into_iter().map(|Entry(key, uid)| (key, uid)).collect()))
+        Ok(Self(packing_order(entries).map(|Entry(key, uid)| (key, uid)).collect()))
     }
 
     pub(crate) fn get(&self, arn: &SecretArn) -> Option<&SecretUid> {

@@ -32,7 +32,7 @@ impl State {
         let function = |rotation: &Option<Arc<Rotation>>| rotation.as_ref().map(|rotation| rotation.function.clone());
         let Some(secret) = self.secrets.get(&before.uid) else { return };
         if secret.tags != before.tags || function(&secret.rotation) != function(&before.rotation) {
-            let next = Secret { facts_changed_at: index, ..secret.as_ref().clone() };
+            let next = secret.as_ref().clone().with_details(|details| details.facts_changed_at = index);
             self.replace(next);
         }
     }

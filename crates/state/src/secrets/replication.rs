@@ -207,7 +207,7 @@ impl State {
             for to in regions.iter().filter(|to| changed.contains(&to.region)) {
                 let is_there = |key: &KeyId| self.encryption_key(key).is_some();
                 to.wraps.iter().for_each(|wraps| next.add_wraps(&to.region, wraps, is_there));
-                next.key_changed_at = index;
+                next = next.with_details(|details| details.key_changed_at = index);
             }
             self.change(next);
         }
@@ -222,8 +222,7 @@ impl State {
         if !gone.is_empty() {
             let mut next = secret.as_ref().clone();
             next.retain_wraps(|region| !command.regions.contains(region));
-            next.key_changed_at = index;
-            self.change(next);
+            self.change(next.with_details(|details| details.key_changed_at = index));
         }
         Ok(self.replicated(&secret, None))
     }
@@ -249,19 +248,17 @@ impl State {
             versions,
             // Rotation stays with the primary.
             rotation: None,
-            key_changed_at: index,
             last_changed: self.time.max(found.last_changed.next()),
             changed_at: self.change_index(),
             ..found.as_ref().clone()
         };
         self.drop_replica(&replica);
-        self.insert_secret(Arc::new(promoted));
+        self.insert_secret(Arc::new(promoted.with_details(|details| details.key_changed_at = index)));
         self.begin_stretch(found.uid);
         self.copy_dependent_records(index, &primary, found.uid);
         let mut primary = primary.as_ref().clone();
         primary.retain_wraps(|region| *region != replica.region);
-        primary.key_changed_at = index;
-        self.change(primary);
+        self.change(primary.with_details(|details| details.key_changed_at = index));
         Ok(applied)
     }
 
@@ -541,18 +538,18 @@ impl Replica {
     /// Builds the secret that requests see in the replica's region.
     fn materialize(&self, primary: &Secret) -> Secret {
         let namespace = Namespace { account: primary.namespace.account, region: self.region.clone() };
-        Secret {
+        let secret = Secret {
             uid: self.uid,
             arn: SecretArn::new(&namespace, &primary.name, primary.arn.suffix()),
             namespace,
-            kms_key_id: self.kms_key_id.clone(),
             // Only the primary is rotated.
             rotation: None,
             created: self.created,
             last_accessed: self.last_accessed,
             versions: primary.versions.iter().map(|entry| self.with_access_date(entry)).collect(),
             ..primary.clone()
-        }
+        };
+        secret.with_details(|details| details.kms_key_id.clone_from(&self.kms_key_id))
     }
 
     /// Returns a version of the primary with this region's last-accessed date.

@@ -3,7 +3,8 @@
 //! A secret stores the identifier that the request used for its key ([`KmsKeyId`]), because AWS echoes it and Terraform
 //! compares it. Only the ARN determines the key: retargeting an alias does not move secrets to the new key.
 
-use std::sync::Arc;
+use std::ops::Deref;
+use std::sync::{Arc, LazyLock};
 
 use types::{KeyId, Namespace, SecretArn, SecretName, StagingLabel, Tag, Timestamp, ValueKind, VersionId};
 
@@ -47,7 +48,10 @@ pub struct Deletion {
     pub due: Timestamp,
 }
 
-/// A secret with all its versions.
+/// A secret with all its versions. It dereferences to its [`SecretDetails`].
+///
+/// A node holds every secret in memory and copies it on each write. Put a new field into the details, unless most
+/// secrets use it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret {
     pub uid: SecretUid,
@@ -58,19 +62,12 @@ pub struct Secret {
     pub arn: SecretArn,
     /// The token of the CreateSecret request that created the secret.
     pub create_token: VersionId,
-    /// Never an empty string.
-    pub description: Option<Arc<str>>,
-    /// `None` for the default key.
-    pub kms_key_id: Option<KmsKeyId>,
-    /// `None` if never tagged, and empty if all tags were removed. DescribeSecret distinguishes the two.
-    pub tags: Option<Vec<Tag>>,
+    pub details: Arc<SecretDetails>,
     pub created: Timestamp,
     /// Strictly increases with each change to this secret.
     pub last_changed: Timestamp,
     /// The UTC day of the last GetSecretValue call.
     pub last_accessed: Option<Timestamp>,
-    /// Set while the secret is scheduled for deletion.
-    pub deletion: Option<Deletion>,
     /// `None` if rotation has never been configured.
     pub rotation: Option<Arc<Rotation>>,
     /// In creation order.
@@ -79,18 +76,56 @@ pub struct Secret {
     pub labels: Vec<(StagingLabel, VersionId)>,
     /// The part number of the next version's record.
     pub next_part: u64,
-    /// Log index of the last key change, or 0 if there was none. Commands that were authorized earlier are rejected,
-    /// because their values are encrypted under a different key.
-    pub key_changed_at: u64,
-    /// Log index of the last change to the tags or the rotation function, which policy conditions may depend on.
-    pub facts_changed_at: u64,
     /// Log index of the last change of any kind, excluding reads. 0 if it predates the change history.
     pub changed_at: u64,
     /// Like `changed_at`, but only for changes to values, labels and the deletion schedule.
     pub value_changed_at: u64,
 }
 
+/// The optional fields of a secret that rarely change. Copies of a secret share them.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct SecretDetails {
+    /// Never an empty string.
+    pub description: Option<Arc<str>>,
+    /// `None` for the default key.
+    pub kms_key_id: Option<KmsKeyId>,
+    /// `None` if never tagged, and empty if all tags were removed. DescribeSecret distinguishes the two.
+    pub tags: Option<Vec<Tag>>,
+    /// Set while the secret is scheduled for deletion.
+    pub deletion: Option<Deletion>,
+    /// Log index of the last key change, or 0 if there was none. Commands that were authorized earlier are rejected,
+    /// because their values are encrypted under a different key.
+    pub key_changed_at: u64,
+    /// Log index of the last change to the tags or the rotation function, which policy conditions may depend on.
+    pub facts_changed_at: u64,
+}
+
+impl SecretDetails {
+    /// Moves the details to the heap. All secrets that set none of the fields share one allocation.
+    pub fn into_shared(self) -> Arc<Self> {
+        static UNSET: LazyLock<Arc<SecretDetails>> = LazyLock::new(Arc::default);
+        if self == **UNSET { UNSET.clone() } else { Arc::new(self) }
+    }
+}
+
+impl Deref for Secret {
+    type Target = SecretDetails;
+
+    fn deref(&self) -> &SecretDetails {
+        &self.details
+    }
+}
+
 impl Secret {
+    /// Applies `change` to the details. Other secrets that share them are unaffected.
+    #[must_use]
+    pub fn with_details(mut self, change: impl FnOnce(&mut SecretDetails)) -> Self {
+        let mut details = Arc::unwrap_or_clone(self.details);
+        change(&mut details);
+        self.details = details.into_shared();
+        self
+    }
+
     /// Returns the version that has `label`.
     pub fn version_with_label(&self, label: &StagingLabel) -> Option<&VersionId> {
         labels::holder(&self.labels, label)
@@ -119,7 +154,7 @@ impl Secret {
         self.labels.iter().any(|(_, holder)| holder == id)
     }
 
-    pub const fn is_scheduled_for_deletion(&self) -> bool {
+    pub fn is_scheduled_for_deletion(&self) -> bool {
         self.deletion.is_some()
     }
 
@@ -208,4 +243,4 @@ pub struct SealedValue {
     pub fingerprint: [u8; 32],
 }
 
-debug_as_name!(Secret, VersionEntry, Version, Versions, SealedValue);
+debug_as_name!(Secret, SecretDetails, VersionEntry, Version, Versions, SealedValue);

@@ -13,12 +13,13 @@ impl Secret {
     /// # Errors
     /// InvalidRequest if the number of tags would grow beyond `most`.
     pub fn tagged(&self, new: Vec<Tag>, most: usize) -> Result<Self, ApiError> {
-        Ok(Self { tags: merge_tags(self.tags.as_ref(), new, most)?, ..self.clone() })
+        let tags = merge_tags(self.tags.as_ref(), new, most)?;
+        Ok(self.clone().with_details(|details| details.tags = tags))
     }
 
     /// Returns the secret without the tags that have these keys.
     pub fn untagged(&self, keys: &[Arc<str>]) -> Self {
-        Self { tags: remove_tags(self.tags.as_ref(), keys), ..self.clone() }
+        self.clone().with_details(|details| details.tags = remove_tags(self.tags.as_ref(), keys))
     }
 }
 

@@ -4,6 +4,7 @@
 //! later decrement the reference count of every version. Those counts are not in the CPU cache, and the misses would
 //! dominate the cost of a put.
 
+use std::mem;
 use std::ops::Index;
 use std::sync::Arc;
 
@@ -14,13 +15,13 @@ use crate::secrets::secret::VersionEntry;
 /// The number of versions in a full block.
 const BLOCK: usize = 8;
 
-/// A secret's versions in creation order.
+/// A secret's versions in creation order. The lists are boxed slices, which have no spare capacity.
 #[derive(Clone, Default)]
 pub struct Versions {
     /// All but the newest versions, shared between copies. A block is never empty.
-    blocks: Vec<Arc<[VersionEntry]>>,
+    blocks: Box<[Arc<[VersionEntry]>]>,
     /// Always has fewer than [`BLOCK`] entries.
-    newest: Vec<VersionEntry>,
+    newest: Box<[VersionEntry]>,
 }
 
 impl Versions {
@@ -65,18 +66,10 @@ impl Versions {
         entries.get(at)
     }
 
-    pub(crate) fn with_capacity(count: usize) -> Self {
-        Self { blocks: Vec::new(), newest: Vec::with_capacity(count.min(BLOCK)) }
-    }
-
     pub(crate) fn push(&mut self, entry: VersionEntry) {
-        if self.newest.is_empty() {
-            // Most secrets only ever have one version, and `Vec` would allocate space for four.
-            self.newest.reserve_exact(1);
-        }
-        self.newest.push(entry);
+        append(&mut self.newest, entry);
         if self.newest.len() == BLOCK {
-            self.blocks.push(self.newest.drain(..).collect());
+            append(&mut self.blocks, mem::take(&mut self.newest).into());
         }
     }
 
@@ -95,19 +88,29 @@ impl Versions {
 
     /// Retains the versions that match `keep`. Unaffected blocks stay shared.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&VersionEntry) -> bool) {
-        self.blocks.retain_mut(|block| {
+        let mut blocks = mem::take(&mut self.blocks).into_vec();
+        blocks.retain_mut(|block| {
             let kept: Vec<_> = block.iter().map(&mut keep).collect();
             if kept.contains(&false) {
                 *block = block.iter().zip(kept).filter(|(_, kept)| *kept).map(|(entry, _)| entry.clone()).collect();
             }
             !block.is_empty()
         });
-        self.newest.retain(keep);
+        self.blocks = blocks.into();
+        self.newest = mem::take(&mut self.newest).into_iter().filter(keep).collect();
     }
 
     fn parts(&self) -> impl Iterator<Item = &[VersionEntry]> {
-        self.blocks.iter().map(|block| &**block).chain([self.newest.as_slice()])
+        self.blocks.iter().map(|block| &**block).chain([&*self.newest])
     }
+}
+
+/// Appends `item`, growing the allocation by exactly one element.
+fn append<T>(items: &mut Box<[T]>, item: T) {
+    let mut grown = mem::take(items).into_vec();
+    grown.reserve_exact(1);
+    grown.push(item);
+    *items = grown.into();
 }
 
 /// Returns whether `part` falls within or before `entries`, which are sorted by part number.

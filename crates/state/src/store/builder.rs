@@ -1,7 +1,13 @@
 //! Rebuilds a state from its stored records.
+//!
+//! Decoding allocates each string separately. The builder makes equal strings share one allocation, and does so as soon
+//! as a record arrives, so that the allocator reuses the freed copies for the next records.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::iter;
 use std::sync::Arc;
+
+use types::VersionId;
 
 use crate::iam::IdentityIndex;
 use crate::invariants::BrokenInvariant;
@@ -10,6 +16,7 @@ use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
 use crate::secrets::versions::Versions;
 use crate::state::State;
 use crate::store::index_builder::IndexBuilder;
+use crate::store::packed::packing_order;
 use crate::store::record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
 
 /// A record that is inconsistent with the records before it.
@@ -36,9 +43,13 @@ pub struct StateBuilder {
     waiting: VecDeque<SecretRecord>,
     /// The versions received so far for the first secret in `waiting`.
     versions: Versions,
+    /// Secrets that have all their versions, in UID order.
+    complete: Vec<Arc<Secret>>,
     /// Secrets with data keys wrapped for other regions. They are checked after the replicas have been loaded.
     wrapped: Vec<SecretUid>,
     indexes: IndexBuilder,
+    /// The distinct authors, key identifiers and tag keys so far.
+    strings: BTreeSet<Arc<str>>,
 }
 
 impl StateBuilder {
@@ -62,8 +73,12 @@ impl StateBuilder {
                 self.state.proposals.forgotten_through = forgotten_through;
                 Ok(())
             }
-            Record::Secret(record) => {
+            Record::Secret(mut record) => {
                 require(record.secret.versions.is_empty(), key, "contains inline versions")?;
+                let secret = Arc::make_mut(&mut record.secret);
+                share_version_ids(secret);
+                share_details(secret, &mut self.strings);
+                self.indexes.push(secret);
                 self.waiting.push_back(record);
                 Ok(())
             }
@@ -81,6 +96,7 @@ impl StateBuilder {
         while let Some(record) = self.waiting.pop_front() {
             self.complete(record)?;
         }
+        self.state.secrets = packing_order(self.complete).map(|secret| (secret.uid, secret)).collect();
         self.indexes.finish(&mut self.state)?;
         self.state.build_table_indexes()?;
         for secret in self.wrapped.iter().filter_map(|uid| self.state.secrets.get(uid)) {
@@ -91,7 +107,7 @@ impl StateBuilder {
         Ok(self.state)
     }
 
-    fn push_version(&mut self, key: RecordKey, version: Arc<Version>) -> Result<(), UnexpectedRecord> {
+    fn push_version(&mut self, key: RecordKey, mut version: Arc<Version>) -> Result<(), UnexpectedRecord> {
         while let Some(record) = self.waiting.pop_front_if(|record| record.secret.uid.0 < key.id) {
             self.complete(record)?;
         }
@@ -100,25 +116,25 @@ impl StateBuilder {
         let Some(VersionPart { last_accessed, .. }) = expected.filter(|part| part.part == key.part).copied() else {
             return Err(UnexpectedRecord { key, why: "is not the next version listed in its secret's record" });
         };
-        if self.versions.is_empty() {
-            self.versions = Versions::with_capacity(record.map_or(0, |record| record.versions.len()));
+        // A version that is shared with another state already shares its strings.
+        if let (Some(record), Some(version)) = (record, Arc::get_mut(&mut version)) {
+            share_version_strings(version, &record.secret, &mut self.strings);
         }
         self.versions.push(VersionEntry::new(version, last_accessed));
         Ok(())
     }
 
-    /// Attaches the received versions to a secret and inserts it into the state.
+    /// Attaches the received versions to a secret and checks it.
     fn complete(&mut self, record: SecretRecord) -> Result<(), UnexpectedRecord> {
-        let SecretRecord { secret, versions: parts } = record;
+        let SecretRecord { mut secret, versions: parts } = record;
         let key = RecordKey::numbered(RecordKind::Secret, secret.uid.0);
         let versions = std::mem::take(&mut self.versions);
         require(versions.len() == parts.len(), key, "lists a version that is missing")?;
-        let mut secret = Secret { versions, ..Arc::unwrap_or_clone(secret) };
-        share_version_ids(&mut secret);
-        self.indexes.push(&mut secret);
+        Arc::make_mut(&mut secret).versions = versions;
         self.state.check_secret_invariants(&secret)?;
         self.wrapped.extend(Some(secret.uid).filter(|_| secret.has_region_wraps()));
-        self.state.insert_unindexed(Arc::new(secret));
+        self.state.add_to_schedules(&secret);
+        self.complete.push(secret);
         Ok(())
     }
 }
@@ -137,14 +153,42 @@ impl State {
     }
 }
 
-/// Makes the labels and the creation token point to the same allocation as their version's ID, as they do in a secret
-/// built by applying commands.
+/// Makes the labels and the creation token share one allocation for each version ID.
 fn share_version_ids(secret: &mut Secret) {
-    let names = secret.labels.iter_mut().map(|(_, holder)| holder).chain([&mut secret.create_token]);
-    for name in names {
-        if let Some(entry) = secret.versions.find_by_id(name) {
-            name.clone_from(&entry.version.id);
+    for at in 0..secret.labels.len() {
+        let id = &secret.labels[at].1;
+        let first = version_ids(secret).find(|known| *known == id).cloned();
+        if let Some(first) = first {
+            secret.labels[at].1 = first;
         }
+    }
+}
+
+fn version_ids(secret: &Secret) -> impl Iterator<Item = &VersionId> {
+    iter::once(&secret.create_token).chain(secret.labels.iter().map(|(_, id)| id))
+}
+
+fn share_details(secret: &mut Secret, strings: &mut BTreeSet<Arc<str>>) {
+    let Some(details) = Arc::get_mut(&mut secret.details) else { return };
+    let key = details.kms_key_id.iter_mut().flat_map(|key| iter::once(&mut key.arn).chain(&mut key.given));
+    let tag_keys = details.tags.iter_mut().flatten().map(|tag| &mut tag.key);
+    key.chain(tag_keys).for_each(|text| intern(text, strings));
+}
+
+fn share_version_strings(version: &mut Version, secret: &Secret, strings: &mut BTreeSet<Arc<str>>) {
+    if let Some(id) = version_ids(secret).find(|id| **id == version.id) {
+        version.id = id.clone();
+    }
+    if let Some(author) = &mut version.author {
+        intern(author, strings);
+    }
+}
+
+/// Replaces `text` with the equal string in `strings`, or adds it if there is none.
+fn intern(text: &mut Arc<str>, strings: &mut BTreeSet<Arc<str>>) {
+    match strings.get(&**text) {
+        Some(known) => *text = known.clone(),
+        None => _ = strings.insert(text.clone()),
     }
 }
 

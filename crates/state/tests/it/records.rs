@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use state::{
-    Change, DeleteMode, Record, RecordKey, RecordKind, Secret, SecretUid, State, StateBuilder, UnexpectedRecord,
+    Change, Command, DeleteMode, Record, RecordKey, RecordKind, Secret, SecretUid, State, StateBuilder,
+    UnexpectedRecord, Version,
 };
 
-use types::{Region, VersionId, limits};
+use types::{Region, Tag, VersionId, limits};
 
 use crate::support::node::{HOUR_MS, Node, token};
 
@@ -212,16 +213,25 @@ fn diff_works_between_any_two_states() {
 }
 
 #[test]
-fn rebuilt_state_interns_version_ids_and_regions() {
-    let mut node = Node::new();
-    node.create("a", "1", Some("v")).unwrap();
-    node.create("b", "1", Some("v")).unwrap();
+fn rebuilt_state_shares_equal_strings() {
+    let mut node = Node::at_newest_level();
+    for name in ["a", "b"] {
+        let mut command = node.create_command(name, "1", Some("v"));
+        command.tags = vec![Tag { key: "team".into(), value: name.into() }];
+        node.run(Command::CreateSecret(command)).unwrap();
+    }
     // As when read from disk, each string is a separate allocation.
     let state = edited(&node.state, |_, record| {
+        if let Record::Version(version) = record {
+            let version = Arc::make_mut(version);
+            version.id = VersionId::parse(version.id.as_str()).unwrap();
+            version.author = version.author.as_deref().map(Into::into);
+        }
         let Record::Secret(record) = record else { return };
         let secret = Arc::make_mut(&mut record.secret);
         secret.create_token = VersionId::parse(secret.create_token.as_str()).unwrap();
         secret.labels.iter_mut().for_each(|(_, id)| *id = VersionId::parse(id.as_str()).unwrap());
+        Arc::make_mut(&mut secret.details);
         secret.namespace.region = Region::parse(secret.namespace.region.as_str()).unwrap();
     });
     let state = state.unwrap();
@@ -232,4 +242,24 @@ fn rebuilt_state_interns_version_ids_and_regions() {
     let id = a.versions[0].version.id.as_str().as_ptr();
     assert_eq!([a.create_token.as_str().as_ptr(), a.labels[0].1.as_str().as_ptr()], [id; 2]);
     assert_eq!(a.namespace.region.as_str().as_ptr(), b.namespace.region.as_str().as_ptr());
+    let author = |secret: &Secret| secret.versions[0].version.author.as_ref().unwrap().as_ptr();
+    let tag_key = |secret: &Secret| secret.tags.as_ref().unwrap()[0].key.as_ptr();
+    assert_eq!((author(a), tag_key(a)), (author(b), tag_key(b)));
+}
+
+#[test]
+fn new_secrets_share_region_and_unset_details() {
+    let mut node = Node::new();
+    node.create("a", "1", Some("v")).unwrap();
+    node.create("b", "1", Some("v")).unwrap();
+    let (a, b) = (node.secret("a"), node.secret("b"));
+    assert_eq!(a.namespace.region.as_str().as_ptr(), b.namespace.region.as_str().as_ptr());
+    assert!(Arc::ptr_eq(&a.details, &b.details));
+}
+
+/// With the header of an `Arc`, these sizes fill the allocator's size classes of 192 and 160 bytes.
+#[test]
+fn secrets_and_versions_stay_small() {
+    assert!(size_of::<Secret>() <= 176, "{}", size_of::<Secret>());
+    assert!(size_of::<Version>() <= 144, "{}", size_of::<Version>());
 }

@@ -27,8 +27,9 @@ use state::{
     RegionWraps, RegisterBoot, RemoveRegionsFromReplication, Replica, ReplicaRegion, ReplicaStatus, ReplicaWrap,
     ReplicateSecretToRegions, Reseal, Resealed, ResourcePolicy, RestoreSecret, Rewrap, RewrapDataKeys, RewrapJob,
     RotateKey, RotateSecret, Rotation, RotationKind, RotationRules, RotationSchedule, SealedKey, SealedValue, Secret,
-    SecretRecord, SecretUid, SetKeyring, StopReplicationToReplica, TagResource, Touch, UntagResource, UpdateAlias,
-    UpdateSecret, UpdateSecretVersionStage, Version, VersionPart, VersionWrap, VersionWraps, Versions, WrapForReplica,
+    SecretDetails, SecretRecord, SecretUid, SetKeyring, StopReplicationToReplica, TagResource, Touch, UntagResource,
+    UpdateAlias, UpdateSecret, UpdateSecretVersionStage, Version, VersionPart, VersionWrap, VersionWraps, Versions,
+    WrapForReplica,
 };
 use state::{Quota, Quotas, SetQuota};
 use types::{
@@ -576,25 +577,21 @@ fn secret_record() -> impl Strategy<Value = SecretRecord> {
             versions,
             labels,
         )| {
+            let details = SecretDetails { description, kms_key_id, tags, deletion, key_changed_at, facts_changed_at };
             let secret = Secret {
                 uid: SecretUid(uid),
                 namespace,
                 name,
                 arn,
                 create_token,
-                description,
-                kms_key_id,
-                tags,
+                details: details.into_shared(),
                 created,
                 last_changed,
                 last_accessed,
-                deletion,
                 rotation,
                 versions: Versions::default(),
                 labels,
                 next_part,
-                key_changed_at,
-                facts_changed_at,
                 changed_at,
                 value_changed_at,
             };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state::{AddReplicas, Deletion, KmsKeyId, RegionWrap, RegionWraps, Secret, SecretRecord, Versions};
+use state::{AddReplicas, Deletion, KmsKeyId, RegionWrap, RegionWraps, Secret, SecretDetails, SecretRecord, Versions};
 use types::{SecretArn, StagingLabel, Timestamp, VersionId};
 
 use super::DecodeError;
@@ -43,25 +43,28 @@ impl InSchema<pb::Secret> for SecretRecord {
     fn from_schema(form: pb::Secret, _: Field) -> Result<Self, DecodeError> {
         let due = form.deletion_date_ms.map(Timestamp::from_millis);
         let asked = form.deleted_ms.map(Timestamp::from_millis);
+        let details = SecretDetails {
+            description: InSchema::from_schema(form.description, "Secret.description")?,
+            kms_key_id: InSchema::from_schema((form.kms_key_id, form.given_key), "Secret.kms_key_id")?,
+            tags: InSchema::from_schema(form.tags, "Secret.tags")?,
+            deletion: due.map(|due| Deletion { asked: asked.unwrap_or(due), due }),
+            key_changed_at: form.key_changed_at,
+            facts_changed_at: form.facts_changed_at,
+        };
         let secret = Secret {
             uid: InSchema::from_schema(form.uid, "Secret.uid")?,
             namespace: InSchema::from_schema(form.namespace, "Secret.namespace")?,
             name: InSchema::from_schema(form.name, "Secret.name")?,
             arn: InSchema::from_schema(form.arn, "Secret.arn")?,
             create_token: InSchema::from_schema(form.create_token, "Secret.create_token")?,
-            description: InSchema::from_schema(form.description, "Secret.description")?,
-            kms_key_id: InSchema::from_schema((form.kms_key_id, form.given_key), "Secret.kms_key_id")?,
-            tags: InSchema::from_schema(form.tags, "Secret.tags")?,
+            details: details.into_shared(),
             created: Timestamp::from_millis(form.created_ms),
             last_changed: Timestamp::from_millis(form.last_changed_ms),
             last_accessed: form.last_accessed_ms.map(Timestamp::from_millis),
-            deletion: due.map(|due| Deletion { asked: asked.unwrap_or(due), due }),
             rotation: InSchema::from_schema(form.rotation, "Secret.rotation")?,
             versions: Versions::default(),
             labels: InSchema::from_schema(form.labels, "Secret.labels")?,
             next_part: form.next_part,
-            key_changed_at: form.key_changed_at,
-            facts_changed_at: form.facts_changed_at,
             changed_at: form.changed_at,
             value_changed_at: form.value_changed_at,
         };
