@@ -326,7 +326,7 @@ pub const LOG_READ_BYTES: usize = 4 << 20;
 /// Size of one Raft append message.
 pub const APPEND_BYTES: usize = 4 << 20;
 /// Size of the in-memory log cache that serves up-to-date followers.
-pub const LOG_CACHE_BYTES: usize = 32 << 20;
+pub const LOG_CACHE_BYTES: usize = 4 << 20;
 /// Log growth that triggers a checkpoint.
 pub const CHECKPOINT_LOG_BYTES: u64 = 128 << 20;
 /// Checkpoint age that triggers a new one, if anything has changed.

@@ -132,6 +132,7 @@ impl Index {
             }
         }
         self.first = self.first.max(first);
+        self.slots.shrink_to(2 * self.slots.len());
     }
 
     /// Looks up the entries in `range`, stopping at `max_bytes` of payload but always including at least one entry.

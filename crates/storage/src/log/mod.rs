@@ -52,6 +52,7 @@ mod memory;
 mod recover;
 mod salvage;
 mod sector;
+mod sector_reader;
 mod segment;
 mod segment_log;
 mod shared;

@@ -7,6 +7,7 @@ use super::LogError;
 use super::frame::{self, Frame, LogRecord, Preamble};
 use super::index::{EntryLocation as EntryPlace, Index};
 use super::sector::{self, DATA_BYTES, SECTOR_BYTES, Sector, SectorAddress};
+use super::sector_reader::{SectorReader, Sectors};
 use super::segment::{Directory, FIRST_BATCH, Segment, sector_offset};
 
 /// The state of a recovered log.
@@ -49,11 +50,13 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
         if loaded.first_sequence != replay.sequence {
             return Err(corrupt(number, 0, replay.sequence, "its first frame does not follow the previous segment"));
         }
-        replay.kept.push(RetainedSegment { segment: Arc::new(loaded.segment), highest: None, lowest: None });
-        tail = replay.replay_segment(number, &loaded.sectors, number == last)?;
+        let segment = Arc::new(loaded.segment);
+        replay.kept.push(RetainedSegment { segment: segment.clone(), highest: None, lowest: None });
+        let mut sectors = SectorReader::new(&segment);
+        tail = replay.replay_segment(number, &mut sectors, number == last)?;
         if number == last {
             replay.check_start(first)?;
-            tail.repair(&replay.kept[replay.kept.len() - 1].segment, &loaded.sectors)?;
+            tail.repair(&segment, &mut sectors)?;
         }
     }
     Ok(replay.map(|replay| Recovered {
@@ -74,7 +77,7 @@ struct Tail {
 
 impl Tail {
     /// Zeroes a torn batch, if any, and makes the last complete batch durable.
-    fn repair(&self, segment: &Segment, sectors: &[u8]) -> Result<(), LogError> {
+    fn repair(&self, segment: &Segment, sectors: &mut impl Sectors) -> Result<(), LogError> {
         if !self.torn.is_empty() {
             tracing::warn!(
                 segment = segment.number,
@@ -84,13 +87,9 @@ impl Tail {
             );
             segment.write(self.torn.start, &vec![0; self.torn.len() * SECTOR_BYTES])?;
         }
-        segment.write(self.last_batch.start, slice(sectors, self.last_batch.clone()))?;
+        segment.write(self.last_batch.start, sectors.read(self.last_batch.clone())?)?;
         segment.sync()
     }
-}
-
-fn slice(sectors: &[u8], range: Range<usize>) -> &[u8] {
-    &sectors[range.start * SECTOR_BYTES..range.end * SECTOR_BYTES]
 }
 
 fn corrupt(segment: u32, offset: u64, sequence: u64, what: &'static str) -> LogError {
@@ -107,34 +106,45 @@ enum Extent {
     Torn(Range<usize>),
 }
 
-/// Finds the batch that starts at `start`. On corruption, returns the offending sector and the reason.
-fn find_batch(sectors: &[u8], start: SectorAddress) -> Result<Extent, (usize, &'static str)> {
-    let count = sectors.len() / SECTOR_BYTES;
-    let sector = |at| sector::inspect(slice(sectors, at..at + 1), SectorAddress { sector: at, ..start });
-    let Some(seen) = (start.sector..count).find(|at| sector(*at) != Sector::Blank) else {
-        return Ok(Extent::Empty);
+/// Finds the batch that starts at `start`.
+fn find_batch(sectors: &mut impl Sectors, start: SectorAddress) -> Result<Extent, LogError> {
+    let wrong = |sector, what| Err(corrupt(start.segment, sector_offset(sector), start.batch, what));
+    let inspect = |bytes: &[u8], at| sector::inspect(bytes, SectorAddress { sector: at, ..start });
+    let Some(seen) = first_written(sectors, start.sector)? else { return Ok(Extent::Empty) };
+    let Sector::Written { after } = inspect(sectors.read(seen..seen + 1)?, seen) else {
+        return wrong(seen, "a sector is damaged");
     };
-    let Sector::Written { after } = sector(seen) else { return Err((seen, "a sector is damaged")) };
     let end = seen + 1 + after;
-    if end > count {
-        return Err((seen, "a batch extends past the end of the segment"));
+    if end > sectors.count() {
+        return wrong(seen, "a batch extends past the end of the segment");
     }
     let mut torn = seen > start.sector;
-    for at in seen + 1..end {
-        match sector(at) {
+    // Reading from the first sector keeps the whole batch buffered for the caller.
+    for (at, bytes) in (seen..).zip(sectors.read(seen..end)?.chunks_exact(SECTOR_BYTES)).skip(1) {
+        match inspect(bytes, at) {
             Sector::Blank => torn = true,
             Sector::Written { after } if at + 1 + after == end => {}
-            Sector::Written { .. } => return Err((at, "a sector belongs to another batch")),
-            Sector::Damaged => return Err((at, "a sector is damaged")),
+            Sector::Written { .. } => return wrong(at, "a sector belongs to another batch"),
+            Sector::Damaged => return wrong(at, "a sector is damaged"),
         }
     }
     if !torn {
         return Ok(Extent::Complete(start.sector..end));
     }
-    if !sector::is_blank(slice(sectors, end..count)) {
-        return Err((start.sector, "a torn batch is followed by more data"));
+    if first_written(sectors, end)?.is_some() {
+        return wrong(start.sector, "a torn batch is followed by more data");
     }
     Ok(Extent::Torn(start.sector..end))
+}
+
+/// Returns the first sector at or after `from` that is not blank.
+fn first_written(sectors: &mut impl Sectors, from: usize) -> Result<Option<usize>, LogError> {
+    for at in from..sectors.count() {
+        if !sector::is_blank(sectors.read(at..at + 1)?) {
+            return Ok(Some(at));
+        }
+    }
+    Ok(None)
 }
 
 /// The log state built from the frames replayed so far.
@@ -155,13 +165,12 @@ impl Replay {
     }
 
     /// Replays a segment, which must be the last one in [`Replay::kept`].
-    fn replay_segment(&mut self, number: u32, sectors: &[u8], is_last: bool) -> Result<Tail, LogError> {
+    fn replay_segment(&mut self, number: u32, sectors: &mut impl Sectors, is_last: bool) -> Result<Tail, LogError> {
         let mut tail = Tail { last_batch: 0..FIRST_BATCH, torn: 0..0 };
         loop {
             let start = tail.last_batch.end;
             let place = SectorAddress { segment: number, sector: start, batch: self.sequence };
-            let extent = find_batch(sectors, place)
-                .map_err(|(sector, what)| corrupt(number, sector_offset(sector), self.sequence, what))?;
+            let extent = find_batch(sectors, place)?;
             let wrong = |what| Err(corrupt(number, sector_offset(start), self.sequence, what));
             match extent {
                 Extent::Empty | Extent::Torn(_) if start == FIRST_BATCH => {
@@ -171,15 +180,16 @@ impl Replay {
                 Extent::Empty => return Ok(tail),
                 Extent::Torn(torn) => return Ok(Tail { torn, ..tail }),
                 Extent::Complete(batch) => {
-                    self.batch(number, sectors, batch.clone())?;
+                    self.batch(number, sectors.read(batch.clone())?, batch.clone())?;
                     tail.last_batch = batch;
                 }
             }
         }
     }
 
+    /// Replays the batch that occupies the sectors `batch`, whose contents are `sectors`.
     fn batch(&mut self, number: u32, sectors: &[u8], batch: Range<usize>) -> Result<(), LogError> {
-        let data = sector::frame_data(slice(sectors, batch.clone()));
+        let data = sector::frame_data(sectors);
         let first = self.sequence;
         let mut at = 0;
         loop {
@@ -275,6 +285,16 @@ mod tests {
     use super::super::sector::Batch;
     use super::*;
 
+    impl Sectors for Vec<u8> {
+        fn count(&self) -> usize {
+            self.len() / SECTOR_BYTES
+        }
+
+        fn read(&mut self, range: Range<usize>) -> Result<&[u8], LogError> {
+            Ok(&self[range.start * SECTOR_BYTES..range.end * SECTOR_BYTES])
+        }
+    }
+
     fn batch(place: SectorAddress, frames: &[u8]) -> Vec<u8> {
         let mut batch = Batch::default();
         batch.push(frames);
@@ -296,7 +316,7 @@ mod tests {
                 15 => Extent::Empty,
                 _ => Extent::Torn(0..4),
             };
-            assert_eq!(find_batch(&sectors, place), Ok(expected), "{lost:04b}");
+            assert_eq!(find_batch(&mut sectors, place).unwrap(), expected, "{lost:04b}");
         }
     }
 
@@ -305,11 +325,11 @@ mod tests {
         let place = SectorAddress { segment: 1, sector: 0, batch: 9 };
         let mut sectors = batch(place, &[5; 3 * DATA_BYTES]);
         sectors.extend(batch(SectorAddress { sector: 3, batch: 10, ..place }, &[6; 10]));
-        assert_eq!(find_batch(&sectors, place), Ok(Extent::Complete(0..3)));
+        assert_eq!(find_batch(&mut sectors, place).unwrap(), Extent::Complete(0..3));
         for lost in 0..3 {
             let mut torn = sectors.clone();
             torn[lost * SECTOR_BYTES..(lost + 1) * SECTOR_BYTES].fill(0);
-            assert!(find_batch(&torn, place).is_err(), "sector {lost}");
+            assert!(find_batch(&mut torn, place).is_err(), "sector {lost}");
         }
     }
 }

@@ -83,6 +83,12 @@ impl Segment {
         self.file.read_exact_at(&mut sectors, sector_offset(first_sector))?;
         Ok(sectors)
     }
+
+    /// Like [`Self::read`], but fills an existing buffer.
+    pub(super) fn read_into(&self, first_sector: usize, sectors: &mut [u8]) -> Result<(), LogError> {
+        let read = self.file.read_exact_at(sectors, sector_offset(first_sector));
+        read.map_err(LogError::io("read", &self.path))
+    }
 }
 
 /// Returns the byte offset at which a sector starts.
@@ -90,12 +96,10 @@ pub(super) const fn sector_offset(sector: usize) -> u64 {
     sector as u64 * SECTOR_BYTES as u64
 }
 
-/// A segment as read during recovery.
+/// A segment whose header has been validated.
 pub(super) struct LoadedSegment {
     pub(super) segment: Segment,
     pub(super) first_sequence: u64,
-    /// The contents of the entire file.
-    pub(super) sectors: Vec<u8>,
 }
 
 /// The log's directory, locked against other processes.
@@ -140,7 +144,7 @@ impl Directory {
         Ok(numbers)
     }
 
-    /// Reads a segment. `expected` is the frame sequence number to report if the header is corrupt.
+    /// Opens a segment. `expected` is the frame sequence number to report if the header is corrupt.
     pub(super) fn load(&self, number: u32, expected: u64) -> Result<LoadedSegment, LogError> {
         let path = self.path.join(file_name(number));
         let corrupt = |what| LogError::Corrupt { segment: number, offset: 0, sequence: expected, what };
@@ -149,11 +153,12 @@ impl Directory {
         if length > SEGMENT_BYTES_LIMIT {
             return Err(corrupt("the file is too large"));
         }
-        let mut sectors = vec![0; usize::try_from(length).unwrap_or(0)];
-        file.read_exact_at(&mut sectors, 0).map_err(LogError::io("read", &path))?;
-
-        let header = sectors.first_chunk().ok_or_else(|| corrupt("the file has no header"))?;
-        let header = Header::decode(header, number).map_err(|problem| match problem {
+        if length < SECTOR_BYTES as u64 {
+            return Err(corrupt("the file has no header"));
+        }
+        let mut header = [0; SECTOR_BYTES];
+        file.read_exact_at(&mut header, 0).map_err(LogError::io("read", &path))?;
+        let header = Header::decode(&header, number).map_err(|problem| match problem {
             HeaderError::Corrupt(what) => corrupt(what),
             HeaderError::Version(version) => LogError::Version { segment: number, version },
         })?;
@@ -164,7 +169,7 @@ impl Directory {
             return Err(corrupt("the file size does not match its header"));
         }
         let segment = Segment { number, sectors: header.sectors as usize, file, path, disk: Arc::clone(&self.disk) };
-        Ok(LoadedSegment { segment, first_sequence: header.first_sequence, sectors })
+        Ok(LoadedSegment { segment, first_sequence: header.first_sequence })
     }
 
     /// Reads a segment that may be damaged. Returns `None` if it belongs to another log.
