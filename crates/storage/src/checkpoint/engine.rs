@@ -1,14 +1,18 @@
 //! A wrapper around sled that uses it only as an ordered map with atomic single-key writes.
 //!
-//! It works around three problems:
+//! It works around four problems:
 //!
 //! * sled's `flush()` ultimately calls `sync_file_range`, which is not durable, so [`Engine::make_durable`] syncs the
 //!   files itself.
 //! * sled panics on corrupt files. [`catch_engine_panic`] converts the panic into an error.
 //! * After a write fails for lack of space, sled blocks forever, even on drop. It is therefore dropped on a separate
 //!   thread, so that the process can still exit.
+//! * sled keeps what it reads and writes in memory, far beyond its cache limit: each of its 256 cache shards evicts
+//!   only after 64 accesses. Only closing it frees that memory, so [`Engine::trim`] and [`Engine::release`] close it,
+//!   and the next access reopens it.
 
 use std::fs::{self, File};
+use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -20,13 +24,20 @@ use sled::IVec;
 use super::pack_key::KeyRange;
 use super::{StateStoreError, fsync};
 
-/// Size of sled's page cache. It only serves writes, because reads use the in-memory state.
+/// Nominal size of sled's page cache.
 const CACHE_BYTES: u64 = 16 << 20;
+/// Bytes of values that sled may hold between checkpoints. A small store is never closed.
+const IDLE_BYTES: usize = 1 << 20;
+/// Bytes of values that sled may hold while a checkpoint is read or written.
+const ACTIVE_BYTES: usize = 12 << 20;
+/// sled may also hold this fraction of the bytes transferred so far. Opening takes time proportional to the size of the
+/// store, so a large store must be reopened less often.
+const ACTIVE_FRACTION: usize = 16;
 /// Size of a sled segment. Anything larger than a quarter of a segment gets its own file, which every sync has to
 /// visit. A tree node that holds full packs should therefore stay below a quarter of this size.
 const SEGMENT_BYTES: usize = 2 << 20;
-/// How long to wait for sled to release its files after an earlier store in this process was dropped.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for sled to release its files after it was closed in this process.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long to wait for sled to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,79 +60,114 @@ impl DirectoryLock {
     }
 }
 
-/// An open sled database in a dedicated directory.
+/// A sled database in a dedicated directory.
 #[derive(Debug)]
 pub(super) struct Engine {
-    /// `None` only during drop.
+    /// `None` while closed.
     db: Option<sled::Db>,
     directory: PathBuf,
+    /// Bytes of values read or written since sled was opened.
+    held_bytes: usize,
+    /// Bytes of values read or written since the last [`Self::release`].
+    transferred_bytes: usize,
+    pub(super) limits: MemoryLimits,
+}
+
+/// Limits that tests can lower.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MemoryLimits {
+    pub(super) idle_bytes: usize,
+    pub(super) active_bytes: usize,
+}
+
+impl Default for MemoryLimits {
+    fn default() -> Self {
+        Self { idle_bytes: IDLE_BYTES, active_bytes: ACTIVE_BYTES }
+    }
 }
 
 impl Engine {
     /// Opens the engine. The caller must hold the directory lock.
-    pub(super) fn open(directory: PathBuf) -> Result<Self, StateStoreError> {
-        let config = sled::Config::new()
-            .path(&directory)
-            .cache_capacity(CACHE_BYTES)
-            .flush_every_ms(None)
-            .segment_size(SEGMENT_BYTES)
-            .use_compression(false);
-        let give_up = Instant::now() + RELEASE_TIMEOUT;
-        loop {
-            match catch_engine_panic("open its files", || Ok(config.open()))
-                .and_then(|opened| opened.map_err(StateStoreError::engine("open its files", &directory)))
-            {
-                Ok(db) => return Ok(Self { db: Some(db), directory }),
-                // A dropped engine shuts down in background threads. Our directory lock guarantees that no other
-                // process holds sled's lock.
-                Err(error) if is_lock_held(&error) && Instant::now() < give_up => thread::sleep(RELEASE_POLL_INTERVAL),
-                Err(error) => return Err(error),
-            }
-        }
+    pub(super) fn open(directory: PathBuf, limits: MemoryLimits) -> Result<Self, StateStoreError> {
+        Ok(Self { db: Some(open_sled(&directory)?), directory, held_bytes: 0, transferred_bytes: 0, limits })
     }
 
-    fn db(&self) -> &sled::Db {
-        self.db.as_ref().expect("the database is present until drop")
+    pub(super) const fn is_open(&self) -> bool {
+        self.db.is_some()
+    }
+
+    fn db(&mut self) -> Result<&sled::Db, StateStoreError> {
+        let db = self.db.take().map_or_else(|| open_sled(&self.directory), Ok)?;
+        Ok(self.db.insert(db))
     }
 
     fn error_mapper(&self, action: &'static str) -> impl FnOnce(sled::Error) -> StateStoreError {
-        StateStoreError::engine(action, &self.directory)
+        move |error| StateStoreError::engine(action, &self.directory)(error)
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<IVec>, StateStoreError> {
-        self.db().get(key).map_err(self.error_mapper("read a key"))
+    const fn count_transfer(&mut self, bytes: usize) {
+        self.held_bytes += bytes;
+        self.transferred_bytes += bytes;
     }
 
-    /// Iterates over the entries whose keys start with `prefix`, in key order.
-    pub(super) fn scan(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(IVec, IVec), StateStoreError>> + use<'_> {
-        self.db().scan_prefix(prefix).map(|item| item.map_err(self.error_mapper("read a pack")))
+    pub(super) fn get(&mut self, key: &[u8]) -> Result<Option<IVec>, StateStoreError> {
+        self.db()?.get(key).map_err(self.error_mapper("read a key"))
     }
 
-    /// Iterates over the existing keys in a range, in order.
-    pub(super) fn keys(&self, keys: KeyRange) -> impl Iterator<Item = Result<IVec, StateStoreError>> + use<'_> {
-        self.db().range(keys).keys().map(|key| key.map_err(self.error_mapper("read a key")))
+    /// Returns the first entry in a range. There is no iterator, because it would keep sled open.
+    pub(super) fn first(&mut self, keys: KeyRange) -> Result<Option<(IVec, IVec)>, StateStoreError> {
+        let entry = self.db()?.range(keys).next().transpose().map_err(self.error_mapper("read a pack"))?;
+        self.count_transfer(entry.as_ref().map_or(0, |(_, value)| value.len()));
+        Ok(entry)
+    }
+
+    /// Returns the existing keys in a range, in order.
+    pub(super) fn keys(&mut self, (mut start, end): KeyRange) -> Result<Vec<Vec<u8>>, StateStoreError> {
+        let mut keys = Vec::new();
+        while let Some((key, _)) = self.first((start, end.clone()))? {
+            start = Bound::Excluded(key.to_vec());
+            keys.push(key.to_vec());
+        }
+        Ok(keys)
     }
 
     /// Sets a key atomically. The write is not durable yet.
-    pub(super) fn insert(&self, key: &[u8], value: Vec<u8>) -> Result<(), StateStoreError> {
-        self.db().insert(key, value).map(drop).map_err(self.error_mapper("write a pack"))
+    pub(super) fn insert(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), StateStoreError> {
+        self.count_transfer(value.len());
+        self.db()?.insert(key, value).map(drop).map_err(self.error_mapper("write a pack"))
     }
 
     /// Deletes a key. The deletion is not durable yet.
-    pub(super) fn remove(&self, key: &[u8]) -> Result<(), StateStoreError> {
-        self.db().remove(key).map(drop).map_err(self.error_mapper("delete a pack"))
+    pub(super) fn remove(&mut self, key: &[u8]) -> Result<(), StateStoreError> {
+        let old = self.db()?.remove(key).map_err(self.error_mapper("delete a pack"))?;
+        self.count_transfer(old.map_or(0, |value| value.len()));
+        Ok(())
     }
 
     /// Makes all previous writes durable by flushing sled and then syncing all its files and directories.
-    pub(super) fn make_durable(&self) -> Result<(), StateStoreError> {
-        self.db().flush().map_err(self.error_mapper("flush"))?;
+    pub(super) fn make_durable(&mut self) -> Result<(), StateStoreError> {
+        self.db()?.flush().map_err(self.error_mapper("flush"))?;
         fsync::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
     }
-}
 
-impl Drop for Engine {
-    fn drop(&mut self) {
-        let db = self.db.take();
+    /// Limits sled's memory in the middle of a long read or write. All writes must be durable.
+    pub(super) fn trim(&mut self) {
+        if self.held_bytes > self.limits.active_bytes.max(self.transferred_bytes / ACTIVE_FRACTION) {
+            self.close();
+        }
+    }
+
+    /// Frees sled's memory after a checkpoint was read or written. All writes must be durable.
+    pub(super) fn release(&mut self) {
+        self.transferred_bytes = 0;
+        if self.held_bytes > self.limits.idle_bytes {
+            self.close();
+        }
+    }
+
+    fn close(&mut self) {
+        self.held_bytes = 0;
+        let Some(db) = self.db.take() else { return };
         let (ended, end) = mpsc::sync_channel(1);
         // Acknowledged data is already durable. sled may panic again on damaged files, and blocks forever after a
         // failed write, so the thread is never joined.
@@ -141,6 +187,32 @@ impl Drop for Engine {
                 tracing::warn!(path = %self.directory.display(), "timed out waiting for the storage engine to close")
             }
             Err(error) => tracing::warn!(%error, "cannot spawn a thread to close the state store"),
+        }
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+fn open_sled(directory: &Path) -> Result<sled::Db, StateStoreError> {
+    let config = sled::Config::new()
+        .path(directory)
+        .cache_capacity(CACHE_BYTES)
+        .flush_every_ms(None)
+        .segment_size(SEGMENT_BYTES)
+        .use_compression(false);
+    let give_up = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        match catch_engine_panic("open its files", || Ok(config.open()))
+            .and_then(|opened| opened.map_err(StateStoreError::engine("open its files", directory)))
+        {
+            // A closed engine shuts down in background threads. Our directory lock guarantees that no other process
+            // holds sled's lock.
+            Err(error) if is_lock_held(&error) && Instant::now() < give_up => thread::sleep(RELEASE_POLL_INTERVAL),
+            opened => return opened,
         }
     }
 }

@@ -4,12 +4,13 @@
 //! Packs are ordered by their first record, grouped into chunks, and sent to the decoders round-robin. The builder
 //! therefore knows which decoder has the next pack, and can tell when it has seen every pack that could contain the
 //! next record. All queues are bounded: apart from the growing state, loading holds only a few chunks in memory, plus
-//! one pack for each checkpoint since the last full one.
+//! one pack for each checkpoint since the last full one. The reader limits the engine's memory as it goes.
 //!
 //! With a million secrets, CPU cache misses can dominate startup. The state builder therefore collects and sorts names
 //! and ARNs before inserting them, and checks each secret's invariants while the secret is still in the CPU cache.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::{iter, panic, thread};
 
@@ -19,7 +20,7 @@ use state::{Record, RecordKey, State, StateBuilder};
 
 use super::engine::Engine;
 use super::merge::{Pack, merge};
-use super::pack_key::{PackKey, PackSetDigest, checkpoint_prefix};
+use super::pack_key::{KeyRange, PackKey, PackSetDigest, pack_range};
 use super::{Damage, StateStoreError};
 use crate::codec::{CheckpointHead, PackEntry, decode_pack};
 
@@ -39,7 +40,11 @@ struct SealedPack {
 
 /// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term used to encrypt
 /// any pack, or `u32::MAX` if there are no packs.
-pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(State, u32), StateStoreError> {
+pub(super) fn load(
+    engine: &mut Engine,
+    barrier: &Barrier,
+    head: &CheckpointHead,
+) -> Result<(State, u32), StateStoreError> {
     let decoders = thread::available_parallelism().map_or(1, usize::from).min(MAX_DECODERS);
     thread::scope(|scope| {
         let (mut to_decoders, mut from_decoders) = (Vec::new(), Vec::new());
@@ -60,19 +65,22 @@ pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) ->
 }
 
 /// Reads the packs of the current checkpoint, ordered by first record.
-fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<SealedChunk>]) -> Result<(), StateStoreError> {
-    let mut checkpoints: Vec<_> = (head.base..=head.checkpoint).map(|number| packs_of(engine, number)).collect();
+fn read(
+    engine: &mut Engine,
+    head: &CheckpointHead,
+    decoders: &[SyncSender<SealedChunk>],
+) -> Result<(), StateStoreError> {
+    // The next pack of each checkpoint.
     let mut nexts = BTreeMap::new();
-    for (place, packs) in checkpoints.iter_mut().enumerate() {
-        if let Some(pack) = packs.next().transpose()? {
-            nexts.insert((pack.key.first, place), pack);
-        }
+    for checkpoint in head.base..=head.checkpoint {
+        nexts.extend(first_pack(engine, pack_range(checkpoint))?.map(|pack| ((pack.key.first, checkpoint), pack)));
     }
     let mut turns = decoders.iter().cycle();
     // Sending fails only if the builder stopped early, and the builder reports the reason.
     let mut send = |chunk| turns.next().is_some_and(|decoder| decoder.send(chunk).is_ok());
     let (mut chunk, mut bytes) = (Vec::new(), 0);
-    while let Some(((_, place), pack)) = nexts.pop_first() {
+    while let Some(((_, checkpoint), pack)) = nexts.pop_first() {
+        let rest = (Bound::Excluded(pack.key.encode().to_vec()), pack_range(checkpoint).1);
         bytes += pack.sealed.len();
         chunk.push(pack);
         if bytes >= CHUNK_BYTES {
@@ -81,20 +89,19 @@ fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<SealedChu
                 return Ok(());
             }
         }
-        if let Some(pack) = checkpoints[place].next().transpose()? {
-            nexts.insert((pack.key.first, place), pack);
-        }
+        nexts.extend(first_pack(engine, rest)?.map(|pack| ((pack.key.first, checkpoint), pack)));
+        engine.trim();
     }
     send(chunk);
+    // The builder has yet to create the indexes, and can reuse the engine's memory for them.
+    engine.release();
     Ok(())
 }
 
-fn packs_of(engine: &Engine, checkpoint: u64) -> impl Iterator<Item = Result<SealedPack, StateStoreError>> {
-    engine.scan(&checkpoint_prefix(checkpoint)).map(|item| {
-        let (key, sealed) = item?;
-        let key = PackKey::decode(&key).ok_or(Damage::StrayKey(key.len()))?;
-        Ok(SealedPack { key, sealed })
-    })
+fn first_pack(engine: &mut Engine, keys: KeyRange) -> Result<Option<SealedPack>, StateStoreError> {
+    let Some((key, sealed)) = engine.first(keys)? else { return Ok(None) };
+    let key = PackKey::decode(&key).ok_or(Damage::StrayKey(key.len()))?;
+    Ok(Some(SealedPack { key, sealed }))
 }
 
 /// A decoded chunk, with its pack digest, entry count and oldest barrier key term.

@@ -84,4 +84,8 @@ impl StateStore for MemoryStateStore {
         let contents = self.disk.0.lock().unwrap_or_else(PoisonError::into_inner);
         RetainedData { oldest_term: u32::MAX, from: contents.head.as_ref().map_or(0, |head| head.last.index) }
     }
+
+    fn record_count(&self) -> u64 {
+        self.disk.0.lock().unwrap_or_else(PoisonError::into_inner).records.len() as u64
+    }
 }

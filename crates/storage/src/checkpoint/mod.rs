@@ -61,6 +61,9 @@ pub trait StateStore: Send + Sync {
 
     /// Returns bounds on the age of the data in the store's files. Blocks while a checkpoint is being written.
     fn retained_data(&self) -> RetainedData;
+
+    /// Returns the number of state records in the last checkpoint. Blocks while a checkpoint is being written.
+    fn record_count(&self) -> u64;
 }
 
 /// Bounds on the oldest data that a store's files may still contain.

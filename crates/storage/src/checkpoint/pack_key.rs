@@ -60,13 +60,21 @@ pub(super) fn checkpoint_prefix(checkpoint: u64) -> [u8; CHECKPOINT_BYTES] {
     prefix
 }
 
+/// Returns the key range of a checkpoint's packs.
+pub(super) fn pack_range(checkpoint: u64) -> KeyRange {
+    (Bound::Included(checkpoint_prefix(checkpoint).to_vec()), Bound::Excluded(end_of(checkpoint)))
+}
+
+/// Returns the first key after all packs of a checkpoint.
+fn end_of(checkpoint: u64) -> Vec<u8> {
+    checkpoint.checked_add(1).map_or_else(|| vec![PACK + 1], |next| checkpoint_prefix(next).to_vec())
+}
+
 /// Returns the key ranges of all packs outside the checkpoints `base..=checkpoint`.
 pub(super) fn stale_pack_ranges(base: u64, checkpoint: u64) -> [KeyRange; 2] {
-    // Nothing can follow checkpoint `u64::MAX`, so the upper range is empty in that case.
-    let after = checkpoint.checked_add(1).map_or_else(|| vec![PACK + 1], |next| checkpoint_prefix(next).to_vec());
     [
         (Bound::Included(vec![PACK]), Bound::Excluded(checkpoint_prefix(base).to_vec())),
-        (Bound::Included(after), Bound::Excluded(vec![PACK + 1])),
+        (Bound::Included(end_of(checkpoint)), Bound::Excluded(vec![PACK + 1])),
     ]
 }
 

@@ -40,6 +40,10 @@
 //! or substituted pack fails to open. A store also fails to open if its head is older than its marker, which is the
 //! symptom of corruption in sled's log.
 //!
+//! # Memory
+//! The engine is closed to free its memory, and reopened for the next checkpoint. If its files then no longer end with
+//! the expected head, the checkpoint is written in full to a new directory.
+//!
 //! # Limitations
 //! sled reuses space as soon as it believes that the replacement data is on disk, which is after `sync_file_range`.
 //! Each batch is therefore fsynced before the next one starts. A power failure *during* a batch can still destroy the
@@ -53,6 +57,7 @@
 //! otherwise write everything four times.
 
 use std::fmt;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -60,7 +65,7 @@ use key_service::{Barrier, SealedKind, record_term};
 use state::{Change, Record, RecordKey, RecordKind, State};
 use types::limits;
 
-use super::engine::{DirectoryLock, Engine, catch_engine_panic};
+use super::engine::{DirectoryLock, Engine, MemoryLimits, catch_engine_panic};
 use super::load::load;
 use super::marker::{EngineGeneration, Marker};
 use super::pack_key::{HEAD, PackKey, PackSetDigest, stale_pack_ranges, unused_ranges};
@@ -136,6 +141,14 @@ impl SledStateStore {
     /// Fails if the directory is in use, unreadable, damaged, or belongs to another cluster. A damaged store keeps
     /// failing on later attempts, because the marker survives even if sled discards the data it cannot read.
     pub fn open(directory: &Path, barrier: Arc<Barrier>) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
+        Self::open_with(directory, barrier, MemoryLimits::default())
+    }
+
+    pub(super) fn open_with(
+        directory: &Path,
+        barrier: Arc<Barrier>,
+        memory: MemoryLimits,
+    ) -> Result<(Self, Option<LoadedCheckpoint>), StateStoreError> {
         fsync::create_directory(directory).map_err(StateStoreError::io("create", directory))?;
         let lock = DirectoryLock::acquire(directory)?;
         let cluster = barrier.cluster();
@@ -144,9 +157,9 @@ impl SledStateStore {
             return Err(StateStoreError::WrongCluster(directory.to_owned()));
         }
         let files = marker.map(|marker| marker.files).unwrap_or_default();
-        let engine = Engine::open(files.directory(directory))?;
+        let mut engine = Engine::open(files.directory(directory), memory)?;
         let (current, state, oldest_term) = catch_engine_panic("read its files", || {
-            let current = match (read_head(&engine, &barrier)?, marker) {
+            let current = match (read_head(&mut engine, &barrier)?, marker) {
                 (Some(current), Some(Marker { checkpoint: taken, .. })) if current.checkpoint < taken => {
                     return Err(Damage::RolledBack { taken, found: current.checkpoint }.into());
                 }
@@ -154,7 +167,7 @@ impl SledStateStore {
                 (Some(current), None) if current.checkpoint == 0 => current,
                 (Some(_), None) => return Err(Damage::NoMarker.into()),
                 (None, Some(_)) => return Err(Damage::NoHead.into()),
-                (None, None) => create(&engine, &barrier)?,
+                (None, None) => create(&mut engine, &barrier)?,
             };
             let new_marker = Marker { cluster, checkpoint: current.checkpoint, files };
             if marker != Some(new_marker) {
@@ -162,10 +175,12 @@ impl SledStateStore {
                 engine.make_durable()?;
                 new_marker.write(directory)?;
             }
-            let (state, oldest_term) = load(&engine, &barrier, &current)?;
-            reject_stray_keys(&engine)?;
-            sweep(&engine, &current)?;
-            Ok((current, state, oldest_term.min(term_of_head(&engine)?)))
+            // Loading closes the engine, so do all other reads first.
+            reject_stray_keys(&mut engine)?;
+            let (stale, head_term) = (stale_packs(&mut engine, &current)?, term_of_head(&mut engine)?);
+            let (state, oldest_term) = load(&mut engine, &barrier, &current)?;
+            sweep(&mut engine, &stale)?;
+            Ok((current, state, oldest_term.min(head_term)))
         })?;
         files.remove_others(directory).map_err(StateStoreError::io("clear", directory))?;
         let counters = state.records().next();
@@ -209,14 +224,20 @@ impl SledStateStore {
     /// Returns all keys and values in the engine.
     #[cfg(test)]
     pub(super) fn raw(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let writer = self.writer.lock().unwrap();
-        writer.engine.scan(&[]).map(|item| item.map(|(key, value)| (key.to_vec(), value.to_vec())).unwrap()).collect()
+        let engine = &mut self.writer.lock().unwrap().engine;
+        let keys = engine.keys((Bound::Unbounded, Bound::Unbounded)).unwrap();
+        keys.into_iter().map(|key| (key.clone(), engine.get(&key).unwrap().unwrap().to_vec())).collect()
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_engine_open(&self) -> bool {
+        self.writer.lock().unwrap().engine.is_open()
     }
 
     /// Writes raw engine entries. `None` deletes a key.
     #[cfg(test)]
     pub(super) fn apply_raw(&self, changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) {
-        let writer = self.writer.lock().unwrap();
+        let mut writer = self.writer.lock().unwrap();
         for (key, value) in changes {
             match value {
                 Some(value) => writer.engine.insert(&key, value).unwrap(),
@@ -228,9 +249,9 @@ impl SledStateStore {
     /// Overwrites the head with a modified one.
     #[cfg(test)]
     pub(super) fn rewrite_head(&self, change: impl FnOnce(&mut CheckpointHead)) {
-        let mut writer = self.writer.lock().unwrap();
+        let writer = &mut *self.writer.lock().unwrap();
         change(&mut writer.current);
-        write_head(&writer.engine, &writer.barrier, &writer.current).unwrap();
+        write_head(&mut writer.engine, &writer.barrier, &writer.current).unwrap();
     }
 
     #[cfg(test)]
@@ -264,6 +285,10 @@ impl StateStore for SledStateStore {
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         RetainedData { oldest_term: writer.oldest_term, from: writer.files.from }
     }
+
+    fn record_count(&self) -> u64 {
+        self.writer.lock().unwrap_or_else(PoisonError::into_inner).current.records
+    }
 }
 
 impl fmt::Debug for SledStateStore {
@@ -277,7 +302,7 @@ impl Writer {
         if let Some(previous) = previous {
             self.ensure_base_matches(previous)?;
         }
-        let previous = previous.filter(|_| !self.is_full_checkpoint_due());
+        let previous = previous.filter(|_| !self.is_full_checkpoint_due() && self.reopen());
         if previous.is_none() && self.current.head.is_some() {
             return self.write_new_generation(next, head);
         }
@@ -288,6 +313,20 @@ impl Writer {
         self.step(Step::Committed)?;
         self.write_marker(self.files)?;
         if self.is_mostly_dead() { self.shrink(next, head) } else { Ok(()) }
+    }
+
+    /// Reopens the engine if it was closed, and returns whether it still has the last checkpoint.
+    fn reopen(&mut self) -> bool {
+        if self.engine.is_open() {
+            return true;
+        }
+        let found = catch_engine_panic("read its files", || read_head(&mut self.engine, &self.barrier));
+        match found {
+            Ok(head) if head.as_ref() == Some(&self.current) => return true,
+            Ok(_) => tracing::warn!("the state store has lost its last checkpoint; writing a full checkpoint"),
+            Err(error) => tracing::warn!(%error, "cannot reopen the state store; writing a full checkpoint"),
+        }
+        false
     }
 
     /// Rewrites the last checkpoint to reclaim space. On error, the error is logged and the old files stay in use. The
@@ -326,9 +365,10 @@ impl Writer {
         new.packs = set.to_bytes();
         self.step(Step::Packs)?;
 
-        write_head(&self.engine, &self.barrier, &new)?;
+        write_head(&mut self.engine, &self.barrier, &new)?;
         self.step(Step::Head)?;
         self.engine.make_durable()?;
+        self.engine.release();
         Ok(new)
     }
 
@@ -352,7 +392,8 @@ impl Writer {
             std::fs::remove_dir_all(&path).map_err(StateStoreError::io("remove", &path))?;
         }
         fsync::create_directory(&path).map_err(StateStoreError::io("create", &path))?;
-        let old = std::mem::replace(&mut self.engine, Engine::open(path.clone())?);
+        let engine = Engine::open(path.clone(), self.engine.limits)?;
+        let old = std::mem::replace(&mut self.engine, engine);
         let new = match catch_engine_panic("rewrite its files", || self.write_packs(None, state, head)) {
             Ok(new) => new,
             Err(error) => {
@@ -490,6 +531,8 @@ impl<'a> Packs<'a> {
     /// Writes the batch's keys first and its values second. sled splits nodes as keys are inserted and rewrites both
     /// halves each time, so splitting while the values are empty writes a quarter of the bytes.
     fn write_batch(&mut self) -> Result<(), StateStoreError> {
+        // Every earlier batch is durable.
+        self.writer.engine.trim();
         self.batch_bytes = 0;
         self.batch.sort_unstable_by_key(|pack| pack.key);
         for pack in &self.batch {
@@ -513,8 +556,8 @@ impl<'a> Packs<'a> {
 }
 
 /// Writes the head of an empty store, so that if the head is later found to be missing, that indicates data loss.
-fn create(engine: &Engine, barrier: &Barrier) -> Result<CheckpointHead, StateStoreError> {
-    if engine.scan(&[]).next().transpose()?.is_some() {
+fn create(engine: &mut Engine, barrier: &Barrier) -> Result<CheckpointHead, StateStoreError> {
+    if engine.first((Bound::Unbounded, Bound::Unbounded))?.is_some() {
         return Err(Damage::NoHead.into());
     }
     let packs = PackSetDigest::default().to_bytes();
@@ -524,37 +567,51 @@ fn create(engine: &Engine, barrier: &Barrier) -> Result<CheckpointHead, StateSto
 }
 
 /// Replaces the head. The write is not durable yet.
-fn write_head(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(), StateStoreError> {
+fn write_head(engine: &mut Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(), StateStoreError> {
     engine.insert(HEAD, barrier.seal(SealedKind::CheckpointHead, HEAD, &encode_head(head)))
 }
 
-fn read_head(engine: &Engine, barrier: &Barrier) -> Result<Option<CheckpointHead>, StateStoreError> {
+fn read_head(engine: &mut Engine, barrier: &Barrier) -> Result<Option<CheckpointHead>, StateStoreError> {
     let Some(sealed) = engine.get(HEAD)? else { return Ok(None) };
     let mut opened = barrier.open(SealedKind::CheckpointHead, HEAD, &sealed).map_err(Damage::OpenHead)?;
     let head = decode_head(std::mem::take(&mut *opened).into()).map_err(Damage::DecodeHead)?;
     Ok(Some(head))
 }
 
-fn term_of_head(engine: &Engine) -> Result<u32, StateStoreError> {
+fn term_of_head(engine: &mut Engine) -> Result<u32, StateStoreError> {
     let sealed = engine.get(HEAD)?.ok_or(Damage::NoHead)?;
     Ok(record_term(&sealed).unwrap_or(0))
 }
 
-fn reject_stray_keys(engine: &Engine) -> Result<(), StateStoreError> {
-    match unused_ranges().into_iter().flat_map(|keys| engine.keys(keys)).next().transpose()? {
-        Some(key) => Err(Damage::StrayKey(key.len()).into()),
-        None => Ok(()),
+fn reject_stray_keys(engine: &mut Engine) -> Result<(), StateStoreError> {
+    for keys in unused_ranges() {
+        if let Some((key, _)) = engine.first(keys)? {
+            return Err(Damage::StrayKey(key.len()).into());
+        }
     }
+    Ok(())
 }
 
-/// Durably deletes the packs that are not part of the current checkpoint.
-fn sweep(engine: &Engine, head: &CheckpointHead) -> Result<(), StateStoreError> {
-    let mut is_swept = false;
-    for key in stale_pack_ranges(head.base, head.checkpoint).into_iter().flat_map(|keys| engine.keys(keys)) {
-        let key = key?;
-        PackKey::decode(&key).ok_or(Damage::StrayKey(key.len()))?;
-        engine.remove(&key)?;
-        is_swept = true;
+/// Returns the packs that are not part of the current checkpoint.
+fn stale_packs(engine: &mut Engine, head: &CheckpointHead) -> Result<Vec<PackKey>, StateStoreError> {
+    let mut packs = Vec::new();
+    for keys in stale_pack_ranges(head.base, head.checkpoint) {
+        for key in engine.keys(keys)? {
+            packs.push(PackKey::decode(&key).ok_or(Damage::StrayKey(key.len()))?);
+        }
     }
-    if is_swept { engine.make_durable() } else { Ok(()) }
+    Ok(packs)
+}
+
+/// Durably deletes packs.
+fn sweep(engine: &mut Engine, packs: &[PackKey]) -> Result<(), StateStoreError> {
+    if packs.is_empty() {
+        return Ok(());
+    }
+    for pack in packs {
+        engine.remove(&pack.encode())?;
+    }
+    engine.make_durable()?;
+    engine.release();
+    Ok(())
 }

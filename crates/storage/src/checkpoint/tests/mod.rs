@@ -4,6 +4,7 @@ mod crash;
 mod damage;
 mod full;
 mod incremental;
+mod memory;
 
 use std::fs;
 use std::path::{Path, PathBuf};
