@@ -24,11 +24,15 @@ use crate::replica::ReplicaCore;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for a forced checkpoint.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
+/// Log growth that replays too quickly to be worth an early checkpoint.
+const QUICK_REPLAY_BYTES: u64 = 32 << 20;
+/// Replaying a log entry takes about as long as loading this many records from a checkpoint.
+const RECORDS_PER_REPLAYED_ENTRY: u64 = 4;
 
 /// When to take checkpoints, and how much log to retain behind them for followers that were briefly unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Take a checkpoint once the log has grown by this many bytes.
+    /// Take a checkpoint once the log has grown by this many bytes. A small state is checkpointed earlier.
     pub log_bytes: u64,
     /// Take a checkpoint once the previous checkpoint is this old, if any entry has been applied since then.
     pub age: Duration,
@@ -50,11 +54,14 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// Returns whether the log has grown enough since `checkpoint` to take another one.
-    fn is_due(&self, checkpoint: Option<u64>, log: &LogState) -> bool {
+    /// Returns whether the log has grown enough since `checkpoint` to take another one. That is also the case
+    /// once replaying the log would take longer than loading the checkpoint's `records`, which keeps the start time
+    /// proportional to the size of the state.
+    fn is_due(&self, checkpoint: Option<u64>, records: u64, log: &LogState) -> bool {
         let Some(last) = log.last else { return false };
         let entries = last.index.saturating_sub(checkpoint.unwrap_or(0));
-        entries.saturating_mul(average_bytes(log)) >= self.log_bytes
+        let bytes = entries.saturating_mul(average_bytes(log));
+        bytes >= self.log_bytes || (bytes >= QUICK_REPLAY_BYTES && entries >= records / RECORDS_PER_REPLAYED_ENTRY)
     }
 
     /// Returns the last index that can be purged once the checkpoint at `checkpoint` is durable.
@@ -86,6 +93,8 @@ pub enum CheckpointError {
 pub(crate) struct Checkpointed {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: State,
+    /// The number of records in `state`.
+    records: u64,
 }
 
 /// This node's checkpoints. Shared with the snapshot builder, which runs off the write path.
@@ -106,7 +115,9 @@ impl Checkpoints {
         custody: Arc<dyn Custody>,
     ) -> io::Result<Self> {
         let last = match loaded {
-            Some((head, state)) => Some(Arc::new(Checkpointed { meta: meta_of(&head)?, state })),
+            Some((head, state)) => {
+                Some(Arc::new(Checkpointed { meta: meta_of(&head)?, state, records: store.record_count() }))
+            }
             None => None,
         };
         Ok(Self { store, last: Arc::new(ArcSwapOption::new(last)), turn: Arc::default(), custody })
@@ -127,7 +138,7 @@ impl Checkpoints {
         let (store, head) = (self.store.clone(), head_of(&meta)?);
         let written = self.write_recording_key_term(move || {
             store.checkpoint(previous.as_ref().map(|previous| &previous.state), &state, head)?;
-            Ok(Arc::new(Checkpointed { meta, state }))
+            Ok(Arc::new(Checkpointed { meta, state, records: store.record_count() }))
         });
         let written = written.await?;
         self.last.store(Some(written.clone()));
@@ -275,7 +286,8 @@ pub(crate) async fn run(inner: Weak<ReplicaCore>) {
         if checkpoint != last {
             (last, last_at) = (checkpoint, Instant::now());
         }
-        let is_due = inner.retention.is_due(checkpoint.map(|id| id.index), &inner.log.state());
+        let records = inner.checkpoints.last().map_or(0, |last| last.records);
+        let is_due = inner.retention.is_due(checkpoint.map(|id| id.index), records, &inner.log.state());
         if applied > checkpoint && (is_due || last_at.elapsed() >= inner.retention.age) {
             if let Err(error) = inner.checkpoint_now().await {
                 tracing::warn!(%error, "checkpoint failed");
@@ -313,10 +325,22 @@ mod tests {
     #[test]
     fn checkpoint_is_due_after_log_growth() {
         let retention = Retention { log_bytes: 1_000, ..Retention::default() };
-        assert!(retention.is_due(None, &log(None, 99, 1_000 * 100)));
-        assert!(!retention.is_due(Some(99), &log(None, 99, 1_000 * 100)));
-        assert!(!retention.is_due(Some(90), &log(Some(80), 99, 19 * 100)));
-        assert!(retention.is_due(Some(89), &log(Some(79), 99, 20 * 100)));
-        assert!(!retention.is_due(None, &LogState::default()));
+        assert!(retention.is_due(None, 0, &log(None, 99, 1_000 * 100)));
+        assert!(!retention.is_due(Some(99), 0, &log(None, 99, 1_000 * 100)));
+        assert!(!retention.is_due(Some(90), 0, &log(Some(80), 99, 19 * 100)));
+        assert!(retention.is_due(Some(89), 0, &log(Some(79), 99, 20 * 100)));
+        assert!(!retention.is_due(None, 0, &LogState::default()));
+    }
+
+    #[test]
+    fn checkpoint_is_due_when_replay_outweighs_loading() {
+        let is_due = |records, entries: u64| {
+            Retention::default().is_due(Some(0), records, &log(Some(0), entries, entries << 10))
+        };
+        // 32 MiB is the floor.
+        assert!(!is_due(100, 32_767) && is_due(100, 32_768));
+        assert!(!is_due(200_000, 49_999) && is_due(200_000, 50_000));
+        // 128 MiB is the ceiling.
+        assert!(!is_due(2_000_000, 131_071) && is_due(2_000_000, 131_072));
     }
 }
