@@ -28,11 +28,13 @@ use crate::peer::audit_replication::TrailSource;
 use crate::peer::client::{Network, PeerClient, Peers, Traffic};
 use crate::peer::latency::{self, RoundTrips};
 use crate::peer::server::{MAX_EARLY_RESPONSES, PeerService};
+use crate::peer::stream::PeerStreams;
 use crate::peer::{audit_replication, trust};
 use crate::raft::checkpoint::{self, CheckpointError, Checkpoints, Retention};
 use crate::raft::log_store::Log;
 use crate::raft::state_machine::{AccessChanges, Published, Publisher, StateMachine};
 use crate::raft::type_config::{Member, Raft, ServerMetrics};
+use crate::read::leadership::Confirmations;
 use crate::read::quorum::{self, Quorum};
 use crate::read::read_index::{self, NoQuorum, ReadIndexRounds};
 use crate::restore::{epoch_check, fencing, recovery_dir};
@@ -101,8 +103,10 @@ pub(crate) struct ReplicaCore {
     pub(crate) compacting: tokio::sync::Mutex<()>,
     pub(crate) codec: LogCodec,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) streams: PeerStreams,
     pub(crate) publisher: Publisher,
     pub(crate) rounds: ReadIndexRounds,
+    pub(crate) confirmations: Confirmations,
     pub(crate) quorum: Quorum,
     pub(crate) round_trips: RoundTrips,
     pub(crate) forward: Forward,
@@ -214,8 +218,10 @@ impl Replica {
             compacting: tokio::sync::Mutex::default(),
             codec,
             peers,
+            streams: PeerStreams::new(),
             publisher,
             rounds,
+            confirmations: Confirmations::new(config.timing.heartbeat),
             quorum: Quorum::new(config.timing.election_max * config.timeouts.elections),
             round_trips: RoundTrips::new(config.timing.heartbeat),
             forward,
@@ -443,6 +449,19 @@ impl ReplicaCore {
     /// Returns the leader known to this node.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.server.borrow_watched().current_leader
+    }
+
+    /// Runs a call to `leader`. Returns `None` as soon as another node is known to lead, because a partitioned leader
+    /// would not respond until the call times out.
+    pub(crate) async fn unless_replaced<T>(&self, leader: NodeId, call: impl Future<Output = T>) -> Option<T> {
+        let mut server = self.server.clone();
+        let replaced =
+            async { while self.leader().is_none_or(|current| current == leader) && server.changed().await.is_ok() {} };
+        tokio::select! {
+            biased;
+            response = call => Some(response),
+            () = replaced => None,
+        }
     }
 
     /// Returns a client for node `id`, or `None` if it is not a member or its address cannot be dialled.

@@ -40,6 +40,7 @@ use crate::peer::handshake::UnsealedHandshake;
 use crate::peer::stub::PeerRpcClient;
 use crate::raft::adaptive_clock;
 use crate::raft::checkpoint::head_of;
+use crate::raft::commit_delay::CommitDelay;
 use crate::raft::state_machine::Publisher;
 use crate::raft::type_config::{Config, Node, RpcError, Snapshot, SnapshotState, Vote};
 use crate::raft::wire::{self, Malformed};
@@ -63,7 +64,7 @@ pub(crate) use crate::peer::stub::PeerClient;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Traffic {
     Replication,
-    /// Heartbeats, votes and read barrier probes.
+    /// Heartbeats, votes and leadership confirmations.
     Control,
     /// Proposals and read index requests from followers.
     Forward,
@@ -77,7 +78,7 @@ pub(crate) enum Traffic {
 
 /// Adds metadata to every peer request. It includes the caller's own boots and lineage, and the target's expected data
 /// directory ID and last known boot, so that a node with a lost or rolled-back directory does not respond.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub(crate) struct PeerInterceptor {
     meant: Option<AsciiMetadataValue>,
     known: Option<AsciiMetadataValue>,
@@ -100,6 +101,16 @@ impl Interceptor for PeerInterceptor {
         metadata.insert(BOOTS_METADATA, self.boots.clone());
         Ok(request)
     }
+}
+
+/// Everything that determines the connection and metadata of a call to a peer. A stream carries further requests only
+/// while this is unchanged.
+#[derive(PartialEq)]
+pub(crate) struct CallContext {
+    address: String,
+    data: Option<DataId>,
+    oldest_term: u32,
+    metadata: PeerInterceptor,
 }
 
 #[derive(Clone)]
@@ -128,6 +139,7 @@ pub(crate) struct Peers {
     pub(crate) epoch_check: EpochCheck,
     pub(crate) boots: BootRecords,
     pub(crate) acknowledged: Acknowledged,
+    pub(crate) commit_delay: CommitDelay,
     /// The audit trail, whose notes are piggybacked on heartbeats.
     pub(crate) trail: OnceLock<Weak<dyn TrailSource>>,
 }
@@ -157,6 +169,7 @@ impl Peers {
             epoch_check,
             boots,
             acknowledged,
+            commit_delay: CommitDelay::default(),
             trail,
         }
     }
@@ -186,12 +199,24 @@ impl Peers {
         traffic: Traffic,
     ) -> Result<PeerRpcClient, net::connect::ConnectError> {
         let (channel, meant) = self.dialled(target, node, traffic)?;
-        let (known, boots) = (self.boots.known_text(target), self.boots.own_text());
-        let lineage = self.publisher.current().state.lineage().and_then(|lineage| lineage.to_string().parse().ok());
-        let addressee = PeerInterceptor { meant, known, boots, lineage };
-        Ok(RaftClient::with_interceptor(channel, addressee)
+        Ok(RaftClient::with_interceptor(channel, self.interceptor(target, meant))
             .max_decoding_message_size(limits::PEER_MESSAGE_BYTES)
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES))
+    }
+
+    pub(crate) fn call_context(&self, target: NodeId, node: &Node) -> CallContext {
+        CallContext {
+            address: node.member.peer_address.clone(),
+            data: node.data,
+            oldest_term: self.barrier.oldest_term(),
+            metadata: self.interceptor(target, None),
+        }
+    }
+
+    fn interceptor(&self, target: NodeId, meant: Option<AsciiMetadataValue>) -> PeerInterceptor {
+        let (known, boots) = (self.boots.known_text(target), self.boots.own_text());
+        let lineage = self.publisher.current().state.lineage().and_then(|lineage| lineage.to_string().parse().ok());
+        PeerInterceptor { meant, known, boots, lineage }
     }
 
     /// Returns the channel for one kind of traffic to `target`, and the encoded ID of its expected data directory.
@@ -444,6 +469,7 @@ impl RaftNetworkV2<Config> for Connection {
             let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>) };
             let answers = self.response_filter(&first.vote);
             let requests = stream::iter([first]).chain(input).map(wire::append_to);
+            let requests = self.peers.commit_delay.apply(self.target, requests);
             let mut client = self.client(Traffic::Replication)?;
             let open = tokio::time::timeout(adaptive_clock::stretch(STREAM_OPEN_TIMEOUT), client.append(requests));
             let response = match open.await {

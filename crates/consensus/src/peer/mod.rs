@@ -11,6 +11,7 @@ pub(crate) mod latency;
 pub(crate) mod sealed_server;
 pub(crate) mod server;
 pub(crate) mod settings_report;
+pub(crate) mod stream;
 pub(crate) mod stub;
 pub(crate) mod trust;
 pub(crate) mod unseal;

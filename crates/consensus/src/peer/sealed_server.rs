@@ -23,6 +23,7 @@ use types::{ClusterId, NodeId};
 use crate::peer::auth_gate::Gate;
 use crate::peer::handshake::{Serving, may_stay_open};
 use crate::peer::known_peers::KnownPeers;
+use crate::peer::stream::Responses;
 
 /// The peer port's gRPC service and connection handshake while the node is sealed.
 #[derive(Clone)]
@@ -77,6 +78,9 @@ fn sealed<T>() -> Result<Response<T>, Status> {
 impl Raft for SealedPeer {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>> + Send>>;
     type BackupStream = Pin<Box<dyn Stream<Item = Result<pb::BackupResponse, Status>> + Send>>;
+    type ConfirmLeaderStream = Responses<pb::ConfirmLeaderResponse>;
+    type ProposeBatchesStream = Responses<pb::ProposeResponse>;
+    type ReadIndexesStream = Responses<pb::ReadIndexResponse>;
 
     async fn local_status(
         &self,
@@ -133,6 +137,27 @@ impl Raft for SealedPeer {
     }
 
     async fn read_index(&self, _: Request<pb::ReadIndexRequest>) -> Result<Response<pb::ReadIndexResponse>, Status> {
+        sealed()
+    }
+
+    async fn confirm_leader(
+        &self,
+        _: Request<Streaming<pb::ConfirmLeaderRequest>>,
+    ) -> Result<Response<Self::ConfirmLeaderStream>, Status> {
+        sealed()
+    }
+
+    async fn propose_batches(
+        &self,
+        _: Request<Streaming<pb::ProposeRequest>>,
+    ) -> Result<Response<Self::ProposeBatchesStream>, Status> {
+        sealed()
+    }
+
+    async fn read_indexes(
+        &self,
+        _: Request<Streaming<pb::ReadIndexRequest>>,
+    ) -> Result<Response<Self::ReadIndexesStream>, Status> {
         sealed()
     }
 

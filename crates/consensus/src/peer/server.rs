@@ -12,8 +12,8 @@
 //! * requests from a node whose data directory is a stale copy;
 //! * Raft messages while its own directory is suspected of being a stale copy.
 //!
-//! Heartbeats are acknowledged without waiting for the disk. openraft would first sync all earlier entries, so every
-//! read would wait for unrelated writes, and would wait indefinitely if the disk hung.
+//! Heartbeats are acknowledged without waiting for the disk. openraft would first sync all earlier entries, so a
+//! read that relies on heartbeats would wait for unrelated writes, and would wait indefinitely if the disk hung.
 
 use std::fmt;
 use std::future;
@@ -44,6 +44,7 @@ use crate::membership::leader_transfer::TransferError;
 use crate::peer::audit_replication;
 use crate::peer::auth_gate::Gate;
 use crate::peer::handshake::{Serving, may_stay_open};
+use crate::peer::stream::{self, Responses};
 use crate::peer::unseal;
 use crate::raft::checkpoint::meta_of;
 use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Member, Snapshot, Vote};
@@ -142,6 +143,23 @@ impl PeerService {
             Err(Status::permission_denied("not a member"))
         }
     }
+
+    /// Serves a request stream, authenticating each request with `admit`.
+    fn serve_stream<Q, R, F>(
+        &self,
+        request: Request<Streaming<Q>>,
+        admit: fn(&Self, &Request<()>) -> Result<NodeId, Status>,
+        handle: fn(Arc<ReplicaCore>, NodeId, Q) -> F,
+    ) -> Result<Response<Responses<R>>, Status>
+    where
+        Q: Send + 'static,
+        R: Send + 'static,
+        F: Future<Output = Result<R, Status>> + Send + 'static,
+    {
+        let (service, inner) = (self.clone(), self.inner.clone());
+        let handle = move |caller, request| handle(inner.clone(), caller, request);
+        Ok(self.respond(stream::serve(request, move |head| admit(&service, head), handle)?))
+    }
 }
 
 impl ServerExchange for PeerService {
@@ -238,6 +256,9 @@ fn fatal(error: impl fmt::Display) -> Status {
 impl Raft for PeerService {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>> + Send>>;
     type BackupStream = Pin<Box<dyn Stream<Item = Result<pb::BackupResponse, Status>> + Send>>;
+    type ConfirmLeaderStream = Responses<pb::ConfirmLeaderResponse>;
+    type ProposeBatchesStream = Responses<pb::ProposeResponse>;
+    type ReadIndexesStream = Responses<pb::ReadIndexResponse>;
 
     async fn append(
         &self,
@@ -246,8 +267,8 @@ impl Raft for PeerService {
         let sender = self.sender(&request)?;
         self.inner.ensure_epoch_is_current().await?;
         // End the stream at the first message that is malformed or carries another node's vote.
-        let inner = self.inner.clone();
-        let requests = request.into_inner().scan((), move |(), message| {
+        let (inner, draining) = (self.inner.clone(), stream::draining(&request));
+        let requests = request.into_inner().take_until(draining).scan((), move |(), message| {
             if inner.peers.is_fenced() || inner.peers.boots.is_reverted(sender) || !inner.peers.epoch_check.extend() {
                 return future::ready(None);
             }
@@ -282,6 +303,13 @@ impl Raft for PeerService {
         let is_witness = self.inner.witness(sender, &note);
         let trail_note = self.inner.trail.get().map(|trail| trail.empty_note()).unwrap_or_default();
         Ok(self.respond(pb::AppendResponse { is_witness, trail_note, ..response }))
+    }
+
+    async fn confirm_leader(
+        &self,
+        request: Request<Streaming<pb::ConfirmLeaderRequest>>,
+    ) -> Result<Response<Self::ConfirmLeaderStream>, Status> {
+        self.serve_stream(request, Self::sender, ReplicaCore::serve_confirmation)
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
@@ -342,25 +370,31 @@ impl Raft for PeerService {
 
     async fn propose(&self, request: Request<pb::ProposeRequest>) -> Result<Response<pb::ProposeResponse>, Status> {
         let follower = self.member(&request)?;
-        Ok(self.respond(self.inner.append_forwarded(follower, &request.into_inner().proposals).await))
+        Ok(self.respond(self.inner.append_forwarded(follower, request.get_ref()).await))
+    }
+
+    async fn propose_batches(
+        &self,
+        request: Request<Streaming<pb::ProposeRequest>>,
+    ) -> Result<Response<Self::ProposeBatchesStream>, Status> {
+        self.serve_stream(request, Self::member, |inner, follower, request| async move {
+            Ok(inner.append_forwarded(follower, &request).await)
+        })
     }
 
     async fn read_index(
         &self,
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexResponse>, Status> {
-        use pb::read_index_response::Result as Answer;
-        let member = self.member(&request)?;
-        let leader = self.inner.leader();
-        if leader != Some(self.inner.id) {
-            let response = Answer::NotLeader(wire::not_leader_to(leader));
-            return Ok(self.respond(pb::ReadIndexResponse { result: Some(response), ..Default::default() }));
-        }
-        let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
-        let index = self.inner.rounds.read_index(deadline).await.map_err(|e| Status::unavailable(e.to_string()))?;
-        let access_index = if request.get_ref().access { self.inner.access_index(index).await } else { 0 };
-        let is_witness = self.inner.witness(member, &request.get_ref().trail_note);
-        Ok(self.respond(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness }))
+        let follower = self.member(&request)?;
+        Ok(self.respond(self.inner.clone().serve_read_index(follower, request.into_inner()).await?))
+    }
+
+    async fn read_indexes(
+        &self,
+        request: Request<Streaming<pb::ReadIndexRequest>>,
+    ) -> Result<Response<Self::ReadIndexesStream>, Status> {
+        self.serve_stream(request, Self::member, ReplicaCore::serve_read_index)
     }
 
     async fn survey(&self, request: Request<pb::SurveyRequest>) -> Result<Response<pb::SurveyResponse>, Status> {

@@ -70,6 +70,11 @@ impl Log {
     }
 }
 
+/// Returns the last vote passed to `store`, which may not be durable yet. No higher vote has been granted.
+pub(crate) fn latest_vote(store: &dyn LogStore) -> Option<Vote> {
+    store.state().vote.map(vote_from_store)
+}
+
 pub(crate) fn to_store(id: LogId) -> store::LogId {
     store::LogId { term: id.leader_id.term, leader: id.leader_id.node_id, index: id.index }
 }
@@ -125,7 +130,7 @@ impl RaftLogReader<Config> for Log {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.store.state().vote.map(vote_from_store))
+        Ok(latest_vote(&*self.store))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {

@@ -3,6 +3,7 @@
 
 pub(crate) mod adaptive_clock;
 pub(crate) mod checkpoint;
+pub(crate) mod commit_delay;
 pub(crate) mod log_store;
 pub(crate) mod state_machine;
 pub(crate) mod type_config;

@@ -2,7 +2,7 @@
 //!
 //! A read is linearizable if it sees every write acknowledged before it began. The node obtains a read index and waits
 //! until it has applied that index. A leader obtains the index by confirming its leadership with a quorum; a follower
-//! asks the leader.
+//! asks the leader. With up to three voters, either takes [one round trip](super::leadership).
 //!
 //! # Correctness
 //! A round requests its index only after collecting its reads, so all of them began before the request. Reads that
@@ -14,15 +14,15 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use openraft::ReadPolicy;
 use proto::raft::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
-use types::limits;
+use tonic::{Code, Status};
+use types::{NodeId, limits};
 
 use crate::peer::audit_replication::TrailNote;
 use crate::peer::client::Traffic;
-use crate::raft::adaptive_clock;
 use crate::raft::state_machine::{Published, Publisher};
+use crate::raft::{adaptive_clock, wire};
 use crate::read::stale::Marks;
 use crate::replica::ReplicaCore;
 
@@ -218,17 +218,16 @@ impl ReplicaCore {
         let leader = self.leader()?;
         let began = Instant::now();
         if leader == self.id {
-            // Confirms leadership with a new round of heartbeats. The returned index is never lower than the first
-            // index in the leader's current term.
-            let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
+            let index = self.confirm_leadership().await?;
             // The leader knows the access index only after applying the entries up to the read index, and by then its
             // state contains all of them anyway.
-            return Some(Round { began, index: read.index(), access_index: read.index() });
+            return Some(Round { began, index, access_index: index });
         }
-        let mut client = self.peer_client(leader, Traffic::Forward)?;
         let (trail_note, answered) = TrailNote::of(self.trail.get().map(Arc::as_ref));
-        let response = client.read_index(pb::ReadIndexRequest { access, trail_note }).await;
-        let response = response.inspect_err(|status| self.peers.inspect_response(status)).ok()?.into_inner();
+        // The vote confirms the leader only for reads that began before this point.
+        let vote = self.confirming_vote().as_ref().map(wire::vote_to);
+        let call = self.call_read_index(leader, pb::ReadIndexRequest { access, trail_note, vote });
+        let response = self.unless_replaced(leader, call).await??;
         answered(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {
@@ -238,5 +237,41 @@ impl ReplicaCore {
             }
             pb::read_index_response::Result::NotLeader(_) => None,
         }
+    }
+
+    async fn call_read_index(&self, leader: NodeId, request: pb::ReadIndexRequest) -> Option<pb::ReadIndexResponse> {
+        match self.streams.read_index.call(self, leader, request.clone()).await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                let response = self.peer_client(leader, Traffic::Forward)?.read_index(request).await;
+                Some(response.inspect_err(|status| self.peers.inspect_response(status)).ok()?.into_inner())
+            }
+            response => response.ok(),
+        }
+    }
+
+    /// Serves a follower's request for a read index.
+    pub(crate) async fn serve_read_index(
+        self: Arc<Self>,
+        follower: NodeId,
+        request: pb::ReadIndexRequest,
+    ) -> Result<pb::ReadIndexResponse, Status> {
+        use pb::read_index_response::Result as Answer;
+        let leader = self.leader();
+        if leader != Some(self.id) {
+            let result = Some(Answer::NotLeader(wire::not_leader_to(leader)));
+            return Ok(pb::ReadIndexResponse { result, ..Default::default() });
+        }
+        let index = if let Ok(vote) = wire::vote_from(request.vote)
+            && let Some(index) = self.read_index_for(follower, &vote).await
+        {
+            index
+        } else {
+            let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
+            self.rounds.read_index(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?
+        };
+        self.peers.commit_delay.expedite(follower, index);
+        let access_index = if request.access { self.access_index(index).await } else { 0 };
+        let is_witness = self.witness(follower, &request.trail_note);
+        Ok(pb::ReadIndexResponse { result: Some(Answer::Index(index)), access_index, is_witness })
     }
 }

@@ -14,7 +14,8 @@
 //! # Correctness
 //! Every quorum of two or more voters includes a node that receives the candidate's or the leader's message, so only
 //! receivers need to check. The survey that grants a lease starts after such a message has arrived, so it cannot predate
-//! the end of a partition. A sole voter receives no messages and checks once at startup.
+//! the end of a partition. A sole voter receives no messages and checks once at startup. A follower that confirms its
+//! leader for a read receives no message either, so it offers its vote only while it holds a lease.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -75,7 +76,7 @@ impl EpochCheck {
         self.is_waiting.load(Ordering::Relaxed)
     }
 
-    fn has_lease(&self) -> bool {
+    pub(crate) fn has_lease(&self) -> bool {
         self.is_valid_at(*lock(&self.renewed), Instant::now())
     }
 

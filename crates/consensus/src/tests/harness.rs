@@ -368,6 +368,11 @@ impl Cluster {
         }
     }
 
+    /// Cuts or restores the connections that `from` opens to `to`.
+    pub(super) fn cut(&self, from: u64, to: u64, is_cut: bool) {
+        self.links[&(from, to)].open.send_replace(!is_cut);
+    }
+
     /// Redirects connections for node `id` to node `to`.
     pub(super) fn redirect(&self, id: u64, to: u64) {
         let address =

@@ -8,6 +8,7 @@ mod conformance;
 mod harness;
 mod intercepted_log;
 mod join;
+mod leadership;
 mod membership;
 mod peer_auth;
 mod peer_unseal;

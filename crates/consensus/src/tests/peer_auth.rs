@@ -125,7 +125,7 @@ async fn certificate_alone_cannot_propose_or_evict() {
     // A plaintext principal and command, which the leader must reject.
     let proposal = encode_proposal(&create("stolen"));
     let proposals = vec![proposal.into()];
-    assert_eq!(code(thief.propose(pb::ProposeRequest { proposals }).await), rejected);
+    assert_eq!(code(thief.propose(pb::ProposeRequest { proposals, ..Default::default() }).await), rejected);
     let mut request = tonic::Request::new(pb::LocalStatusRequest {});
     let known = format!("{} 9 {:016x} reverted", node.inner.data, 1);
     request.metadata_mut().insert(KNOWN_METADATA, known.parse().unwrap());
@@ -144,7 +144,7 @@ async fn proposal_must_be_encrypted_by_sender() {
     let of = |node: u64| cluster.barrier.seal(SealedKind::ForwardedProposal, &node.to_le_bytes(), &encoded);
     let mut follower = client(&cluster, followers[0], leader);
     let mut propose = async |proposal: Vec<u8>| {
-        let request = pb::ProposeRequest { proposals: vec![proposal.into()] };
+        let request = pb::ProposeRequest { proposals: vec![proposal.into()], ..Default::default() };
         let results = follower.propose(request).await.unwrap().into_inner().results;
         matches!(results[0].result, Some(pb::propose_result::Result::Applied(_)))
     };

@@ -1,5 +1,5 @@
-//! Forwards proposals to the leader. Queued proposals are batched, because most of an RPC's cost is independent of how
-//! many proposals it carries.
+//! Forwards proposals to the leader. Queued proposals are batched, because most of a request's cost is independent of
+//! how many proposals it carries.
 
 use std::error::Error;
 use std::sync::{Arc, Weak};
@@ -7,16 +7,19 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use proto::raft::v1 as pb;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use types::limits;
+use tonic::{Code, Status};
+use types::{NodeId, limits};
 
 use crate::peer::client::Traffic;
+use crate::peer::stream;
 use crate::replica::ReplicaCore;
+use crate::write::batch;
 use crate::write::propose::Attempt;
 
-/// Maximum number of concurrent RPCs to the leader. While this many are in flight, proposals accumulate for the next
-/// RPC.
+/// Maximum number of concurrent requests to the leader. While this many are in flight, proposals accumulate for the
+/// next one.
 const MAX_CONCURRENT_CALLS: usize = 4;
-/// Maximum proposals per RPC.
+/// Maximum proposals per request.
 const PROPOSALS_PER_CALL: usize = 256;
 
 struct QueuedProposal {
@@ -36,7 +39,7 @@ impl Forward {
         (Self(waiting), Queue(queue))
     }
 
-    /// Makes one attempt to forward an encrypted proposal to the leader.
+    /// Makes one attempt to forward an encoded proposal to the leader.
     pub(crate) async fn send(&self, proposal: Bytes) -> Attempt {
         if proposal.len() > limits::LOG_PAYLOAD_BYTES {
             tracing::error!(bytes = proposal.len(), "a proposal is too large for the log");
@@ -54,7 +57,7 @@ impl Queue {
     /// Returns the next batch, or `None` once the queue is closed.
     async fn next(&mut self) -> Option<Vec<QueuedProposal>> {
         let first = self.0.recv().await?;
-        // Yield so that requests that arrived at the same time as the first one can share its RPC.
+        // Yield so that requests that arrived at the same time as the first one can share its batch.
         tokio::task::yield_now().await;
         let mut bytes = first.proposal.len();
         let mut batch = vec![first];
@@ -105,26 +108,38 @@ impl ReplicaCore {
     /// Sends one batch to the leader. On failure, the error is a function that returns the result for each proposal in
     /// the batch.
     async fn call_leader(&self, proposals: Vec<Bytes>) -> Result<pb::ProposeResponse, fn() -> Attempt> {
-        let leader = self.leader().filter(|leader| *leader != self.id);
-        let client = leader.and_then(|leader| self.peer_client(leader, Traffic::Forward));
-        let Some(mut client) = client else { return Err(|| Attempt::NotLeader) };
-        let call = client.propose(pb::ProposeRequest { proposals });
+        let Some(leader) = self.leader().filter(|leader| *leader != self.id) else { return Err(|| Attempt::NotLeader) };
+        let call = self.unless_replaced(leader, self.send_batch(leader, &proposals));
         match tokio::time::timeout(limits::FORWARD_TIMEOUT, call).await {
-            Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => {
-                self.peers.inspect_response(&status);
+            Ok(Some(Ok(response))) => Ok(response),
+            Ok(Some(Err(status))) => {
                 tracing::debug!(code = ?status.code(), "forwarding failed");
-                Err(if was_sent(&status) { || Attempt::Unknown } else { || Attempt::NotLeader })
+                let is_unknown = was_sent(&status) && !stream::was_not_accepted(&status);
+                Err(if is_unknown { || Attempt::Unknown } else { || Attempt::NotLeader })
             }
-            Err(_) => Err(|| Attempt::Unknown),
+            Ok(None) | Err(_) => Err(|| Attempt::Unknown),
+        }
+    }
+
+    /// Encrypts and sends a batch. Each attempt encrypts again, because a key term may have been retired since the
+    /// previous one.
+    async fn send_batch(&self, leader: NodeId, proposals: &[Bytes]) -> Result<pb::ProposeResponse, Status> {
+        let request = batch::encrypt(&self.barrier, self.id, proposals);
+        match self.streams.propose.call(self, leader, request).await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                let mut client = self.peer_client(leader, Traffic::Forward).ok_or(status)?;
+                let response = client.propose(batch::encrypt_separately(&self.barrier, self.id, proposals)).await;
+                Ok(response.inspect_err(|status| self.peers.inspect_response(status))?.into_inner())
+            }
+            response => response,
         }
     }
 }
 
 /// Returns whether a request may have been delivered. Returns `false` only if no connection could be established, or if
 /// the peer rejected the caller without processing the request.
-pub(crate) fn was_sent(status: &tonic::Status) -> bool {
-    if matches!(status.code(), tonic::Code::PermissionDenied | tonic::Code::Unauthenticated) {
+pub(crate) fn was_sent(status: &Status) -> bool {
+    if matches!(status.code(), Code::PermissionDenied | Code::Unauthenticated) {
         return false;
     }
     let mut source = status.source();
@@ -144,12 +159,12 @@ mod tests {
     #[test]
     fn only_failed_connect_or_rejection_means_unsent() {
         let rejected = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
-        let connect = tonic::Status::from_error(Box::new(tonic::ConnectError(Box::new(rejected))));
+        let connect = Status::from_error(Box::new(tonic::ConnectError(Box::new(rejected))));
         assert!(!was_sent(&connect));
-        assert!(!was_sent(&tonic::Status::permission_denied("")));
-        assert!(!was_sent(&tonic::Status::unauthenticated("")));
+        assert!(!was_sent(&Status::permission_denied("")));
+        assert!(!was_sent(&Status::unauthenticated("")));
         let reset = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-        assert!(was_sent(&tonic::Status::from_error(Box::new(reset))));
-        assert!(was_sent(&tonic::Status::unavailable("tcp connect error")));
+        assert!(was_sent(&Status::from_error(Box::new(reset))));
+        assert!(was_sent(&Status::unavailable("tcp connect error")));
     }
 }

@@ -17,13 +17,13 @@ use openraft::errors::{ClientWriteError, RaftError};
 use proto::raft::v1 as pb;
 use proto::raft::v1::propose_result::Result as Answer;
 use state::{Command, Envelope, Outcome, Proposal, Refusal};
-use storage::codec;
-use storage::{OpenError, SealedKind};
+use storage::{OpenError, codec};
 use types::{NodeId, Principal, ProposalId, Timestamp, limits};
 
 use crate::raft::type_config::SealedCommand;
 use crate::raft::wire;
 use crate::replica::ReplicaCore;
+use crate::write::batch::{self, DecryptError};
 
 /// A proposal that was committed and applied.
 #[derive(Clone, Debug)]
@@ -81,12 +81,12 @@ impl Drop for InFlightGuard<'_> {
 struct Pending {
     envelope: Envelope,
     /// Encoded when the proposal is first forwarded.
-    encoded: Option<Vec<u8>>,
+    encoded: Option<Bytes>,
 }
 
 impl Pending {
-    fn encoded(&mut self) -> &[u8] {
-        self.encoded.get_or_insert_with(|| codec::encode_proposal(&self.envelope.proposal))
+    fn encoded(&mut self) -> Bytes {
+        self.encoded.get_or_insert_with(|| codec::encode_proposal(&self.envelope.proposal).into()).clone()
     }
 }
 
@@ -142,7 +142,7 @@ impl ReplicaCore {
     async fn attempt(&self, pending: &mut Pending) -> Attempt {
         match self.leader() {
             Some(leader) if leader == self.id => self.append(&mut pending.envelope).await,
-            Some(_) => self.forward.send(self.encrypt_forwarded(pending.encoded())).await,
+            Some(_) => self.forward.send(pending.encoded()).await,
             None => Attempt::NotLeader,
         }
     }
@@ -182,30 +182,20 @@ impl ReplicaCore {
         }
     }
 
-    /// Encrypts a proposal for the leader. This is repeated for each attempt, because a key term may have been retired
-    /// since the previous attempt.
-    fn encrypt_forwarded(&self, encoded: &[u8]) -> Bytes {
-        self.barrier.seal(SealedKind::ForwardedProposal, &self.id.0.to_le_bytes(), encoded).into()
-    }
-
     /// Appends proposals from a follower. They are never forwarded a second time.
-    pub(crate) async fn append_forwarded(&self, follower: NodeId, proposals: &[Bytes]) -> pb::ProposeResponse {
-        let results = proposals.iter().map(|proposal| self.append_encrypted(follower, proposal));
+    pub(crate) async fn append_forwarded(&self, follower: NodeId, request: &pb::ProposeRequest) -> pb::ProposeResponse {
+        let proposals = batch::decrypt(&self.barrier, follower, request);
+        let results = proposals.into_iter().map(|proposal| self.append_decrypted(follower, proposal));
         pb::ProposeResponse { results: join_all(results).await }
     }
 
-    async fn append_encrypted(&self, follower: NodeId, proposal: &[u8]) -> pb::ProposeResult {
-        let opened = self.barrier.open(SealedKind::ForwardedProposal, &follower.0.to_le_bytes(), proposal);
-        let attempt = match opened.map(|encoded| codec::decode_proposal(&encoded)) {
-            Ok(Ok(proposal)) => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
+    async fn append_decrypted(&self, follower: NodeId, proposal: Result<Proposal, DecryptError>) -> pb::ProposeResult {
+        let attempt = match proposal {
+            Ok(proposal) => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
             // The follower has applied a keyring change that this node has not applied yet. It will retry.
-            Err(OpenError::UnknownTerm(_)) => Attempt::NotLeader,
+            Err(DecryptError::Open(OpenError::UnknownTerm(_))) => Attempt::NotLeader,
             Err(error) => {
-                tracing::error!(%follower, %error, "cannot decrypt a forwarded proposal");
-                Attempt::Busy
-            }
-            Ok(Err(error)) => {
-                tracing::error!(%follower, %error, "cannot decode a forwarded proposal");
+                tracing::error!(%follower, %error, "cannot read a forwarded proposal");
                 Attempt::Busy
             }
         };

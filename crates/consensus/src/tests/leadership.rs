@@ -1,0 +1,165 @@
+//! Tests of leadership confirmation by votes, and of the request streams that carry them.
+
+use std::time::{Duration, Instant};
+
+use futures_util::stream;
+use openraft::raft::TransferLeaderRequest;
+use proto::raft::v1 as pb;
+use proto::raft::v1::read_index_response::Result as Answer;
+use tokio::sync::mpsc;
+use tonic::Code;
+use types::NodeId;
+
+use super::harness::{Cluster, LIMIT, has, soon};
+use super::membership::until;
+use super::peer_auth::{client, code};
+use crate::membership::eviction::EvictionReason;
+use crate::raft::wire;
+use crate::replica::Tuning;
+use crate::{Replica, Role, Timing};
+
+/// No election starts by itself and no leader steps down during a test.
+const STABLE: Timing = Timing {
+    heartbeat: Duration::from_millis(150),
+    election_min: Duration::from_secs(300),
+    election_max: Duration::from_secs(600),
+};
+
+/// Starts a cluster that node 1 leads.
+async fn stable_cluster() -> Cluster {
+    let cluster = Cluster::start_with(STABLE, Tuning::default()).await;
+    cluster.converge().await;
+    cluster
+}
+
+async fn read_fails(node: &Replica) -> bool {
+    node.read_barrier(Instant::now() + Duration::from_millis(300)).await.is_err()
+}
+
+/// Returns once `leader` has been confirmed by votes, without the fallback to heartbeats.
+async fn confirm_by_votes(leader: &Replica) {
+    let leadership = leader.inner.leadership().await.unwrap();
+    let confirmed = async {
+        while !leader.inner.collect_votes(&leadership).await {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(LIMIT, confirmed).await.expect("the votes did not confirm the leader");
+}
+
+/// Starts elections on the candidates in turn until one wins. Either may have the longer log.
+async fn elect_one_of(cluster: &Cluster, candidates: [u64; 2]) {
+    let deadline = soon();
+    for id in candidates.into_iter().cycle() {
+        let raft = cluster.node(id).inner.raft.clone();
+        raft.trigger().elect(false).await.unwrap();
+        if raft.wait(Some(Duration::from_secs(2))).current_leader(NodeId(id), "a successor").await.is_ok() {
+            return;
+        }
+        assert!(Instant::now() < deadline, "no successor was elected");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_read_needs_no_request_from_leader() {
+    let cluster = stable_cluster().await;
+    cluster.write(1, "a").await;
+    cluster.converge().await;
+    cluster.isolate(3, true);
+    cluster.cut(1, 2, true);
+    let follower = cluster.node(2);
+    // The leader may have committed a system command that the follower cannot receive, so do not wait for the state.
+    let round = follower.inner.rounds.round(soon()).await.unwrap();
+    assert!(round.index >= follower.local_state().applied_index);
+    assert!(read_fails(&cluster.node(1)).await, "the follower's vote must not confirm the leader's own reads");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_is_confirmed_by_either_follower_after_restarts() {
+    let mut cluster = stable_cluster().await;
+    let leader = cluster.node(1);
+    for stopped in [2, 3, 2] {
+        confirm_by_votes(&leader).await;
+        Box::pin(cluster.stop_node(stopped)).await;
+        confirm_by_votes(&leader).await;
+        Box::pin(cluster.start_node(stopped)).await;
+        let name = format!("after-{}", leader.local_state().applied_index);
+        cluster.write(stopped, &name).await;
+        assert!(cluster.sees(stopped, &name).await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deposed_leader_serves_no_stale_read() {
+    let cluster = stable_cluster().await;
+    let old = cluster.node(1);
+    let (leadership, old_vote) = (old.inner.leadership().await.unwrap(), old.inner.confirming_vote().unwrap());
+    confirm_by_votes(&old).await;
+
+    // Elect a successor behind the leader's back.
+    cluster.isolate(1, true);
+    for id in [2, 3] {
+        // A transfer to the absent leader only makes the followers willing to vote.
+        let transfer = TransferLeaderRequest::new(old_vote, NodeId(1), None);
+        cluster.node(id).inner.raft.handle_transfer_leader(transfer).await.unwrap().unwrap();
+    }
+    let follower = cluster.node(2);
+    let unanswered = follower.inner.unless_replaced(NodeId(1), std::future::pending::<()>());
+    let (abandoned, ()) = tokio::join!(tokio::time::timeout(LIMIT, unanswered), elect_one_of(&cluster, [2, 3]));
+    assert_eq!(abandoned, Ok(None), "a call to the old leader must end when the new one is known");
+    cluster.write(2, "newer").await;
+    assert_eq!(old.status().role, Role::Leader);
+    assert!(read_fails(&old).await);
+    for id in [2, 3] {
+        let vote = cluster.node(id).inner.confirming_vote().unwrap();
+        assert_eq!(old.inner.read_index_for(NodeId(id), &vote).await, None);
+    }
+
+    cluster.isolate(1, false);
+    for id in [2, 3] {
+        let request = pb::ConfirmLeaderRequest::default;
+        let responds =
+            async { while old.inner.streams.confirm_leader.call(&old.inner, NodeId(id), request()).await.is_err() {} };
+        tokio::time::timeout(LIMIT, responds).await.unwrap();
+    }
+    assert!(!old.inner.collect_votes(&leadership).await);
+    assert!(has(&old.read_barrier(soon()).await.unwrap().state, "newer"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fenced_node_confirms_nothing() {
+    let cluster = stable_cluster().await;
+    let (leader, follower) = (cluster.node(1), cluster.node(2));
+    cluster.isolate(3, true);
+    confirm_by_votes(&leader).await;
+    let vote = follower.inner.confirming_vote().unwrap();
+    assert!(leader.inner.read_index_for(NodeId(2), &vote).await.is_some());
+    assert_eq!(leader.inner.read_index_for(NodeId(4), &vote).await, None, "node 4 is not a voter");
+
+    follower.inner.peers.evict(EvictionReason::OlderCopy);
+    assert_eq!(follower.inner.confirming_vote(), None);
+    assert!(read_fails(&leader).await, "the stream was open before the follower was fenced");
+    leader.inner.peers.evict(EvictionReason::OlderCopy);
+    assert_eq!(leader.inner.read_index_for(NodeId(2), &vote).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn open_stream_rejects_removed_node() {
+    let cluster = stable_cluster().await;
+    let leader = cluster.node(1);
+    let vote = leader.inner.confirming_vote().as_ref().map(wire::vote_to);
+    let (requests, mut outgoing) = mpsc::channel(1);
+    let outgoing = stream::poll_fn(move |context| outgoing.poll_recv(context));
+    let mut responses = client(&cluster, 3, 1).read_indexes(outgoing).await.unwrap().into_inner();
+    let mut read_index = async || {
+        requests.send(pb::ReadIndexRequest { vote, ..Default::default() }).await.unwrap();
+        responses.message().await
+    };
+    assert!(matches!(read_index().await.unwrap().unwrap().result, Some(Answer::Index(_))));
+
+    leader.remove_node(NodeId(3)).await.unwrap();
+    until("the leader knows of the removal", || leader.inner.is_removed(NodeId(3))).await;
+    assert_eq!(code(read_index().await), Some(Code::PermissionDenied));
+    assert_eq!(code(client(&cluster, 3, 1).propose_batches(stream::empty()).await), Some(Code::PermissionDenied));
+    assert_eq!(code(client(&cluster, 3, 1).confirm_leader(stream::empty()).await), Some(Code::PermissionDenied));
+}
