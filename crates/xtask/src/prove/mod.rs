@@ -31,9 +31,10 @@ struct Proof {
 }
 
 /// Ordered by the patched crate, from the bottom of the dependency graph up, to minimize rebuilding.
-const PROOFS: [Proof; 9] = [
+const PROOFS: [Proof; 10] = [
     Proof { name: "lost-write", guarantee: "durability", faults: "kill-all" },
     Proof { name: "diverging-state", guarantee: "digest", faults: "delay,transfer" },
+    Proof { name: "unconfirmed-leader", guarantee: "linearizability", faults: "partition" },
     Proof { name: "stale-read", guarantee: "linearizability", faults: "partition,delay" },
     Proof { name: "ignored-condition", guarantee: "linearizability", faults: "delay,transfer" },
     Proof { name: "cached-permission", guarantee: "revocation", faults: "transfer" },
