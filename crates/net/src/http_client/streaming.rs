@@ -155,7 +155,7 @@ async fn send(
 }
 
 /// Moves the authority of the URI into `Host`, and adds `Content-Length`.
-fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>, FetchError> {
+pub(crate) fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>, FetchError> {
     let (mut head, body) = request.into_parts();
     let host = head.uri.authority().and_then(|authority| authority.as_str().parse().ok());
     head.headers.entry(HOST).or_insert(host.ok_or(FetchError::Address)?);
@@ -173,6 +173,7 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// The host and port of a URI, displayed as `host:port`.
+#[derive(PartialEq, Eq)]
 pub(crate) struct Origin {
     /// IPv6 addresses are stored without brackets.
     pub(crate) host: String,
