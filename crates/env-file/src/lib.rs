@@ -8,4 +8,4 @@ pub mod name;
 mod parse;
 
 pub use crate::format::{Format, FormatError, shell_quote};
-pub use crate::parse::{Entry, ParseError, Problem, parse};
+pub use crate::parse::{Entry, ParseError, Problem, assignments, parse};

@@ -69,22 +69,33 @@ pub enum Problem {
 /// # Errors
 /// Reports the first assignment that is invalid or ambiguous.
 pub fn parse(text: &str) -> Result<Vec<Entry>, ParseError> {
-    let text = Zeroizing::new(text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n"));
-    let (mut rest, mut line) = (text.as_str(), 1);
     let mut entries: Vec<Entry> = Vec::new();
     let mut positions = HashMap::new();
+    for entry in assignments(text)? {
+        let position = *positions.entry(entry.name.clone()).or_insert(entries.len());
+        match entries.get_mut(position) {
+            Some(earlier) => *earlier = entry,
+            None => entries.push(entry),
+        }
+    }
+    Ok(entries)
+}
+
+/// Like [`parse`], but returns every assignment of a repeated name.
+///
+/// # Errors
+/// Reports the first assignment that is invalid or ambiguous.
+pub fn assignments(text: &str) -> Result<Vec<Entry>, ParseError> {
+    let text = Zeroizing::new(text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n"));
+    let (mut rest, mut line) = (text.as_str(), 1);
+    let mut entries = Vec::new();
     while !rest.is_empty() {
         let start = rest;
         let parsed = statement(&mut rest);
         let consumed = &start[..start.len() - rest.len()];
         let parsed = if consumed.contains('\0') { Err(Problem::Nul) } else { parsed };
         if let Some((name, value)) = parsed.map_err(|problem| ParseError { line, problem })? {
-            let entry = Entry { name: name.to_owned(), value, line };
-            let position = *positions.entry(name).or_insert(entries.len());
-            match entries.get_mut(position) {
-                Some(earlier) => *earlier = entry,
-                None => entries.push(entry),
-            }
+            entries.push(Entry { name: name.to_owned(), value, line });
         }
         line += consumed.matches('\n').count();
     }
