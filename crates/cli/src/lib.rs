@@ -87,6 +87,7 @@ pub fn run(binary: &Binary) -> ExitCode {
         Command::Backup(command) => commands::backup::run(command, output, binary.read_data_dir),
         Command::Secret(command) => commands::secret::run(command, output),
         Command::Run(args) => return commands::run::run(&args, output),
+        Command::Import(command) => commands::import::run(&command, output),
         Command::Export(args) => commands::export::run(&args, output),
         Command::Render(args) => commands::render::run(&args, output),
         Command::Key(command) => commands::key::run(command, output),

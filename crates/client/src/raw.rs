@@ -1,7 +1,9 @@
-//! Single requests without retries or failover, for `conclave chaos`, which must know what happened to each attempt.
+//! Single requests without retries or failover, for `conclave chaos`, which must know what happened to each attempt,
+//! and signatures for requests to the AWS API.
 //!
 //! This module is not part of the crate's stable API.
 
+use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -16,6 +18,7 @@ use crate::client::Client;
 use crate::error::{Error, Why};
 use crate::link::unary;
 use crate::retry::{AttemptOutcome, RetryPolicy, final_error};
+use crate::signer::Signer;
 
 /// A successful response.
 #[derive(Debug)]
@@ -56,6 +59,28 @@ pub async fn sign_aws(
     let Credential::Signature(signer) = held.proof else { return None };
     signer.sign_http(&mut request, [region, service], Timestamp::now())?;
     Some(request)
+}
+
+/// Signs requests to an AWS API that is not part of a client's cluster.
+pub struct AwsSigner(Signer);
+
+impl AwsSigner {
+    /// Returns `None` if the credentials are malformed.
+    pub fn new(access_key_id: &str, secret_access_key: &str, session_token: Option<&str>) -> Option<Self> {
+        Signer::new(access_key_id, Zeroizing::new(secret_access_key.to_owned()), session_token).map(Self)
+    }
+
+    /// Signs a POST request, which must have a `host` header. Returns `None` if a header is not ASCII.
+    pub fn sign(&self, mut request: http::Request<Bytes>, region: &str, service: &str) -> Option<http::Request<Bytes>> {
+        self.0.sign_http(&mut request, [region, service], Timestamp::now())?;
+        Some(request)
+    }
+}
+
+impl fmt::Debug for AwsSigner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AwsSigner")
+    }
 }
 
 async fn send(client: &Client, path: &'static str, message: Bytes, deadline: Instant) -> Result<Reply<Bytes>, Error> {

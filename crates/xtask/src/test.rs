@@ -84,7 +84,7 @@ const RSYSLOG_TESTS: &[&str] = &["audit::sinks::rsyslog_"];
 const PROMETHEUS_TESTS: &[&str] = &["operations::prometheus::"];
 const TERRAFORM_TESTS: &[&str] = &["clients::terraform::"];
 const SOPS_TESTS: &[&str] = &["clients::kms_tools::sops_"];
-const VAULT_TESTS: &[&str] = &["clients::import::vault::", "docs::migration_"];
+const VAULT_TESTS: &[&str] = &["clients::import::vault::", "docs::migration::"];
 /// The tests that need the Kubernetes API server.
 const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::"];
 /// The tests of the Debian package.

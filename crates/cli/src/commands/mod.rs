@@ -10,6 +10,7 @@ pub(crate) mod console;
 pub(crate) mod dev;
 pub(crate) mod export;
 pub(crate) mod iam;
+pub(crate) mod import;
 pub mod install;
 pub(crate) mod key;
 pub(crate) mod login;

@@ -9,6 +9,7 @@ mod testing;
 mod token;
 pub(crate) mod value;
 
+pub(crate) use self::json::diagnose_json;
 pub(crate) use self::jwks::read_jwks;
 pub(crate) use self::pem::{read_certificates, read_key_pair, read_private_key};
 pub(crate) use self::policy::{policy_from_argument, read_policy};

@@ -11,8 +11,12 @@ use kdam::{Bar, BarExt};
 use super::stdio;
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+const BYTES: &str = "B";
 
-/// Shows the current phase, the transferred bytes and the elapsed time. Dropping it erases the line, so drop it before
+/// The amount of work done, and the total if it is known.
+pub(crate) type Position = (u64, Option<u64>);
+
+/// Shows the current phase, the amount of work done and the elapsed time. Dropping it erases the line, so drop it before
 /// printing anything.
 #[derive(Debug)]
 pub struct Progress {
@@ -31,12 +35,13 @@ impl Progress {
     /// Starts measuring. Nothing is drawn before the first [`Self::phase`], so that prompts stay intact.
     pub fn start() -> Self {
         let meter = Meter::default();
-        let display = stdio::stderr_is_terminal().then(|| {
-            let ((sender, updates), meter) = (mpsc::channel(), meter.clone());
-            // A drawing error must not fail the command.
-            (sender, thread::spawn(move || drop(draw(&meter, &updates))))
-        });
-        Self { meter, display }
+        let shown = meter.clone();
+        Self { meter, display: spawn_display(BYTES, move || (shown.done(), shown.total())) }
+    }
+
+    /// Like [`Self::start`], but counts items. `position` returns how many are done, and the total if it is known.
+    pub(crate) fn counting(unit: &'static str, position: impl Fn() -> Position + Send + 'static) -> Self {
+        Self { meter: Meter::default(), display: spawn_display(unit, position) }
     }
 
     /// Returns the byte counter shown in the progress line.
@@ -66,13 +71,25 @@ impl Drop for Progress {
     }
 }
 
-fn draw(meter: &Meter, updates: &Receiver<Update>) -> io::Result<()> {
+fn spawn_display(
+    unit: &'static str,
+    position: impl Fn() -> Position + Send + 'static,
+) -> Option<(Sender<Update>, JoinHandle<()>)> {
+    stdio::stderr_is_terminal().then(|| {
+        let (sender, updates) = mpsc::channel();
+        // A drawing error must not fail the command.
+        (sender, thread::spawn(move || drop(draw(unit, position, &updates))))
+    })
+}
+
+fn draw(unit: &str, position: impl Fn() -> Position, updates: &Receiver<Update>) -> io::Result<()> {
     let Ok(Update::Phase(first)) = updates.recv() else { return Ok(()) };
-    let bar = Bar::builder().desc(first).unit("B").unit_scale(true).dynamic_ncols(true).build();
+    let bar = Bar::builder().desc(first).unit(unit).unit_scale(unit == BYTES).dynamic_ncols(true).build();
     let mut bar = bar.map_err(io::Error::other)?;
-    let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
+    let size = |amount: u64| usize::try_from(amount).unwrap_or(usize::MAX);
     loop {
-        (bar.counter, bar.total) = (size(meter.done()), meter.total().map_or(0, size));
+        let (done, total) = position();
+        (bar.counter, bar.total) = (size(done), total.map_or(0, size));
         bar.refresh()?;
         let update = updates.recv_timeout(REDRAW_INTERVAL);
         bar.clear()?;

@@ -6,7 +6,10 @@ use super::help::STYLES;
 
 /// Headings and their commands, in display order. A command that is missing here is listed under the last heading.
 const GROUPS: [(&str, &[&str]); 5] = [
-    ("Everyday commands", &["secret", "run", "render", "export", "key", "login", "logout", "whoami", "console"]),
+    (
+        "Everyday commands",
+        &["secret", "run", "render", "import", "export", "key", "login", "logout", "whoami", "console"],
+    ),
     ("Access control", &["iam", "policy", "sts", "audit"]),
     ("Cluster administration", &["cluster", "operator", "backup", "restore", "account", "rotator", "usage"]),
     ("Running nodes", &["init", "join", "dev", "server", "chaos"]),

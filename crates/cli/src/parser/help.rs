@@ -80,6 +80,16 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "conclave run --path prod/app/ --on-change restart -- ./server",
         ],
     ),
+    (
+        "import vault",
+        &[
+            "conclave import vault --address https://vault:8200 --mount secret --dry-run",
+            "conclave import vault --mount secret --prefix prod/ --to legacy/ --versions 3",
+        ],
+    ),
+    ("import aws", &["conclave import aws --profile production --source-region eu-west-1 --dry-run"]),
+    ("import env", &["conclave import env .env --to prod/app", "conclave import env .env --each --to prod/app/"]),
+    ("import json", &["conclave import json secrets.json --each", "sops -d db.json | conclave import json - --to db"]),
     ("export", &["conclave export prod/app/ --format dotenv --out .env", "conclave export prod/ > secrets.json"]),
     (
         "render",

@@ -25,6 +25,7 @@ use crate::commands::dev::DevArgs;
 use crate::commands::export::ExportArgs;
 use crate::commands::iam::args::IamCommand;
 use crate::commands::iam::sessions::args::StsCommand;
+use crate::commands::import::args::ImportCommand;
 use crate::commands::install::{InitArgs, JoinArgs};
 use crate::commands::key::args::KeyCommand;
 use crate::commands::login::args::LoginArgs;
@@ -90,6 +91,11 @@ pub(crate) enum Command {
     /// The command replaces this process, so it receives signals directly and its exit code is its own. Exits 125 if
     /// the secrets cannot be read, 126 if the command is not executable, and 127 if it is not found.
     Run(Box<RunArgs>),
+    /// Import secrets from Vault, AWS Secrets Manager or a file.
+    ///
+    /// An import never changes its source. It can be interrupted and run again without creating duplicate versions.
+    #[command(subcommand)]
+    Import(Box<ImportCommand>),
     /// Print the secrets in a path as JSON or as environment variables.
     Export(Box<ExportArgs>),
     /// Render a template that contains secrets.

@@ -130,6 +130,32 @@ impl S3Settings {
     }
 }
 
+/// AWS settings for the Secrets Manager endpoint that `conclave import aws` reads.
+#[derive(Debug)]
+pub(crate) struct SourceSettings {
+    pub(crate) access_key: AccessKey,
+    pub(crate) endpoint: Option<String>,
+    pub(crate) region: Option<String>,
+    pub(crate) ca: Option<PathBuf>,
+}
+
+impl SourceSettings {
+    /// Reads the settings that `aws secretsmanager` would use. If a profile is named explicitly, the environment is
+    /// ignored, because it may describe the destination cluster.
+    ///
+    /// # Errors
+    /// Fails on an unreadable file, an unknown profile, an invalid setting, or missing credentials.
+    pub(crate) fn read(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
+        let sources = Sources::read(named, environment)?;
+        Ok(Self {
+            endpoint: sources.endpoint(&CLUSTER_ENDPOINT, "secrets_manager")?,
+            region: sources.region()?,
+            ca: sources.ca()?,
+            access_key: sources.access_key()?.ok_or_else(|| sources.profile.missing_key())?,
+        })
+    }
+}
+
 /// Returns a profile's access key, failing if it has none.
 pub(crate) fn profile_access_key(profile: &str, environment: Environment<'_>) -> Result<AccessKey, String> {
     let profile = Profile::read(profile, environment)?;

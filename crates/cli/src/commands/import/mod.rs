@@ -1,0 +1,167 @@
+//! `conclave import`: copies secrets from Vault, AWS Secrets Manager or a file into the cluster.
+
+pub(crate) mod args;
+mod aws;
+mod report;
+mod vault;
+
+use std::io;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{Context, anyhow, bail};
+use client::Client;
+use import::source::Server;
+use import::source::file::Document;
+use import::{Action, Entry, Naming, Options, Plan, Report};
+use tokio::signal::unix::{SignalKind, signal};
+use types::report::{Usage, with_causes};
+use zeroize::Zeroizing;
+
+use self::args::{CommonArgs, FileArgs, ImportCommand, ScopeArgs};
+use super::{block_on, connect};
+use crate::error::with_hint;
+use crate::input::diagnose_json;
+use crate::output::progress::Progress;
+use crate::output::{Output, warn};
+use crate::prompt;
+
+/// Maximum size of standard input, the same as for a file.
+const MAX_INPUT_BYTES: usize = 16 << 20;
+const RESUME: &str = "run the same command again to import the remaining secrets";
+
+pub(crate) fn run(command: &ImportCommand, output: Output) -> anyhow::Result<()> {
+    let (common, options) = match command {
+        ImportCommand::Vault(args) => (&args.common, server_options(&args.common, &args.scope)),
+        ImportCommand::Aws(args) => (&args.common, server_options(&args.common, &args.scope)),
+        ImportCommand::Env(args) | ImportCommand::Json(args) => {
+            (&args.common, options(&args.common, args.to.as_deref().filter(|_| args.each)))
+        }
+    };
+    block_on(async {
+        let client = connect(&common.connection)?;
+        let entries = match command {
+            ImportCommand::Vault(args) => Box::pin(vault::read(args)).await?,
+            ImportCommand::Aws(args) => Box::pin(aws::read(args)).await?,
+            ImportCommand::Env(args) => read_file(args, Document::from_dotenv)?,
+            ImportCommand::Json(args) => read_file(args, parse_json)?,
+        };
+        Box::pin(import_entries(&client, entries, options, common, output)).await
+    })
+}
+
+fn options(args: &CommonArgs, prefix: Option<&str>) -> Options {
+    Options {
+        naming: Naming { prefix: prefix.unwrap_or_default().to_owned(), replaces_invalid: args.replace_invalid },
+        on_conflict: args.on_conflict.into(),
+        drops_tags: false,
+        kms_key_id: args.kms_key_id.clone(),
+    }
+}
+
+fn server_options(args: &CommonArgs, scope: &ScopeArgs) -> Options {
+    Options { drops_tags: scope.drop_tags, ..options(args, scope.to.as_deref()) }
+}
+
+async fn import_entries(
+    client: &Client,
+    entries: Vec<Entry>,
+    options: Options,
+    args: &CommonArgs,
+    output: Output,
+) -> anyhow::Result<()> {
+    let plan = with_progress("Comparing", async |progress| Plan::new(client, entries, options, progress).await).await?;
+    if plan.is_circular() {
+        let problem = "the source is the destination cluster itself: select the source with --profile";
+        return Err(Usage(problem.to_owned()).into());
+    }
+    let preview = plan.preview();
+    // Saving the preview also shows that the file is writable, before anything changes.
+    report::save(&preview, true, args.report.as_deref())?;
+    if args.dry_run {
+        return finish(preview, true, output);
+    }
+    if !args.yes && prompt::is_interactive() && preview.count(Action::Create) + preview.count(Action::Update) > 0 {
+        prompt::confirm(&report::question(&preview)?, "yes")?;
+    }
+    let report = with_progress("Writing", async |progress| apply(plan, client, progress).await).await?;
+    let saved = report::save(&report, false, args.report.as_deref());
+    finish(report, false, output).and(saved)
+}
+
+/// Applies the plan. The first SIGINT or SIGTERM lets the secrets in progress finish, so that none is left with an
+/// outdated current version.
+async fn apply(plan: Plan, client: &Client, progress: &import::Progress) -> anyhow::Result<Report> {
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let stop = AtomicBool::new(false);
+    let mut writes = pin!(plan.apply(client, progress, &stop));
+    loop {
+        tokio::select! {
+            report = &mut writes => return Ok(report),
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        if stop.swap(true, Ordering::Relaxed) {
+            return Err(with_hint(anyhow!("the import was aborted"), RESUME.to_owned()));
+        }
+    }
+}
+
+/// Prints the report, and fails unless every secret was imported or skipped.
+fn finish(mut report: Report, is_dry_run: bool, output: Output) -> anyhow::Result<()> {
+    // A closed stdout must not hide a failure.
+    let printed = report::print(&report, is_dry_run, output);
+    let (failed, total) = (report.count(Action::Fail), report.secrets.len());
+    if let Some(error) = report.error.take() {
+        return Err(with_hint(anyhow::Error::new(error).context("the import stopped"), RESUME.to_owned()));
+    }
+    if report.count(Action::Pending) > 0 {
+        return Err(with_hint(anyhow!("the import was interrupted"), RESUME.to_owned()));
+    }
+    if failed > 0 {
+        bail!("{failed} of {total} entries {}", if is_dry_run { "would fail" } else { "failed" });
+    }
+    printed
+}
+
+async fn with_progress<T>(phase: &'static str, work: impl AsyncFnOnce(&import::Progress) -> T) -> T {
+    let counters = import::Progress::default();
+    let shown = counters.clone();
+    let display = Progress::counting(" secrets", move || shown.position());
+    display.phase(phase);
+    work(&counters).await
+}
+
+fn read_file(args: &FileArgs, parse: fn(&str) -> anyhow::Result<Document>) -> anyhow::Result<Vec<Entry>> {
+    if let Some(name) = args.to.as_ref().filter(|name| !args.each && name.ends_with('/')) {
+        return Err(Usage(format!("{name} is a path: name the secret, or pass --each for one secret per key")).into());
+    }
+    let (text, origin) = if args.file == Path::new("-") {
+        let text = files::read_text_from(io::stdin().lock(), MAX_INPUT_BYTES).context("cannot read standard input")?;
+        (Zeroizing::new(text), "standard input".to_owned())
+    } else {
+        (Zeroizing::new(files::read_text(&args.file)?), args.file.display().to_string())
+    };
+    let document = parse(&text).with_context(|| format!("cannot read {origin}"))?;
+    Ok(match &args.to {
+        Some(name) if !args.each => vec![document.into_secret(name)],
+        _ => document.into_each(),
+    })
+}
+
+fn parse_json(text: &str) -> anyhow::Result<Document> {
+    Document::from_json(text).map_err(|error| diagnose_json(text).map_or(error, anyhow::Error::msg))
+}
+
+fn warn_if_insecure(server: &Server) {
+    if server.is_insecure() {
+        warn("the source's address does not use TLS, so credentials and secrets cross the network unencrypted");
+    }
+}
+
+/// Adds `advice` to a TLS verification error. The default hint would blame the cluster's CA.
+fn with_tls_hint(error: anyhow::Error, advice: &str) -> anyhow::Error {
+    let is_untrusted = with_causes(&*error).contains("invalid peer certificate");
+    if is_untrusted { with_hint(error, advice.to_owned()) } else { error }
+}

@@ -1,0 +1,162 @@
+//! Reads and writes secrets in the cluster.
+
+use std::time::Duration;
+
+use client::{
+    Client, CreateSecret, Error, ErrorCode, GetSecretValue, ListSecretVersionIds, PutResourcePolicy, PutSecretValue,
+    SecretDescription, SecretValue, UpdateSecret, UpdateSecretVersionStage,
+};
+
+use crate::backoff::{Backoff, THROTTLE_TIMEOUT};
+use crate::decide::{Existing, Step, Versions};
+use crate::secret::{Lineage, Secret, Version};
+use crate::value::are_equivalent;
+
+/// One secret's place in the cluster.
+pub(crate) struct Destination<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) name: &'a str,
+    pub(crate) secret: &'a Secret,
+}
+
+impl Destination<'_> {
+    /// Returns the secret's state in the cluster, or `None` if it does not exist. Reads only what the comparison
+    /// requires, so that a first import needs no permission to read values.
+    pub(crate) async fn inspect(&self) -> Result<Option<Existing>, Error> {
+        let mut existing = match retry_throttled(|| self.client.describe_secret(self.name)).await {
+            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => return Ok(None),
+            described => from_description(described?),
+        };
+        if existing.is_deleted {
+            return Ok(Some(existing));
+        }
+        existing.is_current = self.is_current(&existing).await?;
+        let is_complete = self.secret.versions().all(|version| existing.versions.ids.contains(&version.id));
+        if self.secret.lineage.has_stable_ids() && !is_complete {
+            let request = ListSecretVersionIds::new(&existing.arn).include_deprecated();
+            let versions = retry_throttled(|| self.client.list(request.clone()).all()).await?;
+            existing.versions.ids.extend(versions.into_iter().map(|version| version.version_id));
+        }
+        if self.secret.policy.is_some() {
+            let read = retry_throttled(|| self.client.get_resource_policy(existing.arn.as_str())).await?;
+            existing.policy = read.resource_policy;
+        }
+        Ok(Some(existing))
+    }
+
+    async fn is_current(&self, existing: &Existing) -> Result<bool, Error> {
+        let (id, wanted) = match (existing.versions.current(), self.secret.current()) {
+            (Some(id), Some(wanted)) => (id, wanted),
+            (id, wanted) => return Ok(id.is_none() && wanted.is_none()),
+        };
+        let lineage = &self.secret.lineage;
+        let has_same_id = *id == wanted.id;
+        // Two versions of one secret can have the same value, and both must be imported.
+        if lineage.has_stable_ids() && lineage.contains(id) && !has_same_id {
+            return Ok(false);
+        }
+        if has_same_id && matches!(lineage, Lineage::Versioned(_)) {
+            return Ok(true);
+        }
+        let request = GetSecretValue::new(&existing.arn).version_id(id);
+        match retry_throttled(|| self.client.get_secret_value(request.clone())).await {
+            Err(error) if has_same_id && error.code() == Some(ErrorCode::AccessDenied) => Ok(true),
+            read => Ok(are_equivalent(&read?.value, &wanted.value)),
+        }
+    }
+
+    /// Performs one step on the secret with the given ARN. A step that creates the secret sets the ARN instead.
+    pub(crate) async fn write(&self, step: &Step, arn: &mut String, kms_key_id: Option<&str>) -> Result<(), Error> {
+        if let Step::Create(first) = step {
+            let create = || self.client.create_secret(self.create_request(first.as_deref(), kms_key_id));
+            *arn = retry_throttled(create).await?.arn;
+            return Ok(());
+        }
+        let arn = arn.as_str();
+        retry_throttled(|| self.modify(step, arn)).await
+    }
+
+    fn create_request(&self, first: Option<&Version>, kms_key_id: Option<&str>) -> CreateSecret {
+        let mut request = CreateSecret::new(self.name);
+        if let Some(first) = first {
+            request = request.client_request_token(&first.id).value(copy(&first.value));
+        }
+        request = kms_key_id.into_iter().fold(request, CreateSecret::kms_key_id);
+        request = self.secret.description.iter().fold(request, CreateSecret::description);
+        self.secret.tags.iter().fold(request, |request, (key, value)| request.tag(key, value))
+    }
+
+    async fn modify(&self, step: &Step, arn: &str) -> Result<(), Error> {
+        let Self { client, secret, .. } = self;
+        match step {
+            Step::Create(_) => Ok(()),
+            Step::Put { version, labels, expected_current } => {
+                let mut request = PutSecretValue::new(arn, copy(&version.value)).client_request_token(&version.id);
+                request = labels.iter().fold(request, PutSecretValue::version_stage);
+                request = expected_current.iter().fold(request, PutSecretValue::expected_current_version_id);
+                client.put_secret_value(request).await.map(drop)
+            }
+            Step::MoveLabel { label, from, to } => {
+                let mut request = UpdateSecretVersionStage::new(arn, label).move_to_version_id(to);
+                request = from.iter().fold(request, UpdateSecretVersionStage::remove_from_version_id);
+                client.update_secret_version_stage(request).await.map(drop)
+            }
+            Step::SetDescription => {
+                let request = secret.description.iter().fold(UpdateSecret::new(arn), UpdateSecret::description);
+                client.update_secret(request).await.map(drop)
+            }
+            Step::SetTags => client.tag_resource(arn, secret.tags.clone()).await.map(drop),
+            Step::SetPolicy => {
+                // In a cluster, a public policy would open the secret to every tenant.
+                let policy = secret.policy_for(arn).unwrap_or_default();
+                client.put_resource_policy(PutResourcePolicy::new(arn, policy).block_public_policy()).await.map(drop)
+            }
+        }
+    }
+}
+
+/// Returns whether an error would also affect all other secrets, so that continuing is pointless.
+pub(crate) fn is_fatal(error: &Error) -> bool {
+    use ErrorCode::{ExpiredToken, InvalidSignature, MissingAuthenticationToken, Throttling, UnrecognizedClient};
+    let Error::Refused(refusal) = error else { return true };
+    matches!(
+        refusal.code,
+        None | Some(ExpiredToken | InvalidSignature | MissingAuthenticationToken | Throttling | UnrecognizedClient)
+    )
+}
+
+/// Repeats a request while the cluster throttles it. The client's own retries give up within seconds.
+pub(crate) async fn retry_throttled<T, F>(request: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut backoff = Backoff::new(THROTTLE_TIMEOUT);
+    loop {
+        let result = Box::pin(request()).await;
+        let is_throttled = result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::Throttling));
+        if !is_throttled || !backoff.wait(Duration::ZERO).await {
+            return result;
+        }
+    }
+}
+
+fn from_description(described: SecretDescription) -> Existing {
+    let mut versions = Versions::default();
+    for (id, labels) in described.version_ids_to_stages {
+        versions.labels.extend(labels.into_iter().map(|label| (label, id.clone())));
+        versions.ids.insert(id);
+    }
+    Existing {
+        arn: described.arn,
+        versions,
+        description: described.description,
+        tags: described.tags.unwrap_or_default(),
+        is_rotated: described.rotation.is_some_and(|rotation| rotation.enabled),
+        is_deleted: described.deleted_date.is_some(),
+        ..Existing::default()
+    }
+}
+
+fn copy(value: &SecretValue) -> SecretValue {
+    value.expose_str().map_or_else(|| SecretValue::binary(value.expose_bytes()), SecretValue::string)
+}

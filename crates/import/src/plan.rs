@@ -1,0 +1,193 @@
+//! Compares the source's secrets with the cluster, and applies the resulting writes.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use client::sessions::GetCallerIdentityRequest;
+use client::{Client, Error, ErrorCode};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use serde_json::Value;
+
+use crate::decide::{Decision, OnConflict, Step, decide};
+use crate::destination::{Destination, is_fatal, retry_throttled};
+use crate::prepare::{Naming, prepare};
+use crate::progress::Progress;
+use crate::report::{Action, Outcome, Report};
+use crate::secret::{Content, Entry, Secret};
+
+/// Maximum number of secrets that are compared or written concurrently. Concurrent writes share a disk sync.
+const MAX_IN_FLIGHT: usize = 64;
+
+/// Settings that apply to all sources.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    pub naming: Naming,
+    pub on_conflict: OnConflict,
+    /// Whether to omit tags that the cluster would reject, instead of failing the secret.
+    pub drops_tags: bool,
+    /// The KMS key for new secrets, or `None` for the default key.
+    pub kms_key_id: Option<String>,
+}
+
+/// The writes that an import requires.
+#[derive(Debug)]
+pub struct Plan {
+    items: Vec<Item>,
+    kms_key_id: Option<String>,
+}
+
+#[derive(Debug)]
+struct Item {
+    outcome: Outcome,
+    secret: Box<Secret>,
+    /// The ARN in the cluster. Empty until the secret exists.
+    arn: String,
+    steps: Vec<Step>,
+}
+
+impl Plan {
+    /// Compares the entries with the cluster, without changing anything.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unavailable or rejects the caller. Problems with single secrets are part of the plan.
+    pub async fn new(
+        client: &Client,
+        entries: Vec<Entry>,
+        options: Options,
+        progress: &Progress,
+    ) -> Result<Self, Error> {
+        let mut entries = prepare(entries, &options.naming, options.drops_tags);
+        warn_about_policies(client, &mut entries).await?;
+        progress.start(entries.len());
+        let items = stream::iter(entries).map(|(name, entry)| Item::new(client, name, entry, options.on_conflict));
+        let items = items.buffer_unordered(MAX_IN_FLIGHT).inspect(|_| progress.advance(1));
+        let mut items: Vec<Item> = items.try_collect().await?;
+        items.sort_by(|a, b| a.outcome.source.cmp(&b.outcome.source));
+        Ok(Self { items, kms_key_id: options.kms_key_id })
+    }
+
+    /// Returns whether every secret was compared with itself, because the source is the cluster.
+    pub fn is_circular(&self) -> bool {
+        let mut arns = self.items.iter().filter_map(|item| Some((item.secret.arn.as_ref()?, &item.arn))).peekable();
+        arns.peek().is_some() && arns.all(|(source, destination)| source == destination)
+    }
+
+    /// Returns what [`Self::apply`] would do if the cluster accepts every write.
+    pub fn preview(&self) -> Report {
+        Report { secrets: self.items.iter().map(|item| item.outcome.clone()).collect(), error: None }
+    }
+
+    /// Performs the writes. Once `stop` is set or the cluster fails, it completes only the secrets in progress.
+    pub async fn apply(mut self, client: &Client, progress: &Progress, stop: &AtomicBool) -> Report {
+        let fatal = OnceLock::new();
+        let items: Vec<&mut Item> = self.items.iter_mut().filter(|item| !item.steps.is_empty()).collect();
+        progress.start(items.len());
+        let (kms_key_id, first_error) = (self.kms_key_id.as_deref(), &fatal);
+        let writes = stream::iter(items).for_each_concurrent(MAX_IN_FLIGHT, |item| async move {
+            if stop.load(Ordering::Relaxed) || first_error.get().is_some() {
+                (item.outcome.action, item.outcome.versions) = (Action::Pending, 0);
+            } else if let Err(error) = item.write(client, kms_key_id).await {
+                first_error.get_or_init(|| error);
+            }
+            progress.advance(1);
+        });
+        writes.await;
+        Report { secrets: self.items.into_iter().map(|item| item.outcome).collect(), error: fatal.into_inner() }
+    }
+}
+
+impl Item {
+    async fn new(client: &Client, name: String, entry: Entry, on_conflict: OnConflict) -> Result<Self, Error> {
+        let Entry { source, content, mut warnings } = entry;
+        let (secret, arn, decision) = match content {
+            Content::Skipped(reason) => (Box::default(), None, Decision::leave(Action::Skip, reason)),
+            Content::Failed(reason) => (Box::default(), None, Decision::leave(Action::Fail, reason)),
+            Content::Secret(secret) => {
+                let inspected = Destination { client, name: &name, secret: &secret }.inspect().await;
+                let decision = match &inspected {
+                    Ok(existing) => decide(&secret, existing.as_ref(), on_conflict),
+                    Err(error) if is_fatal(error) => return Err(error.clone()),
+                    Err(error) => Decision::leave(Action::Fail, format!("cannot compare with the cluster: {error}")),
+                };
+                (secret, inspected.ok().flatten().map(|existing| existing.arn), decision)
+            }
+        };
+        let Decision { action, steps, reason, warnings: more } = decision;
+        warnings.extend(more);
+        let versions = steps.iter().filter(|step| step.adds_version()).count();
+        let outcome = Outcome { source, name, action, versions, reason, warnings };
+        Ok(Self { outcome, secret, arn: arn.unwrap_or_default(), steps })
+    }
+
+    /// Performs the steps and records the outcome. Returns only errors that must stop the import.
+    async fn write(&mut self, client: &Client, kms_key_id: Option<&str>) -> Result<(), Error> {
+        let Self { outcome, secret, arn, steps } = self;
+        let destination = Destination { client, name: &outcome.name, secret };
+        outcome.versions = 0;
+        for step in &*steps {
+            let Err(error) = destination.write(step, arn, kms_key_id).await else {
+                outcome.versions += usize::from(step.adds_version());
+                continue;
+            };
+            let is_policy_rejected = matches!(step, Step::SetPolicy) && is_invalid_policy(&error);
+            if is_policy_rejected && steps.len() > 1 && secret.policy.as_deref().is_some_and(only_allows) {
+                outcome.warnings.push(format!("the resource policy is not imported: {error}"));
+                continue;
+            }
+            outcome.action = Action::Fail;
+            outcome.reason = Some(match is_policy_rejected {
+                true => format!("the resource policy was rejected; correct it, or pass --no-policies: {error}"),
+                false => error.to_string(),
+            });
+            return if is_fatal(&error) { Err(error) } else { Ok(()) };
+        }
+        Ok(())
+    }
+}
+
+fn is_invalid_policy(error: &Error) -> bool {
+    use ErrorCode::{InvalidParameter, MalformedPolicyDocument, PublicPolicy};
+    matches!(error.code(), Some(InvalidParameter | MalformedPolicyDocument | PublicPolicy))
+}
+
+/// Returns whether a policy has only Allow statements, so that omitting it cannot grant access to anyone.
+fn only_allows(policy: &str) -> bool {
+    let Ok(policy) = serde_json::from_str::<Value>(policy) else { return false };
+    let statements = &policy["Statement"];
+    let statements = statements.as_array().map_or(std::slice::from_ref(statements), Vec::as_slice);
+    statements.iter().all(|statement| statement["Effect"] == "Allow")
+}
+
+/// Warns about resource policies whose ARNs may not match anything in the cluster.
+async fn warn_about_policies(client: &Client, entries: &mut [(String, Entry)]) -> Result<(), Error> {
+    let mut own_account = None;
+    for (_, Entry { content, warnings, .. }) in entries {
+        let Content::Secret(secret) = content else { continue };
+        let Some(policy) = secret.policy_for("") else { continue };
+        if own_account.is_none() {
+            let identify = || async { client.sessions().get_caller_identity(GetCallerIdentityRequest {}).await };
+            own_account = Some(retry_throttled(identify).await?.account);
+        }
+        let account = secret.arn.as_deref().and_then(|arn| arn.split(':').nth(4));
+        if let Some(account) = account.filter(|it| policy.contains(it) && own_account.as_deref() != Some(*it)) {
+            warnings.push(format!("review the resource policy: it refers to the source account {account}"));
+        } else if policy.contains(":secretsmanager:") {
+            warnings.push("review the resource policy: its secret ARNs may not match in the cluster".to_owned());
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_policies_without_deny_may_be_omitted() {
+        assert!(only_allows(r#"{"Statement":{"Effect":"Allow"}}"#));
+        assert!(only_allows(r#"{"Statement":[{"Effect":"Allow"}]}"#));
+        for policy in [r#"{"Statement":[{"Effect":"Allow"},{"Effect":"Deny"}]}"#, "{}", "["] {
+            assert!(!only_allows(policy), "{policy}");
+        }
+    }
+}

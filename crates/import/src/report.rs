@@ -1,0 +1,72 @@
+//! What an import did, or would do, to each secret.
+
+use serde::Serialize;
+
+/// The result for one secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Action {
+    Create,
+    Update,
+    /// The cluster already has the secret.
+    Same,
+    /// There is nothing to import, or the user chose to keep the existing secret.
+    Skip,
+    Fail,
+    /// The import stopped before it reached the secret.
+    Pending,
+}
+
+impl Action {
+    /// Returns the name that the JSON report uses.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::Same => "same",
+            Self::Skip => "skip",
+            Self::Fail => "fail",
+            Self::Pending => "pending",
+        }
+    }
+}
+
+/// One line of a [`Report`].
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Outcome {
+    /// The path or name in the source.
+    pub source: String,
+    /// The name in the cluster.
+    pub name: String,
+    pub action: Action,
+    /// The number of versions that were, or would be, written.
+    pub versions: usize,
+    /// Why the secret was skipped or failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The parts that were not imported.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// The outcome for every secret in the source.
+#[derive(Debug)]
+pub struct Report {
+    /// Sorted by source.
+    pub secrets: Vec<Outcome>,
+    /// The error that stopped the import early, if any.
+    pub error: Option<client::Error>,
+}
+
+impl Report {
+    /// Returns the number of secrets with this result.
+    pub fn count(&self, action: Action) -> usize {
+        self.secrets.iter().filter(|secret| secret.action == action).count()
+    }
+
+    /// Returns the total number of versions that were, or would be, written.
+    pub fn versions(&self) -> usize {
+        self.secrets.iter().map(|secret| secret.versions).sum()
+    }
+}
