@@ -6,6 +6,7 @@ pub(crate) mod joined_cluster;
 pub(crate) mod languages;
 pub(crate) mod load;
 pub(crate) mod manual_cluster;
+pub(crate) mod mfa;
 pub(crate) mod python;
 pub(crate) mod restored_node;
 pub(crate) mod server;

@@ -3,9 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use aws_lc_rs::hmac;
 use client::Client;
 use client::sessions::GetCallerIdentityRequest;
 use serde_json::Value;
@@ -13,39 +11,14 @@ use testkit::signed_client::AwsResponse;
 use testkit::{Cluster, SignedClient, WAIT_TIMEOUT};
 use types::ErrorCode;
 
+use crate::support::mfa::Device;
+
 /// A long-term or temporary access key.
 #[derive(Clone)]
 pub(super) struct Key {
     pub(super) id: String,
     pub(super) secret: String,
     pub(super) token: Option<String>,
-}
-
-/// A virtual MFA device.
-#[derive(Clone)]
-pub(super) struct Device {
-    pub(super) serial: String,
-    pub(super) seed: Vec<u8>,
-}
-
-impl Device {
-    /// Returns the current 30-second TOTP step.
-    pub(super) fn step() -> u64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 30
-    }
-
-    /// Computes the RFC 6238 code for a step.
-    pub(super) fn code_at(&self, step: u64) -> String {
-        let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &self.seed), &step.to_be_bytes());
-        let offset = usize::from(tag.as_ref()[19] & 15);
-        let number = u32::from_be_bytes(tag.as_ref()[offset..offset + 4].try_into().unwrap());
-        format!("{:06}", (number & 0x7fff_ffff) % 1_000_000)
-    }
-
-    /// Returns a code other than the ones that were used to enable the device.
-    pub(super) fn code(&self) -> String {
-        self.code_at(Self::step() + 1)
-    }
 }
 
 /// Everything that a client needs to present a credential.

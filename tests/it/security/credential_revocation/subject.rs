@@ -20,7 +20,8 @@ use state::{CredentialKind as Kind, Revocation};
 use testkit::Cluster;
 use testkit::signed_client::AwsResponse;
 
-use super::node::{Credential, Device, Key, Node};
+use super::node::{Credential, Key, Node};
+use crate::support::mfa::{Device, base32};
 
 const FIRST_ACCOUNT: &str = "123456789012";
 const PASSWORD: &str = "correct horse";
@@ -337,11 +338,4 @@ fn temporary(credentials: Option<Credentials>) -> Credential {
         secret: secret_access_key.clone(),
         token: Some(session_token.clone()),
     })
-}
-
-/// Decodes RFC 4648 base 32 whose length is a multiple of eight.
-fn base32(text: &[u8]) -> Vec<u8> {
-    let digit = |letter: &u8| u64::from(if letter.is_ascii_digit() { letter - b'2' + 26 } else { letter - b'A' });
-    let block = |letters: &[u8]| letters.iter().fold(0, |bits, letter| bits << 5 | digit(letter)).to_be_bytes();
-    text.chunks(8).flat_map(|letters| block(letters).into_iter().skip(3)).collect()
 }
