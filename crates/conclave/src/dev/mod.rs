@@ -29,6 +29,7 @@ use types::shell::{path_text, quoted};
 use self::cluster::DevCluster;
 use self::layout::Layout;
 use self::options::DevOptions;
+use crate::restore::summary::counted;
 
 /// Runs `dev` or one of its subcommands.
 pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {
@@ -122,8 +123,8 @@ fn print_ready(cluster: &DevCluster) {
     let faults = format!("to inject a fault:   conclave dev --data-dir {data_dir} fault kill leader\n");
     let faults = if cluster.has_proxies() { faults.as_str() } else { "" };
     let text = format!(
-        "ready: {} nodes, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n{faults}",
-        cluster.size(),
+        "ready: {}, data in {dir}\n{console}in another terminal: . {}\nthen, for example:   aws secretsmanager list-secrets\n{faults}",
+        counted(cluster.size(), "node"),
         quoted(&env)
     );
     let mut out = std::io::stdout().lock();

@@ -21,6 +21,7 @@ use tokio::runtime::Handle;
 use types::{NodeId, Timestamp};
 
 use super::decrypt::RestoreInputs;
+use super::summary::counted;
 
 /// The default retention period, which applies to a restored node until its settings are copied.
 const DEFAULT_DAYS: u32 = 90;
@@ -93,7 +94,10 @@ impl AuditRestore {
     pub(super) fn describe(&self, out: &mut dyn Write) -> io::Result<()> {
         match self.until() {
             _ if self.is_new_cluster => return writeln!(out, "audit trail   not copied: a new cluster starts its own"),
-            Some(until) => writeln!(out, "audit trail   {} records up to {until}; later ones are lost", self.records)?,
+            Some(until) => {
+                let records = counted(usize::try_from(self.records).unwrap_or(usize::MAX), "record");
+                writeln!(out, "audit trail   {records} up to {until}; later ones are lost")?;
+            }
             None => {
                 writeln!(out, "audit trail   not restored: no usable audit data found next to this backup")?;
                 writeln!(out, "              only scheduled backups copy the trail, to audit/ in their destination")?;
@@ -107,7 +111,7 @@ impl AuditRestore {
             writeln!(out, "              skipped {file}")?;
         }
         if self.skipped.len() > MAX_SHOWN_FILES {
-            writeln!(out, "              and {} more files", self.skipped.len() - MAX_SHOWN_FILES)?;
+            writeln!(out, "              and {}", counted(self.skipped.len() - MAX_SHOWN_FILES, "more file"))?;
         }
         writeln!(out, "              an AuditGap record marks the loss. Old data directories may hold the lost records")
     }

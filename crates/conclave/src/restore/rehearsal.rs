@@ -25,6 +25,7 @@ use super::client_cas::ClientCas;
 use super::decrypt::RestoreInputs;
 use super::first_node::{RestoredCluster, RestoredNode};
 use super::former_members::probe_readiness;
+use super::summary::counted;
 
 /// The running executable. This path remains valid after an upgrade replaces the file.
 const CURRENT_EXE: &str = "/proc/self/exe";
@@ -81,10 +82,11 @@ async fn rehearse(args: &RestoreArgs, states: &RestoreInputs, state: &State, out
         "seconds": seconds,
     });
     output.print(&json, |out| {
+        let secrets = counted(secrets, "secret");
         let read = if name.is_some() { "one was read" } else { "none could be read" };
         writeln!(
             out,
-            "rehearsal complete: {secrets} secrets were restored, and {read}. It took {seconds:.0} s; all temporary \
+            "rehearsal complete: restored {secrets}, and {read}. It took {seconds:.0} s; all temporary \
              files were removed"
         )
     })

@@ -19,6 +19,7 @@ use crate::OpenBarrier;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::error::Different;
+use crate::output::format::counted;
 use crate::output::{Output, warn};
 
 /// First word of an anchor line.
@@ -165,7 +166,7 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     };
     let failed = nodes.iter().filter(has_failed).count();
     anyhow::ensure!(!nodes.is_empty(), "no node reported a verification result for its audit trail");
-    anyhow::ensure!(failed == 0, "audit trail verification failed on {failed} of {} nodes", nodes.len());
+    anyhow::ensure!(failed == 0, "audit trail verification failed on {failed} of {}", counted(nodes.len(), "node"));
     let chains = || nodes.iter().filter_map(|node| node.result.as_ref().ok()).flatten();
     let has_matched = chains().any(|chain| chain.anchors > 0);
     anyhow::ensure!(has_matched || !has_anchors_file, "none of the anchors refers to a record in this copy");
@@ -190,7 +191,11 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
     };
     for TrailChain { node, first, last, anchors, fault } in chains {
         if *last > 0 && fault.as_ref().is_none_or(is_known_gap) {
-            writeln!(out, "node {id}: records {first} to {last} of node {node} are intact, with {anchors} anchors")?;
+            writeln!(
+                out,
+                "node {id}: records {first} to {last} of node {node} are intact, with {}",
+                counted(anchors, "anchor")
+            )?;
         }
         match fault {
             None => {}

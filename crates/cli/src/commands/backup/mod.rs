@@ -34,7 +34,7 @@ use self::args::BackupCommand;
 use self::keyring::BackupUnsealArgs;
 use self::store::{StoreArgs, locate, resolve_location};
 use super::{block_on, connect};
-use crate::output::format::{format_timestamp, time};
+use crate::output::format::{counted, format_timestamp, time};
 use crate::output::progress::Progress;
 use crate::output::{Output, Table, note, stdio};
 
@@ -126,9 +126,9 @@ struct CreatedBackup {
 impl CreatedBackup {
     fn lines(&self, secrets: u64, took: Duration, end: &str) -> [String; 2] {
         let Self { name, header, bytes } = self;
-        let (size, took) = (size(*bytes), time(took));
+        let (secrets, size, took) = (counted(secrets, "secret"), size(*bytes), time(took));
         [
-            format!("{name}: {secrets} secrets, {size}, log index {}, {took}, {end}", header.index),
+            format!("{name}: {secrets}, {size}, log index {}, {took}, {end}", header.index),
             format!("can be decrypted with: {}", describe_providers(&header.keyring)),
         ]
     }
@@ -214,7 +214,7 @@ async fn check(file: &str, opening: BackupUnsealArgs, store: &StoreArgs, output:
             writeln!(out, "incremental backup based on {full}, which is also intact")?;
         }
         match secrets {
-            Some(secrets) => writeln!(out, "decrypted, digest verified; {secrets} secrets"),
+            Some(secrets) => writeln!(out, "decrypted, digest verified; {}", counted(secrets, "secret")),
             None => writeln!(out, "not decrypted. It can be decrypted with: {opens_with}"),
         }
     })

@@ -16,7 +16,7 @@ use types::Timestamp;
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input;
-use crate::output::format::{format_timestamp, size, span};
+use crate::output::format::{counted, format_timestamp, size, span};
 use crate::output::{Output, note};
 use crate::parser::values::parse_duration;
 
@@ -133,7 +133,7 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, described: &DescribeBac
     match last {
         Some(MadeBackup { name, at_ms, secrets, bytes, .. }) => {
             let (at, size) = (format_timestamp(Timestamp::from_millis(at_ms)), size(bytes));
-            writeln!(out, "last    {at}  {name}: {secrets} secrets, {size}, read back and verified")?;
+            writeln!(out, "last    {at}  {name}: {}, {size}, read back and verified", counted(secrets, "secret"))?;
         }
         None => writeln!(out, "last    none yet")?,
     }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::Output;
+use crate::output::format::counted;
 use crate::prompt;
 
 /// Maximum number of secrets to rotate per request.
@@ -70,9 +71,10 @@ fn report_json(hold: &ClusterHold, trial: &RotationTrial) -> Value {
 }
 
 fn write(out: &mut dyn Write, hold: &ClusterHold, trial: &RotationTrial) -> io::Result<()> {
-    writeln!(out, "resumed: {} deletions due, {} secrets with rotation enabled", hold.due_count, hold.rotating)?;
+    let (deletions, secrets) = (counted(hold.due_count, "deletion"), counted(hold.rotating, "secret"));
+    writeln!(out, "resumed: {deletions} due, {secrets} with rotation enabled")?;
     let taken = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
-    writeln!(out, "{taken} of {} secrets were accepted by their databases", trial.tried)?;
+    writeln!(out, "the databases accepted {taken} of {}", counted(trial.tried, "secret"))?;
     for (secret, why) in &trial.failures {
         writeln!(out, "rotating {secret} again: {why}")?;
     }

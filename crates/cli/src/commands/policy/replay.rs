@@ -15,6 +15,7 @@ use crate::commands::audit::{check_coverage, for_each_event, record_fields};
 use crate::commands::connect;
 use crate::connection::Connection;
 use crate::input::read_policy;
+use crate::output::format::counted;
 use crate::output::{Output, Table, note, stdio, warn};
 use crate::parser::values::parse_duration;
 
@@ -93,9 +94,10 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
         |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
     )?;
-    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {replayed} calls that were previously allowed");
+    let calls = counted(replayed, "call");
+    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {calls} that were previously allowed");
     if output != Output::Json {
-        note(&format!("{replayed} calls replayed; no allowed call would be denied"));
+        note(&format!("{calls} replayed; no allowed call would be denied"));
     }
     Ok(())
 }
