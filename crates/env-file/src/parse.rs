@@ -53,6 +53,10 @@ pub enum Problem {
     Invisible(char),
     #[error("refers to a variable with ${{...}}, which is not expanded: use single quotes to keep it literally")]
     Interpolation,
+    #[error(
+        "has a # after a reference, which would start a comment: write conclave://NAME#KEY as one word, or put a space after the #"
+    )]
+    DetachedKey,
     #[error("has a NUL character, which suggests UTF-16: save the file as UTF-8")]
     Nul,
 }
@@ -125,7 +129,15 @@ fn statement<'t>(rest: &mut &'t str) -> Result<Option<(&'t str, Zeroizing<String
         _ => return Ok(Some((name, bare(unquoted)?))),
     };
     *rest = after;
-    if is_blank_or_comment(take_line(rest)) { Ok(Some((name, value))) } else { Err(Problem::TextAfterQuote) }
+    let trailer = take_line(rest);
+    check_reference(&value, trailer)?;
+    if is_blank_or_comment(trailer) { Ok(Some((name, value))) } else { Err(Problem::TextAfterQuote) }
+}
+
+/// Rejects `conclave://NAME #KEY`, which would refer to the whole secret instead of one key.
+fn check_reference(value: &str, comment: &str) -> Result<(), Problem> {
+    let is_key = comment.trim().strip_prefix('#').is_some_and(|text| text.starts_with(|c: char| !c.is_whitespace()));
+    if is_key && value.starts_with("conclave://") && !value.contains('#') { Err(Problem::DetachedKey) } else { Ok(()) }
 }
 
 fn take_line<'t>(rest: &mut &'t str) -> &'t str {
@@ -150,7 +162,9 @@ fn name(text: &str) -> Result<&str, Problem> {
 
 fn bare(text: &str) -> Result<Zeroizing<String>, Problem> {
     let comment = text.match_indices('#').map(|(at, _)| at).find(|at| text[..*at].ends_with(char::is_whitespace));
-    let value = text[..comment.unwrap_or(text.len())].trim_matches(BLANKS);
+    let (value, comment) = text.split_at(comment.unwrap_or(text.len()));
+    let value = value.trim_matches(BLANKS);
+    check_reference(value, comment)?;
     let is_invisible = |c: &char| c.is_whitespace() || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
     let at_edge = value.chars().take(1).chain(value.chars().next_back()).find(is_invisible);
     if let Some(c) = at_edge.or_else(|| text.trim_end().chars().find(|c| c.is_control() && *c != '\t')) {
@@ -220,6 +234,8 @@ mod tests {
         for (written, value) in [
             ("a#b=c", "a#b=c"),
             ("#a", "#a"),
+            ("conclave://db # whole secret", "conclave://db"),
+            ("conclave://db#user #comment", "conclave://db#user"),
             (" # comment", ""),
             ("it's $HOME $(id)", "it's $HOME $(id)"),
             (r"C:\new", r"C:\new"),
@@ -258,6 +274,8 @@ mod tests {
             ("A=hunter2${B}", Problem::Interpolation),
             ("A=\"hunter2${B}\"", Problem::Interpolation),
             ("A='hunter2\0'", Problem::Nul),
+            ("A=conclave://db #user", Problem::DetachedKey),
+            ("A='conclave://db'#user", Problem::DetachedKey),
         ] {
             let error = parse(&format!("X='two\nlines'\n{line}\n")).unwrap_err();
             assert_eq!(error, ParseError { line: 3, problem }, "{line}");

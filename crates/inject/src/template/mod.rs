@@ -60,6 +60,9 @@ impl Template {
     /// Checks a template's syntax. `name` identifies it in errors.
     pub fn parse(name: &str, text: &str) -> anyhow::Result<Self> {
         let template = Self { name: name.to_owned(), text: text.into() };
+        if let Some(line) = shell_length_line(text) {
+            anyhow::bail!("{name}:{line}: `${{#` would start a comment: enclose it in {{% raw %}} and {{% endraw %}}");
+        }
         if let Err(error) = environment()?.template_from_named_str(name, text) {
             return Err(anyhow!(describe(&error)).context(template.location(&error)));
         }
@@ -138,6 +141,21 @@ impl Reads {
             None => converter.secret(secret),
         }
     }
+}
+
+/// Returns the first line with the shell's `${#NAME}` outside a raw block. Jinja would silently drop everything from
+/// there to the end of the next comment.
+fn shell_length_line(text: &str) -> Option<usize> {
+    let mut is_raw = false;
+    for (at, _) in text.match_indices('{') {
+        let (before, rest) = text.split_at(at);
+        if let Some(tag) = rest.strip_prefix("{%").map(|tag| tag.trim_start_matches(['-', '+']).trim_start()) {
+            is_raw = tag.starts_with("raw") || is_raw && !tag.starts_with("endraw");
+        } else if !is_raw && before.ends_with('$') && rest.starts_with("{#") {
+            return Some(before.matches('\n').count() + 1);
+        }
+    }
+    None
 }
 
 fn environment<'s>() -> anyhow::Result<Environment<'s>> {

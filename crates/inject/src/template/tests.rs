@@ -78,3 +78,9 @@ fn each_secret_is_read_once() {
     let rendered = template.render_with(read).unwrap();
     assert_eq!((rendered.text.as_str(), rendered.sources), ("00", vec![Source::current("s")]));
 }
+
+#[test]
+fn shell_length_is_not_taken_for_a_comment() {
+    assert!(render("a\nn=${#x}\nb\n{# note #}").unwrap_err().starts_with("t.html:2: `${#`"));
+    assert_eq!(render("{% raw -%} ${#x}{% endraw %}{# note #}").as_deref(), Ok("${#x}"));
+}

@@ -117,12 +117,19 @@ fn read_env_file(path: &Path) -> anyhow::Result<Vec<Assignment>> {
     let assignment = |env_file::Entry { name, value, line }| {
         let origin = format!("{}:{line}", path.display());
         if !value.starts_with(SCHEME) {
+            ensure!(!resembles_reference(&value), "{origin}: a reference must start with exactly {SCHEME}");
             return Ok(Assignment::Literal(Variable { name, value, origin }));
         }
         let reference = value.parse().map_err(|error| anyhow!("{origin}: invalid reference: {error}"))?;
         Ok(Assignment::Secret(name, reference))
     };
     entries.into_iter().map(assignment).collect()
+}
+
+/// Returns whether a literal value is probably a mistyped reference, such as `Conclave://db` or `conclave:/db`.
+fn resembles_reference(value: &str) -> bool {
+    const START: &str = "conclave:/";
+    value.trim_start().get(..START.len()).is_some_and(|start| start.eq_ignore_ascii_case(START))
 }
 
 /// Parses `VAR=NAME#KEY`. Errors do not quote the argument, in case the user passed a value instead of a reference.
