@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use client::Secret;
 use env_file::Format;
 use inject::file::FileOptions;
-use inject::variables::{self, Naming};
+use inject::variables::{self, Naming, Variable};
 use inject::{Source, fetch};
 use serde_json::json;
 use types::report::Usage;
@@ -42,7 +42,7 @@ pub(crate) struct ExportArgs {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum ExportFormat {
-    /// An object that maps secret names to their values.
+    /// An object that maps secret names to their values; with --upper or --env-prefix, variable names.
     #[default]
     Json,
     /// Quoted variables for dotenv libraries.
@@ -64,8 +64,11 @@ pub(crate) fn run(args: &ExportArgs, output: Output) -> anyhow::Result<()> {
         fetch::read_all(&client, names.into_iter().map(Source::current).collect()).await
     })?;
     let secrets: Vec<Secret> = secrets.into_values().collect();
+    let naming = Naming::from(&args.naming);
     let text = match args.format {
-        ExportFormat::Json => as_json(&secrets),
+        ExportFormat::Json if !naming.upper && naming.prefix.is_empty() => as_json(&secrets),
+        ExportFormat::Json => as_json_variables(args, &secrets),
+        _ if output == Output::Json && args.out.is_none() => as_json_variables(args, &secrets),
         ExportFormat::Dotenv => as_variables(args, &secrets, Format::Dotenv),
         ExportFormat::Shell => as_variables(args, &secrets, Format::Shell),
         ExportFormat::Docker => as_variables(args, &secrets, Format::Docker),
@@ -92,11 +95,28 @@ fn as_json(secrets: &[Secret]) -> anyhow::Result<Zeroizing<String>> {
     Ok(Zeroizing::new(serde_json::to_string_pretty(&values)? + "\n"))
 }
 
+/// Formats the variables as a JSON object.
+///
+/// `CONCLAVE_OUTPUT=json` can send this to a script that expects `--format shell`, so `$` and backticks are written as
+/// escapes, which `eval` does not expand.
+fn as_json_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Zeroizing<String>> {
+    let variables = to_variables(args, secrets)?;
+    let values: BTreeMap<&str, &str> = variables.iter().map(|it| (it.name.as_str(), it.value.as_str())).collect();
+    let text = Zeroizing::new(serde_json::to_string_pretty(&values)?);
+    let text = Zeroizing::new(text.replace('$', "\\u0024"));
+    Ok(Zeroizing::new(text.replace('`', "\\u0060") + "\n"))
+}
+
+fn to_variables(args: &ExportArgs, secrets: &[Secret]) -> anyhow::Result<Vec<Variable>> {
+    let values = secrets.iter().map(|secret| (secret.name.as_str(), &secret.value));
+    let variables = Naming::from(&args.naming).of_path(&args.path, values)?;
+    variables::check_derived(&variables)?;
+    Ok(variables)
+}
+
 fn as_variables(args: &ExportArgs, secrets: &[Secret], format: Format) -> anyhow::Result<Zeroizing<String>> {
     let write = || -> anyhow::Result<_> {
-        let values = secrets.iter().map(|secret| (secret.name.as_str(), &secret.value));
-        let variables = Naming::from(&args.naming).of_path(&args.path, values)?;
-        variables::check_derived(&variables)?;
+        let variables = to_variables(args, secrets)?;
         Ok(format.write(variables.iter().map(|variable| (variable.name.as_str(), variable.value.as_str())))?)
     };
     write().map_err(|error| with_hint(error, "`--format json` can represent any text value".to_owned()))
